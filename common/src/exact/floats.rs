@@ -8,7 +8,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         DFSchema, ScalarValue,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     error::Result,

@@ -3,7 +3,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         DFSchema,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     error::Result,

@@ -69,7 +69,7 @@ mod tests {
         for (what, odd) in [
             ("another type", wanted(&[k.clone(), ("s", DataType::Int32)], 7, 0, 0)),
             ("another name", wanted(&[k.clone(), ("t", DataType::Utf8View)], 7, 0, 0)),
-            ("one less", wanted(&[k.clone()], 7, 0, 0)),
+            ("one less", wanted(std::slice::from_ref(&k), 7, 0, 0)),
             ("another order", wanted(&[s, k], 7, 0, 0)),
             ("another partition", wanted(&columns, 8, 0, 0)),
             ("another version", wanted(&columns, 7, 1, 0)),

@@ -4,6 +4,7 @@
 //! it has. [`rebalance`] is asked by an operator. Both give the same plan: every family of tables is spread evenly by
 //! bytes, then all bytes are, and what need not move stays. A plan that was carried out is followed by an empty one.
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
@@ -194,8 +195,7 @@ impl Scales {
         let families: Vec<Family> = self.families.keys().cloned().collect();
         let mut moved = false;
         for family in families {
-            loop {
-                let Some(weights) = self.families.get(&family) else { break };
+            while let Some(weights) = self.families.get(&family) {
                 let step = Gap::all(weights, &self.total).into_iter().find_map(|gap| {
                     let unit = gap.choose(units, |unit| unit.family == family && unit.owner == gap.from)?;
                     Some((unit, gap.to))
@@ -253,7 +253,7 @@ impl Gap {
             })
             .filter(|gap| gap.width > 0 && gap.width.saturating_mul(TOLERANCE) > average)
             .collect();
-        gaps.sort_by(|a, b| (b.width, all(&b.from)).cmp(&(a.width, all(&a.from))));
+        gaps.sort_by_key(|gap| Reverse((gap.width, all(&gap.from))));
         gaps
     }
 

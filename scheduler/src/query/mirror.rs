@@ -130,8 +130,7 @@ impl Applier<'_> {
             }
             let plan = matched(Arc::clone(rows) as _, &table)?;
             let (writer, caller) = (self.engine().writer(), Caller::default());
-            let written = writer.write(&attempt, &state, &table, plan, WriteKind::Refresh(taken), &caller).await;
-            Ok(written?)
+            writer.write(&attempt, &state, &table, plan, WriteKind::Refresh(taken), &caller).await
         });
         loaded.await.map_err(|e| e.context(&format!("loading a snapshot from {}", taken.from)))
     }

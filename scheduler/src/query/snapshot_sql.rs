@@ -171,7 +171,7 @@ pub(super) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, ca
         }
         let contents = engine.publisher().contents(&state, &table, id).await?;
         let plan = fitted(&contents, &table)?;
-        Ok(engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await?)
+        engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
     restored.await.map_err(|e| e.context(&format!("restoring table {name} from snapshot {id}")))
 }

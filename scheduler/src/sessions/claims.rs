@@ -25,7 +25,7 @@ pub enum Correction {
     /// It knows them.
     None,
     /// It knows them after this command.
-    Write(Command),
+    Write(Box<Command>),
     /// The executor must go, and is told why.
     Refuse(String),
     /// The state knows a later start of the process.
@@ -82,7 +82,7 @@ impl Claims {
                     "executor {} registered at {}, the address of executor {}: give each executor its own",
                     heir.id, heir.url, self.id
                 )),
-                None => Correction::Write(self.registration()),
+                None => Correction::Write(Box::new(self.registration())),
             };
         }
         let Some(loaded) = &self.loaded else { return Correction::None };
@@ -91,12 +91,12 @@ impl Claims {
         if owned == known.loaded && hindered == known.hindered {
             return Correction::None;
         }
-        Correction::Write(Command::ReportLoaded {
+        Correction::Write(Box::new(Command::ReportLoaded {
             executor: self.id.clone(),
             incarnation: self.hello.incarnation.clone(),
             loaded: owned,
             hindered,
-        })
+        }))
     }
 
     /// What the executor says hinders it, without what it said of earlier assignments.

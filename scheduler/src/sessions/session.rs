@@ -333,7 +333,7 @@ impl Held {
     fn wanted_correction(&self, state: &ClusterState) -> Ended<Option<Command>> {
         match self.claims.correction(state) {
             Correction::None => Ok(None),
-            Correction::Write(command) => Ok(Some(command)),
+            Correction::Write(command) => Ok(Some(*command)),
             Correction::Refuse(reason) => Err(End::Refused(reason)),
             Correction::StartedAnew => Err(End::Quiet("the executor was started anew")),
         }

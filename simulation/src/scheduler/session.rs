@@ -156,7 +156,7 @@ impl Scheduler {
                     session.correct_from = context.now + CORRECTION_INTERVAL;
                     session.correcting = true;
                     let term = session.term;
-                    self.propose_in_term(term, command, Then::Corrected(connection), context);
+                    self.propose_in_term(term, *command, Then::Corrected(connection), context);
                 }
             }
         }
