@@ -1,6 +1,11 @@
 //! The binary `ancho`. Everything it does is in the library of this crate.
 use std::process::ExitCode;
 
+// Batches are allocated by one thread and freed by another, and plans are many small allocations: the system's
+// allocator is slow at both (docs/decisions/0033-allocator.md).
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     ancho_cli::main()
 }
