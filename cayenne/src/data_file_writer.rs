@@ -25,7 +25,7 @@ use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::layout;
 use crate::lookup_index::collector::Collector;
-use crate::metastore::FileRecord;
+use crate::metastore::{FileRecord, Storage};
 use crate::options::WriteOptions;
 use crate::partition::Inner;
 use crate::schema::TableSchema;
@@ -192,6 +192,7 @@ impl DataFileWriter {
             schema_id: self.schema.id,
             path: self.name.clone(),
             sha256: digest.sha256,
+            storage: Storage::File,
             summary: summary.finish(digest.bytes),
             added: None,
             removed: None,
@@ -265,11 +266,11 @@ pub(crate) fn check_content(file: &VortexFile, record: &FileRecord) -> std::resu
     Ok(())
 }
 
-fn vortex_error(inner: &Inner, action: &'static str, file: &str, source: VortexError) -> Error {
+pub(crate) fn vortex_error(inner: &Inner, action: &'static str, file: &str, source: VortexError) -> Error {
     Error::Vortex { place: Arc::clone(&inner.place), action, file: file.to_owned(), source: Box::new(source) }
 }
 
-fn slice_bytes(batch: &RecordBatch) -> u64 {
+pub(crate) fn slice_bytes(batch: &RecordBatch) -> u64 {
     let bytes: usize = batch
         .columns()
         .iter()

@@ -9,9 +9,10 @@ use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
 use uuid::Uuid;
 
-use crate::data_file_writer::DataFileWriter;
+use crate::data_file_writer::{DataFileWriter, slice_bytes};
 use crate::error::{Error, Result};
 use crate::layout;
+use crate::lookup_index::collector::Collector;
 use crate::metastore::FileRecord;
 use crate::null_values::zeros_under_nulls;
 use crate::options::WriteOptions;
@@ -19,6 +20,7 @@ use crate::partition::Inner;
 use crate::schema::TableSchema;
 use crate::state::DataFile;
 use crate::stats::DataSummary;
+use crate::tail;
 use crate::value_range::out_of_range;
 
 /// Larger batches are cut: a file can end, and the runtime's worker is free, every so many rows.
@@ -33,6 +35,8 @@ pub(crate) struct FileSet {
     options: WriteOptions,
     /// What the memory of the open file is charged to.
     pool: Option<Arc<dyn MemoryPool>>,
+    /// All rows so far, while they are few enough for the tail.
+    few: Vec<RecordBatch>,
     open: Option<DataFileWriter>,
     created: CreatedFiles,
     finished: Vec<FileRecord>,
@@ -75,6 +79,7 @@ impl FileSet {
             write_id,
             options,
             pool: inner.options.memory_pool.clone(),
+            few: Vec::new(),
             open: None,
             created: CreatedFiles { inner: Arc::clone(inner), names: Vec::new() },
             finished: Vec::new(),
@@ -110,7 +115,11 @@ impl FileSet {
             // Files are ended long before rows or files need more than 32 bits.
             placed.push(Placed {
                 file: self.finished.len() as u32,
-                row: self.open.as_ref().map_or(0, DataFileWriter::rows) as u32,
+                row: self
+                    .open
+                    .as_ref()
+                    .map_or_else(|| self.few.iter().map(|b| b.num_rows() as u64).sum(), DataFileWriter::rows)
+                    as u32,
                 rows: rows as u32,
             });
             self.write_slice(batch.slice(offset, rows)).await?;
@@ -131,9 +140,11 @@ impl FileSet {
 
     pub(crate) async fn end_file(&mut self) -> Result<()> {
         self.check_whole()?;
-        let Some(file) = self.open.take() else { return Ok(()) };
         self.broken = true;
-        self.finished.push(file.finish(self.write_id).await?);
+        self.end_tail().await?;
+        if let Some(file) = self.open.take() {
+            self.finished.push(file.finish(self.write_id).await?);
+        }
         self.broken = false;
         Ok(())
     }
@@ -146,6 +157,35 @@ impl FileSet {
     }
 
     async fn write_slice(&mut self, batch: RecordBatch) -> Result<()> {
+        self.few.push(batch);
+        let first = self.open.is_none() && self.finished.is_empty() && self.options.tail_bytes > 0;
+        if first && self.few.iter().map(slice_bytes).sum::<u64>() <= self.options.tail_bytes {
+            return Ok(());
+        }
+        self.write_few().await
+    }
+
+    /// The rows that were held back become a file of the tail, if they can.
+    async fn end_tail(&mut self) -> Result<()> {
+        let Some(first) = self.few.first() else { return Ok(()) };
+        let id = layout::new_file_id();
+        // Dictionaries that fit their keys one by one may not together.
+        let Ok(rows) = arrow::compute::concat_batches(first.schema_ref(), &self.few) else {
+            return self.write_few().await;
+        };
+        let Some(record) = tail::encode(&self.inner, &self.schema, (id, self.write_id), &rows).await? else {
+            return self.write_few().await;
+        };
+        let mut index = Collector::new(&self.inner, &self.schema, id, self.pool.as_ref())?;
+        self.created.names.extend_from_slice(index.names());
+        index.push(&rows).await;
+        self.finished.push(FileRecord { runs: index.finish(record.summary.rows).await, ..record });
+        self.few.clear();
+        Ok(())
+    }
+
+    /// The rows that were held back go into one file on disk, since they have their positions in it already.
+    async fn write_few(&mut self) -> Result<()> {
         let mut file = match self.open.take() {
             Some(file) => file,
             None => {
@@ -156,7 +196,9 @@ impl FileSet {
                 writer
             }
         };
-        file.write(batch).await?;
+        for batch in std::mem::take(&mut self.few) {
+            file.write(batch).await?;
+        }
         if file.is_full() {
             self.finished.push(file.finish(self.write_id).await?);
         } else {

@@ -46,6 +46,7 @@ mod schema_check;
 mod staged_writer;
 mod stats;
 mod table;
+mod tail;
 mod transaction;
 pub mod transfer;
 mod tuning;
@@ -60,7 +61,7 @@ mod session;
 mod sink;
 mod state;
 
-pub use cache::ReadCache;
+pub use cache::{ReadCache, segments::SegmentStats};
 pub use compaction::{
     CompactionOptions, CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions,
     CompactionStats, CompactionTrigger, DEFAULT_MEMORY_FRACTION, RowOrder,
@@ -76,7 +77,7 @@ pub use options::{Clock, Compression, PartitionIdentity, PartitionOptions, Reten
 pub use partition::Partition;
 pub use pin::{FileInfo, PinnedVersion};
 pub use publish::{Published, StagedInfo};
-pub use removal::remove_partition;
+pub use removal::{remove_partition, set_metastore_aside};
 pub use replace::{Replaced, Replacement};
 pub use row_id::{FILE_COLUMN, ROW_COLUMN};
 pub use scan::{ScanRequest, scan};
@@ -85,6 +86,7 @@ pub use schema_check::check_schema;
 pub use staged_writer::StagedWriter;
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
 pub use table::CayenneTable;
+pub use tail::LARGEST_TAIL_FILE;
 pub use transaction::{TransactionPart, TransactionSummary};
 pub use transfer::{
     Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, PartitionManifest, StagedFiles,

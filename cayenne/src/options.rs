@@ -79,6 +79,9 @@ pub struct WriteOptions {
     /// What happens to rows whose key is there already; `None` for the newest time if the table has a time column, and
     /// for the last arrival if not. Of no effect in tables without a primary key or without conflict detection.
     pub key_rule: Option<KeyRule>,
+    /// A write whose rows take at most so many bytes in memory gets no file of its own, but goes to the partition's tail, which is
+    /// kept in the metastore and read from memory. 0 for none.
+    pub tail_bytes: u64,
 }
 
 /// How long superseded versions stay readable. A version is dropped by

@@ -58,6 +58,8 @@ pub(crate) struct Inner {
     pub(crate) state: Mutex<State>,
     /// Runs of indexes.
     pub(crate) lookup: Catalog,
+    /// What a reader or a verification has found to be damaged.
+    pub(crate) damage: Mutex<Option<Arc<DataFile>>>,
     read_only: bool,
     crashed: AtomicBool,
     /// Its directory is given up.
@@ -178,6 +180,7 @@ impl Partition {
                 metastore: Mutex::new(metastore),
                 state: Mutex::new(state),
                 read_only,
+                damage: Mutex::default(),
                 crashed: AtomicBool::new(false),
                 retired: AtomicBool::new(false),
                 closed: AtomicBool::new(false),
@@ -368,9 +371,10 @@ impl Inner {
         Error::FileMissing { place: Arc::clone(&self.place), file: file.to_owned() }
     }
 
-    pub(crate) fn check_length(&self, file: &DataFile) -> Result<()> {
+    /// Whether a file on disk is there in full; answers when it was changed last.
+    pub(crate) fn check_length(&self, file: &DataFile) -> Result<Option<SystemTime>> {
         match std::fs::metadata(&file.path) {
-            Ok(metadata) if metadata.len() == file.summary.bytes => Ok(()),
+            Ok(metadata) if metadata.len() == file.summary.bytes => Ok(metadata.modified().ok()),
             Ok(metadata) => Err(Error::FileLength {
                 place: Arc::clone(&self.place),
                 file: file.name.clone(),
@@ -419,7 +423,7 @@ impl Inner {
 
     fn check_lengths(&self) -> Result<()> {
         let files = self.state.lock().all_files();
-        files.iter().try_for_each(|file| self.check_length(file))
+        files.iter().filter(|file| !file.in_tail).try_for_each(|file| self.check_length(file).map(drop))
     }
 
     /// Removes data files that the metastore does not name: what an unfinished write or a removal left behind.

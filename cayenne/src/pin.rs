@@ -86,6 +86,12 @@ impl PinnedVersion {
         self.view().files.iter().map(info).collect()
     }
 
+    /// The same for two versions exactly if they have the same data files, but for chance.
+    pub fn files_digest(&self) -> Uuid {
+        // Ids are random in their lower half.
+        Uuid::from_u128(self.files().iter().map(|entry| entry.file.id.as_u128()).fold(0, u128::wrapping_add))
+    }
+
     pub(crate) fn view(&self) -> &VersionView {
         &self.guard.view
     }

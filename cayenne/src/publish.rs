@@ -28,6 +28,21 @@ pub struct StagedInfo {
     pub base_version: u64,
     /// What it does.
     pub summary: WriteSummary,
+    /// Which row of a key stays, in a table that keeps one.
+    pub key_rule: Option<crate::KeyRule>,
+}
+
+impl StagedInfo {
+    fn of(write_id: Uuid, write: &crate::state::Staged) -> Self {
+        Self {
+            write_id,
+            mode: write.mode,
+            sealed_ms: write.sealed_ms,
+            base_version: write.base_version,
+            summary: write.summary.clone(),
+            key_rule: write.by_key.as_ref().map(|keys| keys.rule),
+        }
+    }
 }
 
 /// A version that is visible.
@@ -151,22 +166,15 @@ impl Partition {
 
     /// The finished writes that are not visible, oldest first.
     pub fn staged(&self) -> Vec<StagedInfo> {
-        let mut staged: Vec<StagedInfo> = self
-            .inner
-            .state
-            .lock()
-            .staged()
-            .iter()
-            .map(|(write_id, write)| StagedInfo {
-                write_id: *write_id,
-                mode: write.mode,
-                sealed_ms: write.sealed_ms,
-                base_version: write.base_version,
-                summary: write.summary.clone(),
-            })
-            .collect();
+        let mut staged: Vec<StagedInfo> =
+            self.inner.state.lock().staged().iter().map(|(id, write)| StagedInfo::of(*id, write)).collect();
         staged.sort_by_key(|info| (info.sealed_ms, info.write_id));
         staged
+    }
+
+    /// One of them.
+    pub fn staged_write(&self, write_id: Uuid) -> Option<StagedInfo> {
+        self.inner.state.lock().staged().get(&write_id).map(|write| StagedInfo::of(write_id, write))
     }
 
     /// Forgets a finished write and removes its files. Fine if there is no such write.

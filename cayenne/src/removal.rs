@@ -45,3 +45,23 @@ fn check(dir: &Path, folder: &Path) -> Result<()> {
 fn refused(dir: &Path, entry: &Path, detail: &'static str) -> Error {
     Error::NotRemoved { path: dir.to_path_buf(), entry: entry.to_path_buf(), detail }
 }
+
+/// Moves the metastore of a partition that nobody has open into the directory `aside`, on the same file system. What stays is no
+/// partition, and [`Partition::install`](crate::Partition::install) uses those of its data files that are whole. Fine if there is no metastore. Blocks.
+///
+/// # Errors
+/// [`Error::InUse`]; of the disk.
+pub fn set_metastore_aside(dir: &Path, aside: &Path) -> Result<()> {
+    let _lock = dir.exists().then(|| crate::partition::lock(dir)).transpose()?;
+    // What was set aside first is what may be worth a look; later ones are of attempts to replace it.
+    let aside = &if aside.exists() { aside.join("later") } else { aside.to_path_buf() };
+    // The database first: without its log it would pass for an older state.
+    for name in ["", "-wal", "-shm"].map(|suffix| format!("{}{suffix}", layout::METASTORE)) {
+        let from = dir.join(&name);
+        if from.exists() {
+            layout::create_directory(aside)?;
+            std::fs::rename(&from, aside.join(name)).map_err(|source| Error::io("move aside", &from, source))?;
+        }
+    }
+    Ok(())
+}

@@ -15,7 +15,7 @@ use crate::keyed::resolve::{KeyedWrite, hide_repeats, resolve};
 use crate::keyed::rows::{CollectedKeys, KeyedRows};
 use crate::keyed::{CommitGuard, Keyed};
 use crate::layout;
-use crate::metastore::{Committed, NewWrite, WriteRecord};
+use crate::metastore::{Committed, NewWrite, Storage, WriteRecord};
 use crate::options::{WriteMode, WriteOptions};
 use crate::partition::{Inner, Partition};
 use crate::publish::key_is_there;
@@ -386,7 +386,7 @@ pub(crate) fn seal(
     over: Option<Uuid>,
 ) -> Result<Committed> {
     inner.step(Step::SyncDirectory)?;
-    if !files.records.is_empty() {
+    if files.records.iter().any(|file| file.storage == Storage::File) {
         layout::sync_directory(&inner.dir.join(layout::FILES))?;
     }
     inner.step(Step::Seal)?;

@@ -22,6 +22,10 @@ pub struct Tuning {
     pub row_order: RowOrder,
     /// As [`PartitionOptions::indexes`].
     pub indexes: Vec<Vec<String>>,
+    /// Splits of a file that a scan decodes at once for each thread; `None` for the file format's choice.
+    pub scan_concurrency: Option<std::num::NonZeroUsize>,
+    /// It takes rewritten files over from another replica ([`Alignment`](crate::Alignment)), and so rewrites none itself.
+    pub follows: bool,
 }
 
 impl Tuning {
@@ -32,6 +36,8 @@ impl Tuning {
             compaction: options.compaction.clone(),
             row_order: options.row_order.clone(),
             indexes: options.indexes.clone(),
+            scan_concurrency: None,
+            follows: false,
         }
     }
 }

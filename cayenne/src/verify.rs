@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::error::{Error, Result};
+use crate::layout;
 use crate::partition::{Inner, Partition};
 use crate::sink::hash_file;
 use crate::state::DataFile;
@@ -33,6 +34,18 @@ pub struct VerifyReport {
 }
 
 impl Partition {
+    /// What is known to be wrong with the directory, without reading it: the metastore or the folder of files is gone, or a reader
+    /// or [`verify`](Self::verify) has met a damaged file that is still needed. Looks at two directory entries.
+    pub fn damage(&self) -> Option<String> {
+        let inner = &self.inner;
+        let is_gone = |name: &&str| matches!(inner.dir.join(name).try_exists(), Ok(false));
+        if let Some(gone) = [layout::METASTORE, layout::FILES].into_iter().find(is_gone) {
+            return Some(format!("{} is gone", inner.dir.join(gone).display()));
+        }
+        let file = inner.damage.lock().clone()?;
+        let needed = inner.state.lock().living_files().any(|living| living.id == file.id);
+        needed.then(|| format!("data file '{}' is missing or damaged", file.name))
+    }
     /// Reads every file and every deletion vector of every version and staged write and compares it with its recorded SHA-256.
     ///
     /// # Errors
@@ -80,7 +93,22 @@ fn still_known(inner: &Inner, file: &Arc<DataFile>) -> bool {
 }
 
 /// Compares a file with its recorded length and SHA-256. Blocks.
-pub(crate) fn verify_file(inner: &Inner, file: &DataFile) -> Result<u64> {
+pub(crate) fn verify_file(inner: &Inner, file: &Arc<DataFile>) -> Result<u64> {
+    let checked = check_file(inner, file);
+    let mut damage = inner.damage.lock();
+    match &checked {
+        Err(error) if error.is_damage() => *damage = Some(Arc::clone(file)),
+        Err(_) => {}
+        // It may have been put right.
+        Ok(_) => drop(damage.take_if(|known| known.id == file.id)),
+    }
+    checked
+}
+
+fn check_file(inner: &Inner, file: &DataFile) -> Result<u64> {
+    if file.in_tail {
+        return crate::tail::load(inner, file).map(|bytes| bytes.len() as u64);
+    }
     inner.check_length(file)?;
     let digest = hash_file(&file.path).map_err(|source| Error::io("read", &file.path, source))?;
     if digest.sha256 != file.sha256 {

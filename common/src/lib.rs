@@ -4,6 +4,7 @@
 pub mod alter;
 pub mod assertion;
 pub mod compute;
+pub mod durability;
 pub mod duration;
 pub mod error;
 pub mod exact;

@@ -153,7 +153,9 @@ impl Executor {
         );
         let routes = routes(&running, &options, &resources)?;
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
+        let lost = Arc::clone(&data_dir).lost();
         let upkeep = [
+            tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(reconcile_loop(Arc::clone(&running.host), assignments_receiver)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
             tokio::spawn(metric::follow(
@@ -163,7 +165,7 @@ impl Executor {
                 running.status.clone(),
             )),
         ];
-        tokio::spawn(supervise(Arc::clone(&running), session, serving, upkeep));
+        tokio::spawn(supervise(Arc::clone(&running), session, serving, lost, upkeep));
         Ok(ExecutorHandle { inner: running })
     }
 }
@@ -188,6 +190,7 @@ fn hello(options: &ExecutorOptions, data_dir: &DataDir, incarnation: &str, url: 
         plan_key: plan_key(),
         streams: options.streams.max(1),
         memory_bytes: options.memory_bytes,
+        zone: options.zone.clone().unwrap_or_default(),
     }
 }
 
@@ -253,7 +256,7 @@ async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<Dis
         running.ingest.reap().await;
         running.transfer.reap();
         running.host.sweep().await;
-        metric::measure_engine(&running.host, pool.reserved());
+        metric::measure_engine(&running.host, pool.reserved()).await;
         if running.metrics_address.is_some() {
             let host = Arc::clone(&running.host);
             // A disk that cannot be measured shows elsewhere.
@@ -267,9 +270,21 @@ async fn supervise(
     running: Arc<Running>,
     session: tokio::sync::oneshot::Receiver<Result<()>>,
     serving: JoinHandle<Result<(), tonic::transport::Error>>,
-    upkeep: [JoinHandle<()>; 3],
+    lost: impl Future<Output = Error>,
+    upkeep: [JoinHandle<()>; 4],
 ) {
     let mut serving = serving;
+    // Without its directory it can keep no promise. It says goodbye, so that others take over at once.
+    let session = async {
+        let mut session = session;
+        tokio::select! {
+            ended = &mut session => ended,
+            error = lost => {
+                running.stop_session.send_replace(true);
+                session.await.map(|_| Err(error))
+            }
+        }
+    };
     let session_result =
         |r: Result<Result<()>, _>| r.unwrap_or_else(|_| Err(Error::Stopped("the session's thread died".into())));
     let served = |r: Result<Result<(), tonic::transport::Error>, _>| match r {

@@ -111,6 +111,17 @@ impl DataDir {
     pub fn partitions(&self) -> PathBuf {
         self.dir.join(PARTITIONS)
     }
+
+    /// Ends when the directory was deleted, or its disk taken away, under the running process.
+    pub(crate) async fn lost(self: std::sync::Arc<Self>) -> Error {
+        while ![self.path().join(FILE), self.partitions()].iter().any(|path| matches!(path.try_exists(), Ok(false))) {
+            tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        }
+        Error::Stopped(format!(
+            "its data directory {} is gone; start it again with an empty one",
+            self.path().display()
+        ))
+    }
 }
 
 fn lock(dir: &Path) -> Result<File> {

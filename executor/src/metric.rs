@@ -8,9 +8,13 @@
 //! | `ancho_executor_staged_bytes_total` | counter | | their bytes in data files |
 //! | `ancho_executor_scans_total` | counter | | scans of partitions that were begun |
 //! | `ancho_executor_copied_bytes_total` | counter | | bytes of partitions that came from other executors |
+//! | `ancho_executor_replicated_bytes_total` | counter | | bytes of writes and rewritten files that came from primaries |
+//! | `ancho_executor_journal_bytes_total` | counter | | bytes that went into journals in the object store |
+//! | `cayenne_segment_cache_reads_total` | counter | `outcome` | reads of data files: a `hit` or a `miss` of the cache |
 //! | `ancho_scan_rows_total` | counter | | rows that came out of them |
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
-//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may |
+//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may |
+//! | `dataset_acceleration_rows_superseded` | counter | `dataset`, `reason` | rows of committed writes that were not kept, since a row of their key was newer (`older`) or came later (`arrival`) |
 //! | `cayenne_cached_footers` | gauge | | footers of data files in the cache |
 //! | `cayenne_compaction_runs_total` | counter | | looks at a partition |
 //! | `cayenne_compaction_failures_total` | counter | | looks that ended with an error |
@@ -36,6 +40,10 @@ pub(crate) const STAGED_ROWS: &str = "ancho_executor_staged_rows_total";
 pub(crate) const STAGED_BYTES: &str = "ancho_executor_staged_bytes_total";
 pub(crate) const SCANS: &str = "ancho_executor_scans_total";
 pub(crate) const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
+pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total";
+pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
+const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
+const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
 const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
 const MEMORY_BYTES: &str = "cayenne_memory_account_bytes";
 const CACHED_FOOTERS: &str = "cayenne_cached_footers";
@@ -56,6 +64,10 @@ pub(crate) fn describe() {
     describe_counter!(SCANS, "Scans of partitions that were begun");
     describe_counter!(COPIED_BYTES, Unit::Bytes, "Bytes of partitions that came from other executors");
     describe_counter!("ancho_scan_rows_total", "Rows that came out of scans");
+    describe_counter!(REPLICATED_BYTES, Unit::Bytes, "Bytes of writes and rewritten files that came from primaries");
+    describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes that went into journals in the object store");
+    describe_counter!(SEGMENT_READS, "Reads of data files, by whether the cache had them");
+    describe_counter!(SUPERSEDED, "Rows that were received and not kept, since another row of their key counts more");
     describe_gauge!(DATA_DIR_BYTES, Unit::Bytes, "Bytes on disk, by kind");
     describe_gauge!(MEMORY_BYTES, Unit::Bytes, "Memory of the storage engine, by kind");
     describe_gauge!(CACHED_FOOTERS, "Footers of data files in the cache");
@@ -68,16 +80,29 @@ pub(crate) fn describe() {
     describe_counter!(COMPACTION_ROWS, "Rows that compaction wrote again, and deleted rows that it dropped");
 }
 
+/// Of a write that is published at the primary: so one that is tried again, or replicated, counts once.
+pub(crate) fn count_superseded(table: &str, write: &cayenne::StagedInfo) {
+    let Some(counts) = write.summary.keys.filter(|counts| counts.superseded > 0) else { return };
+    let by_arrival = write.key_rule == Some(cayenne::KeyRule::LastArrival);
+    let reason = if by_arrival { "arrival" } else { "older" };
+    counter!(SUPERSEDED, "dataset" => table.to_owned(), "reason" => reason).increment(counts.superseded);
+}
+
 /// Bytes of rows that wait for their file.
 pub(crate) fn write_buffer(bytes: usize) {
     gauge!(MEMORY_BYTES, "kind" => "write_buffer").set(number(bytes));
 }
 
 /// What the storage engine holds and has done.
-pub(crate) fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
+pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
+    let segments = host.partition_options().cache.segment_stats().await;
+    counter!(SEGMENT_READS, "outcome" => "hit").absolute(segments.hits);
+    counter!(SEGMENT_READS, "outcome" => "miss").absolute(segments.misses);
     let (footers, footer_limit) = host.footers();
     let accounts = [
         ("pool", pool_bytes),
+        ("segment_cache", usize::try_from(segments.bytes).unwrap_or(usize::MAX)),
+        ("segment_cache_limit", usize::try_from(segments.limit_bytes).unwrap_or(usize::MAX)),
         ("compaction", host.compaction_bytes()),
         ("footer_cache_limit", footer_limit),
         ("lookup_index", host.index_bytes()),

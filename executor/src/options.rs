@@ -24,6 +24,8 @@ pub struct ExecutorOptions {
     pub compaction_threads: usize,
     /// Memory in bytes for footers of data files, beside the other memory.
     pub footer_cache_bytes: u64,
+    /// Bytes of data files that are kept in memory, beside the other memory; `None` for a 64th of that, between 256 MiB and 2 GiB.
+    pub segment_cache_bytes: Option<u64>,
     /// Bytes that writes leave free on the disk of the data directory; `None` for a twentieth of it, at most 1 GiB. With
     /// fewer free no rows are taken in, while reads go on.
     pub disk_reserve_bytes: Option<u64>,
@@ -49,6 +51,7 @@ impl ExecutorOptions {
             compaction_memory_fraction: cayenne::DEFAULT_MEMORY_FRACTION,
             compaction_threads: 1,
             footer_cache_bytes: 128 << 20,
+            segment_cache_bytes: None,
             disk_reserve_bytes: None,
             copy_bytes_per_second: None,
             zone: None,

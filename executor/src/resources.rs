@@ -51,6 +51,7 @@ pub(crate) struct Resources {
     key_pool: Arc<dyn MemoryPool>,
     threads: usize,
     footers: usize,
+    segments: u64,
     /// `None` where the disk has no room for a directory: then the system's temporary one is used.
     spill: Option<PathBuf>,
     reserve: u64,
@@ -79,6 +80,7 @@ impl Resources {
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),
             threads: options.compaction_threads,
             footers: usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX),
+            segments: options.segment_cache_bytes.unwrap_or((memory as u64 / 64).clamp(256 << 20, 2 << 30)),
             spill: emptied(data_dir.path().join(SPILL))?,
             reserve,
         })
@@ -91,7 +93,7 @@ impl Resources {
                 memory_pool: Some(Arc::clone(&self.pool)),
                 key_pool: Some(Arc::clone(&self.key_pool)),
                 disk: DiskLimit::keep_free(self.reserve),
-                cache: ReadCache::new(self.footers),
+                cache: ReadCache::new(self.footers).with_segments(self.segments),
                 ..options.partitions
             },
             key_memory_bytes: self.keys,
@@ -129,6 +131,7 @@ impl Resources {
             compaction_mib = self.compaction >> 20,
             keys_mib = self.keys >> 20,
             footers_mib = self.footers >> 20,
+            segments_mib = self.segments >> 20,
             disk_reserve_mib = self.reserve >> 20,
             spill = %self.spill.as_deref().unwrap_or(Path::new("(temporary directory of the system)")).display(),
             "memory and disk"

@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn forks_and_stale_reads_are_found() {
-        let writers = vec![transaction(1, &[], &[(1, 1)]), transaction(2, &[], &[(2, 1)])];
+        let writers = [transaction(1, &[], &[(1, 1)]), transaction(2, &[], &[(2, 1)])];
         let last = [(1, seen(1, 1)), (2, seen(1, 2))];
         let one = transaction(3, &[(1, seen(1, 1)), (2, FIRST)], &[]);
         let other = transaction(4, &[(1, FIRST), (2, seen(1, 2))], &[]);

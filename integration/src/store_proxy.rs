@@ -60,7 +60,15 @@ impl StoreProxy {
     /// # Errors
     /// No port is free.
     pub async fn start(server: &str) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("listen")?;
+        Self::start_at(Ipv4Addr::LOCALHOST, server).await
+    }
+
+    /// The same for clients that reach this process at another address.
+    ///
+    /// # Errors
+    /// No port is free there.
+    pub async fn start_at(own: Ipv4Addr, server: &str) -> anyhow::Result<Self> {
+        let listener = TcpListener::bind((own, 0)).await.context("listen")?;
         let address = listener.local_addr()?;
         let shared = Arc::new(Shared {
             fault: Mutex::new(Fault::None),

@@ -185,6 +185,7 @@ impl Scheduler {
             options.local_files.clone().into(),
         ));
         let automatic = snapshots::automatic::run(node.clone(), engine.publisher().clone());
+        let automatic = futures::future::join(automatic, snapshots::journals::run(node.clone()));
         let stopped = stop.clone();
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(automatic).await;

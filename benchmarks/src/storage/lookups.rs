@@ -4,9 +4,7 @@ use super::peer::Done;
 use anyhow::{Context, ensure};
 use arrow::array::{AsArray, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
-use cayenne::{Partition, PartitionIdentity, PartitionOptions, ScanRequest, TableSettings, WriteMode};
-use datafusion::physical_plan::collect;
-use datafusion::prelude::SessionContext;
+use cayenne::{Partition, PartitionIdentity, PartitionOptions, TableSettings, WriteMode};
 use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -50,15 +48,14 @@ impl Numbers {
 
     /// Finds the rows one after the other; also the sum of their values.
     pub(super) async fn find(&self, keys: &[i64]) -> anyhow::Result<(Done, i64)> {
-        let context = SessionContext::new().task_ctx();
         let wanted = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, false)]));
-        let request = ScanRequest::default();
+
         let mut sum = 0;
         let start = std::time::Instant::now();
         for key in keys {
             let key_row =
                 RecordBatch::try_new(Arc::clone(&wanted), vec![Arc::new(Int64Array::from_iter_values([*key]))])?;
-            let found = collect(self.0.lookup(&key_row, &request).await?, Arc::clone(&context)).await?;
+            let found = self.0.get(&key_row).await?;
             let row = found.iter().find(|batch| batch.num_rows() == 1).with_context(|| format!("no row {key}"))?;
             ensure!(row.column(0).as_primitive::<Int64Type>().value(0) == *key, "another row than {key}");
             sum += row.column(1).as_primitive::<Int64Type>().value(0);

@@ -103,6 +103,9 @@ impl Partition {
         pick: impl Fn(&[FileFacts], TableFacts) -> Option<Pick>,
     ) -> Result<bool> {
         self.inner.check_writable()?;
+        if self.inner.tuning().follows {
+            return Ok(false);
+        }
         for _ in 0..ATTEMPTS {
             let pin = self.pin(None)?;
             let Some(chosen) = pick(&self.file_facts(&pin), self.table_facts()) else { return Ok(false) };

@@ -74,6 +74,8 @@ struct Entry {
     looked: Instant,
     /// Written to since.
     written: bool,
+    /// The last look left work undone.
+    behind: bool,
     /// Its turn has come, or is waited for.
     queued: bool,
 }
@@ -84,7 +86,7 @@ impl Entry {
             return None;
         }
         if self.written {
-            return Some(self.looked + SHORTEST_PAUSE);
+            return Some(if self.behind { self.looked } else { self.looked + SHORTEST_PAUSE });
         }
         let interval = self.partition.upgrade()?.tuning().compaction.interval?;
         Some(self.looked + interval)
@@ -132,6 +134,7 @@ impl CompactionRunner {
                 busy: Arc::default(),
                 looked: Instant::now(),
                 written: false,
+                behind: false,
                 queued: false,
             });
         }
@@ -263,6 +266,12 @@ async fn look_after(shared: Arc<Shared>) {
 /// Rewrites what is worth it, then makes indexes of what is left without, and has the index of keys know what is there.
 async fn look_after_one(partition: &Partition, shared: &Shared) -> Result<CompactionReport> {
     let report = partition.compact(&shared.resources).await;
+    // It was stopped by its limit and not by a lack of work: small writes would outrun a pass each second.
+    if report.as_ref().is_ok_and(|report| report.passes >= partition.tuning().compaction.max_levels.max(2) as u64)
+        && let Some(entry) = shared.partitions.lock().get_mut(&key(&partition.inner))
+    {
+        entry.behind = true;
+    }
     if let Err(error) = partition.build_indexes(&shared.resources).await {
         tracing::warn!(partition = %partition.inner.place, %error, "files are read in full until they have their indexes");
     }
@@ -283,10 +292,11 @@ async fn look_at(shared: Arc<Shared>, key: usize) {
         let free = Arc::clone(&entry.busy).try_lock_owned().ok();
         let Some((inner, busy)) = entry.partition.upgrade().zip(free) else {
             // It is being rewritten as a whole, or closed.
+            entry.behind = false;
             (entry.queued, entry.looked) = (false, Instant::now());
             return;
         };
-        (entry.running, entry.written) = (Some(handle), false);
+        (entry.running, entry.written, entry.behind) = (Some(handle), false, false);
         (Partition { inner }, busy, registration)
     };
     // On a task of its own, so that a panic ends here.

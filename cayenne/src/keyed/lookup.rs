@@ -32,6 +32,13 @@ impl Partition {
     /// [`Error::NoKey`](crate::Error::NoKey), [`Error::SchemaMismatch`](crate::Error::SchemaMismatch) and
     /// [`Error::NullInKey`](crate::Error::NullInKey); those of [`scan`](crate::scan).
     pub async fn lookup(&self, keys: &RecordBatch, request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+        let (pin, rows) = self.find_rows(keys).await?;
+        let files = files_of(&pin, rows.into_iter().flatten());
+        scan_files(&pin, &pin.view().schema, files, pin.files().len(), request)
+    }
+
+    /// The current version, and where in it the row of each distinct key is.
+    pub(super) async fn find_rows(&self, keys: &RecordBatch) -> Result<(PinnedVersion, Vec<Option<StoredRow>>)> {
         let inner = &self.inner;
         let keyed = inner.key()?;
         let columns = keyed.key_columns(&inner.place, &inner.schema(), keys)?;
@@ -48,7 +55,7 @@ impl Partition {
             }
             Some(wanted.keys().iter().map(|key| locate(&pin, indexed, key)).collect())
         });
-        let (pin, rows) = match known {
+        Ok(match known {
             Some(rows) => (pin, rows),
             None => {
                 let guard = keyed.begin_commit().await;
@@ -57,9 +64,7 @@ impl Partition {
                 let rows = find(keyed, &pin, &wanted).await?;
                 (pin, rows)
             }
-        };
-        let files = files_of(&pin, rows.into_iter().flatten());
-        scan_files(&pin, &pin.view().schema, files, pin.files().len(), request)
+        })
     }
 }
 

@@ -18,6 +18,7 @@
 //! * [`lookup`]: rows by key.
 
 pub(crate) mod carry;
+mod get;
 pub(crate) mod lookup;
 pub(crate) mod reader;
 pub(crate) mod resolve;

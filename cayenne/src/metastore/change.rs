@@ -4,7 +4,7 @@ use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
 use super::runs::insert_runs;
-use super::{Committed, FileRecord, Metastore, signed};
+use super::{Committed, FileRecord, Metastore, Storage, signed};
 use crate::deletion_vector::EncodedVector;
 use crate::error::{Error, Result};
 use crate::keys::key_set;
@@ -57,7 +57,8 @@ impl Metastore {
         let key_counts = write.summary.keys.map(|counts| key_counts_text(&counts));
         let deleted_keys = write.deleted_keys.map(key_set::encode);
         self.commit("record a staged write", |tx| {
-            tx.execute(
+            run(
+                tx,
                 "INSERT INTO writes
                     (write_id, mode, schema_id, rows, bytes, files, column_stats, sealed_ms, base_version, deleted_rows,
                      repeated_rows, key_rule, key_counts, deleted_keys)
@@ -80,13 +81,14 @@ impl Metastore {
                 ],
             )?;
             if let Some(over) = write.over.map(|over| over.to_string()) {
-                tx.execute("UPDATE files SET write_id = ?2 WHERE write_id = ?1", params![over, id])?;
-                tx.execute("DELETE FROM staged_deletes WHERE write_id = ?1", params![over])?;
-                tx.execute("DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![over])?;
+                run(tx, "UPDATE files SET write_id = ?2 WHERE write_id = ?1", params![over, id])?;
+                run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![over])?;
+                run(tx, "DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![over])?;
             }
             insert_files(tx, write.files, &file_stats)?;
-            let mut insert =
-                tx.prepare("INSERT INTO staged_deletes (write_id, file, positions, sha256) VALUES (?1, ?2, ?3, ?4)")?;
+            let mut insert = tx.prepare_cached(
+                "INSERT INTO staged_deletes (write_id, file, positions, sha256) VALUES (?1, ?2, ?3, ?4)",
+            )?;
             for (file, EncodedVector { bytes, sha256 }) in &deletes {
                 insert.execute(params![id, file, bytes, sha256.as_slice()])?;
             }
@@ -106,17 +108,17 @@ impl Metastore {
         self.commit("publish a version", |tx| {
             let id = write_id.to_string();
             let version = signed(change.view.version);
-            tx.execute(
+            run(tx,
                 "UPDATE writes SET version = ?2, deleted_keys = NULL, key_counts = coalesce(?3, key_counts) WHERE write_id = ?1",
                 params![id, version, counts.map(|counts| key_counts_text(&counts))],
             )?;
-            tx.execute("DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
+            run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
             apply(tx, change, &vectors)?;
-            tx.execute(
+            run(tx,
                 "UPDATE versions SET superseded_ms = ?2 WHERE version = ?1",
                 params![version - 1, signed(now_ms)],
             )?;
-            tx.execute(
+            run(tx,
                 "INSERT INTO versions (version, write_id, kind, schema_id, rows, bytes, published_ms, generation)
                  SELECT ?1, ?2, w.mode, ?7, ?3, ?4, ?5, ?6 FROM writes w WHERE w.write_id = ?2",
                 params![
@@ -140,7 +142,8 @@ impl Metastore {
         self.commit_durably("replace files", |tx| {
             insert_files(tx, files, &file_stats)?;
             apply(tx, change, &vectors)?;
-            tx.execute(
+            run(
+                tx,
                 "UPDATE versions SET generation = ?2, bytes = ?3 WHERE version = ?1",
                 params![signed(change.view.version), signed(change.view.generation), signed(change.view.summary.bytes)],
             )?;
@@ -151,7 +154,8 @@ impl Metastore {
     /// Records that a staged write has been checked against everything up to version `onto`, and what it does there.
     pub(crate) fn rebase(&mut self, write_id: Uuid, onto: u64, counts: Option<KeyCounts>) -> Result<Committed> {
         self.commit("rebase a staged write", |tx| {
-            tx.execute(
+            run(
+                tx,
                 "UPDATE writes SET base_version = ?2, key_counts = coalesce(?3, key_counts)
                  WHERE write_id = ?1 AND version IS NULL",
                 params![write_id.to_string(), signed(onto), counts.map(|counts| key_counts_text(&counts))],
@@ -164,14 +168,15 @@ impl Metastore {
     pub(crate) fn discard(&mut self, write_id: Uuid) -> Result<()> {
         self.commit_durably("discard a staged write", |tx| {
             let id = write_id.to_string();
-            tx.execute(
+            run(
+                tx,
                 "DELETE FROM lookup_runs
                  WHERE file IN (SELECT path FROM files WHERE write_id = ?1 AND added_generation IS NULL)",
                 params![id],
             )?;
-            tx.execute("DELETE FROM files WHERE write_id = ?1 AND added_generation IS NULL", params![id])?;
-            tx.execute("DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
-            tx.execute("DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![id])?;
+            run(tx, "DELETE FROM files WHERE write_id = ?1 AND added_generation IS NULL", params![id])?;
+            run(tx, "DELETE FROM staged_deletes WHERE write_id = ?1", params![id])?;
+            run(tx, "DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![id])?;
             Ok(())
         })
     }
@@ -180,15 +185,16 @@ impl Metastore {
     pub(crate) fn expire(&mut self, expired: &Expired<'_>) -> Result<()> {
         self.commit_durably("expire versions", |tx| {
             for version in expired.versions {
-                tx.execute("DELETE FROM versions WHERE version = ?1", params![signed(*version)])?;
+                run(tx, "DELETE FROM versions WHERE version = ?1", params![signed(*version)])?;
             }
             for file in &expired.files {
-                tx.execute("DELETE FROM deletion_vectors WHERE file = ?1", params![file])?;
-                tx.execute("DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
-                tx.execute("DELETE FROM files WHERE path = ?1", params![file])?;
+                run(tx, "DELETE FROM deletion_vectors WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM lookup_runs WHERE file = ?1", params![file])?;
+                run(tx, "DELETE FROM files WHERE path = ?1", params![file])?;
             }
             for (file, added) in &expired.vectors {
-                tx.execute(
+                run(
+                    tx,
                     "DELETE FROM deletion_vectors WHERE file = ?1 AND added_generation = ?2",
                     params![file, signed(*added)],
                 )?;
@@ -236,8 +242,13 @@ impl Metastore {
     }
 }
 
+/// Compiling a statement costs a small write more than running it.
+fn run(tx: &Transaction<'_>, sql: &str, parameters: impl rusqlite::Params) -> rusqlite::Result<usize> {
+    tx.prepare_cached(sql)?.execute(parameters)
+}
+
 fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -> rusqlite::Result<()> {
-    let mut insert = tx.prepare(
+    let mut insert = tx.prepare_cached(
         "INSERT INTO files (path, write_id, schema_id, rows, bytes, sha256, column_stats)
          VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     )?;
@@ -252,6 +263,9 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
             stats
         ])?;
         insert_runs(tx, &file.path, &file.runs)?;
+        if let Storage::NewInTail(bytes) = &file.storage {
+            run(tx, "INSERT INTO tail (path, content) VALUES (?1, ?2)", params![file.path, bytes.as_ref()])?;
+        }
     }
     Ok(())
 }
@@ -259,22 +273,22 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
 /// Stamps files and deletion vectors with the generation of a change.
 fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[EncodedVector]) -> rusqlite::Result<()> {
     let generation = signed(change.view.generation);
-    let mut end_vector = tx.prepare(
+    let mut end_vector = tx.prepare_cached(
         "UPDATE deletion_vectors SET removed_generation = ?2 WHERE file = ?1 AND removed_generation IS NULL",
     )?;
-    let mut remove = tx.prepare("UPDATE files SET removed_generation = ?2 WHERE path = ?1")?;
+    let mut remove = tx.prepare_cached("UPDATE files SET removed_generation = ?2 WHERE path = ?1")?;
     for file in &change.removed {
         end_vector.execute(params![file.name, generation])?;
         remove.execute(params![file.name, generation])?;
     }
-    let mut add = tx.prepare("UPDATE files SET added_generation = ?2, sequence = ?3 WHERE path = ?1")?;
+    let mut add = tx.prepare_cached("UPDATE files SET added_generation = ?2, sequence = ?3 WHERE path = ?1")?;
     for file in &change.added {
         add.execute(params![file.name, generation, signed(change.sequence)])?;
     }
-    let mut add_vector = tx.prepare(
+    let mut add_vector = tx.prepare_cached(
         "INSERT INTO deletion_vectors (file, added_generation, rows, positions, sha256) VALUES (?1, ?2, ?3, ?4, ?5)",
     )?;
-    let mut count = tx.prepare("UPDATE files SET deleted_rows = ?2 WHERE path = ?1")?;
+    let mut count = tx.prepare_cached("UPDATE files SET deleted_rows = ?2 WHERE path = ?1")?;
     for ((file, vector), encoded) in change.vectors.iter().zip(vectors) {
         end_vector.execute(params![file.name, generation])?;
         let rows = signed(vector.rows());

@@ -3,7 +3,7 @@
 use rusqlite::{Connection, TransactionBehavior};
 
 /// The format that this build writes.
-pub(super) const FORMAT: i64 = 2;
+pub(super) const FORMAT: i64 = 3;
 /// The oldest format that is converted.
 const OLDEST: i64 = 1;
 
@@ -75,6 +75,11 @@ CREATE TABLE staged_deletes (
 ) WITHOUT ROWID;
 ";
 
+/// What format 3 added: the bytes of the data files of the tail.
+pub(super) const TAIL: &str = "
+CREATE TABLE tail (path TEXT PRIMARY KEY REFERENCES files (path) ON DELETE CASCADE, content BLOB NOT NULL);
+";
+
 /// Runs of secondary indexes. Without them everything is read right, so an older build may ignore them, and the format is the same.
 pub(super) const RUNS: &str = "
 CREATE TABLE IF NOT EXISTS lookup_runs (
@@ -111,11 +116,14 @@ pub(super) fn convertible(format: i64) -> bool {
     (OLDEST..FORMAT).contains(&format)
 }
 
-/// Makes a metastore of format 1 a current one, in one transaction.
-pub(super) fn convert(connection: &mut Connection) -> rusqlite::Result<()> {
+/// Makes a metastore of an older format a current one, in one transaction.
+pub(super) fn convert(connection: &mut Connection, from: i64) -> rusqlite::Result<()> {
     let tx = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    tx.execute_batch(FROM_1)?;
-    tx.execute_batch(DELETE_TABLES)?;
+    if from < 2 {
+        tx.execute_batch(FROM_1)?;
+        tx.execute_batch(DELETE_TABLES)?;
+    }
+    tx.execute_batch(TAIL)?;
     tx.execute("UPDATE settings SET value = ?1 WHERE key = 'format'", [FORMAT])?;
     tx.commit()
 }

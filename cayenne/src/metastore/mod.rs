@@ -42,6 +42,20 @@ use schemas::encode_schema;
 pub(crate) use schemas::{decode_defaults, decode_schema};
 pub(crate) use sync_group::{Committed, SyncGroup};
 
+/// Statements that stay compiled: those of a write's whole life.
+const CACHED_STATEMENTS: usize = 32;
+
+/// Where the bytes of a data file are.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Storage {
+    /// In a file of its name.
+    File,
+    /// In the metastore.
+    Tail,
+    /// Here, on their way into the metastore.
+    NewInTail(bytes::Bytes),
+}
+
 /// A data file as the metastore knows it.
 #[derive(Debug, Clone)]
 pub(crate) struct FileRecord {
@@ -50,6 +64,7 @@ pub(crate) struct FileRecord {
     /// Relative to the partition directory.
     pub(crate) path: String,
     pub(crate) sha256: [u8; 32],
+    pub(crate) storage: Storage,
     /// Of all rows that the file holds.
     pub(crate) summary: DataSummary,
     pub(crate) added: Option<u64>,
@@ -156,6 +171,7 @@ impl Metastore {
         let tx = connection.transaction().map_err(failed)?;
         tx.execute_batch(format::TABLES).map_err(failed)?;
         tx.execute_batch(format::DELETE_TABLES).map_err(failed)?;
+        tx.execute_batch(format::TAIL).map_err(failed)?;
         {
             let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)").map_err(failed)?;
             set.execute(params!["format", FORMAT]).map_err(failed)?;
@@ -202,7 +218,7 @@ impl Metastore {
         let format: i64 = setting(&connection, "format").map_err(failed("read the format"))?;
         if format::convertible(format) && !read_only {
             convert()?;
-            format::convert(&mut connection).map_err(failed("convert an older format"))?;
+            format::convert(&mut connection, format).map_err(failed("convert an older format"))?;
             tracing::info!(path = %dir.display(), from = format, to = FORMAT, "converted the metastore");
         } else if format != FORMAT {
             return Err(Error::Format { path: dir.to_path_buf(), found: format, supported: FORMAT });
@@ -283,7 +299,8 @@ fn connect(dir: &Path, read_only: bool, exclusive: bool) -> rusqlite::Result<Con
     let access = if read_only { OpenFlags::SQLITE_OPEN_READ_ONLY } else { OpenFlags::SQLITE_OPEN_READ_WRITE };
     let flags = access | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let connection = Connection::open_with_flags(dir.join(layout::METASTORE), flags)?;
-    connection.busy_timeout(Duration::from_secs(10))?;
+    connection.busy_timeout(Duration::from_secs(30))?;
+    connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
     if exclusive {
         connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
     }

@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use rusqlite::OptionalExtension;
 use uuid::Uuid;
 
-use super::{FileRecord, Loaded, Metastore, StagedDelete, VectorRecord, VersionRecord, WriteRecord, unsigned};
+use super::{FileRecord, Loaded, Metastore, StagedDelete, Storage, VectorRecord, VersionRecord, WriteRecord, unsigned};
 use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::keys::encoder::KeyEncoding;
@@ -41,7 +42,7 @@ impl Metastore {
             .connection
             .prepare(
                 "SELECT path, write_id, rows, bytes, sha256, column_stats, added_generation, removed_generation,
-                        sequence, deleted_rows, schema_id
+                        sequence, deleted_rows, schema_id, path IN (SELECT path FROM tail)
                  FROM files ORDER BY file_id",
             )
             .map_err(self.failed("read files"))?;
@@ -157,6 +158,7 @@ impl Metastore {
                 schema_id: row.get(10)?,
                 path: row.get(0)?,
                 sha256: [0; 32],
+                storage: if row.get(11)? { Storage::Tail } else { Storage::File },
                 summary: DataSummary {
                     rows: unsigned(row.get(2)?),
                     deleted_rows: 0,
@@ -194,7 +196,7 @@ impl Metastore {
         type Raw = (String, String, i64, [i64; 6], Vec<u8>, i64, Option<i64>, [Option<String>; 2], Option<Vec<u8>>);
         let raw: Vec<Raw> = self
             .connection
-            .prepare(sql)
+            .prepare_cached(sql)
             .and_then(|mut statement| {
                 statement
                     .query_map(parameters, |row| {
@@ -255,6 +257,12 @@ impl Metastore {
                 })
             })
             .collect()
+    }
+
+    /// The bytes of a data file of the tail.
+    pub(crate) fn tail_file(&self, path: &str) -> Result<Option<Vec<u8>>> {
+        let found = self.connection.query_row("SELECT content FROM tail WHERE path = ?1", [path], |row| row.get(0));
+        found.optional().map_err(self.failed("read the tail"))
     }
 
     /// Whether a data file is recorded.

@@ -83,14 +83,12 @@ impl Metastore {
         Ok(exported)
     }
 
-    /// A write that is staged, at a partition whose current version and its number of files are given and where all of `staged`
-    /// are staged. `None` if it is not.
+    /// A write that is staged, at a partition whose current version is given. `None` if it is not.
     pub(crate) fn export_staged(
         &self,
         identity: &PartitionIdentity,
         write_id: Uuid,
-        (version, version_files): (u64, u64),
-        staged: Vec<Uuid>,
+        version: u64,
     ) -> Result<Option<StagedManifest>> {
         let Some(record) = self.write(write_id)?.filter(|record| record.version.is_none()) else { return Ok(None) };
         let id = write_id.to_string();
@@ -128,14 +126,12 @@ impl Metastore {
             partition: identity.partition.clone(),
             partition_id: identity.partition_id,
             version,
-            version_files,
             version_write: published_by.map(|id| self.parse_id(&id)).transpose()?,
             schema,
             write,
             deleted_keys: record.deleted_keys.map(Blob),
             deletes,
             files: self.export_files(EXPORT_STAGED, &id)?,
-            staged,
         }))
     }
 
@@ -285,6 +281,7 @@ impl Metastore {
 fn fill(tx: &Transaction<'_>, manifest: &PartitionManifest) -> rusqlite::Result<()> {
     tx.execute_batch(format::TABLES)?;
     tx.execute_batch(format::DELETE_TABLES)?;
+    tx.execute_batch(format::TAIL)?;
     let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)")?;
     set.execute(params!["format", FORMAT])?;
     set.execute(params!["table", manifest.table])?;

@@ -9,8 +9,9 @@
 //! * [`evolve`]: reads files of older schemas as if they had today's columns, [`mixed`] partitions that store them differently;
 //! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
 //! * [`row_ids`]: names the rows, for those who want to delete some;
-//! * [`source`]: the file source that shows all of this in `EXPLAIN`.
+//! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`.
 
+mod cached;
 pub(crate) mod convert;
 pub(crate) mod evolve;
 pub(crate) mod mixed;
@@ -19,6 +20,7 @@ pub(crate) mod reader;
 pub(crate) mod row_ids;
 pub(crate) mod source;
 pub(crate) mod split;
+mod zones;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -79,6 +81,8 @@ pub struct ScanRequest {
     pub in_order: bool,
     /// Read only these data files of the pinned versions; `None` for all.
     pub files: Option<Arc<HashSet<Uuid>>>,
+    /// Count the zones that are skipped, for the plan's metrics. Zone maps are read twice then.
+    pub count_zones: bool,
 }
 
 impl Default for ScanRequest {
@@ -91,6 +95,7 @@ impl Default for ScanRequest {
             row_ids: false,
             in_order: false,
             files: None,
+            count_zones: false,
         }
     }
 }
@@ -141,7 +146,15 @@ fn scan_narrowed(
     let by_key: Option<u64> = files.iter().map(PinnedFile::selected_rows).sum();
     let (files, lookup) = narrow(files, &predicates.exact, table)?;
     let rows_by_key = by_key.filter(|rows| *rows > 0);
-    let pruning = Pruning { total, pruned: total - files.len(), rows_by_key, key, stored, lookup };
+    let pruning = Pruning {
+        total,
+        pruned: total - files.len(),
+        rows_by_key,
+        key,
+        stored,
+        lookup,
+        count_zones: request.count_zones,
+    };
     // Rows that are missing here would make a wrong answer about the table.
     let partial = pruning.pruned > 0 || files.iter().any(|file| file.selected_rows().is_some());
 
@@ -152,6 +165,10 @@ fn scan_narrowed(
     let bytes_read = MetricBuilder::new(vortex.metrics()).global_counter("bytes_read");
     let reads = MetricBuilder::new(vortex.metrics()).global_counter("reads");
     let vortex = vortex.with_vortex_reader_factory(Arc::new(LocalReaderFactory { bytes_read, reads }));
+    let vortex = match pin.inner().tuning().scan_concurrency {
+        Some(splits) => vortex.with_scan_concurrency(splits.get()),
+        None => vortex,
+    };
     let vortex: Arc<dyn FileSource> = Arc::new(vortex);
     let vortex = if request.in_order { in_order(&vortex)? } else { vortex };
     let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning));

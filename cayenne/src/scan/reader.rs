@@ -24,10 +24,12 @@ use vortex::session::VortexSession;
 use vortex_datafusion::VortexAccessPlan;
 use vortex_datafusion::reader::VortexReaderFactory;
 
+use super::cached::CachedReads;
 use crate::error::{Error, Result};
 use crate::pin::PinnedVersion;
 use crate::row_id;
 use crate::state::VisibleFile;
+use crate::tail::TailReader;
 
 /// A data file and the pin that keeps it. Travels inside the plan.
 #[derive(Debug, Clone)]
@@ -46,6 +48,19 @@ impl PinnedFile {
     /// Rows of a file by their positions.
     pub(crate) fn rows(pin: &PinnedVersion, entry: &VisibleFile, positions: RoaringTreemap) -> Self {
         Self { pin: pin.clone(), entry: entry.clone(), only: Some(Arc::new(positions)) }
+    }
+
+    /// Its bytes, wherever they are.
+    pub(crate) fn reader(&self, session: &VortexSession) -> Result<Arc<dyn VortexReadAt>> {
+        let (inner, file) = (self.pin.inner(), &self.entry.file);
+        if file.in_tail {
+            return Ok(Arc::new(TailReader { partition: self.pin.partition(), file: Arc::clone(file) }));
+        }
+        // A file that was cut short or replaced behind our back must not look like one with fewer rows.
+        let modified = inner.check_length(file)?;
+        let reader = FileReadAt::open_with_allocator(&file.path, session.handle(), session.allocator())
+            .map_err(|source| crate::data_file_writer::vortex_error(inner, "open", &file.name, source))?;
+        Ok(Arc::new(CachedReads { reader, cache: Arc::clone(inner.options.cache.segments()), file: file.id, modified }))
     }
 
     /// How many rows are read, if they are known by their positions.
@@ -146,16 +161,7 @@ impl VortexReaderFactory for LocalReaderFactory {
         let Some(pinned) = file.extension::<PinnedFile>() else {
             return Err(DataFusionError::Internal(format!("file '{}' does not come from a partition", file.path())));
         };
-        let inner = pinned.pin.inner();
-        // A file that was cut short or replaced behind our back must not look like one with fewer rows.
-        inner.check_length(&pinned.entry.file)?;
-        let reader = FileReadAt::open_with_allocator(&pinned.entry.file.path, session.handle(), session.allocator())
-            .map_err(|source| Error::Vortex {
-                place: Arc::clone(&inner.place),
-                action: "open",
-                file: pinned.entry.file.name.clone(),
-                source: Box::new(source),
-            })?;
+        let reader = pinned.reader(session)?;
         Ok(Arc::new(CountedReads { reader, bytes: self.bytes_read.clone(), reads: self.reads.clone() }))
     }
 }

@@ -20,6 +20,7 @@ use futures::{FutureExt, StreamExt, stream};
 use object_store::ObjectStore;
 
 use super::reader::PinnedFile;
+use super::zones::ZoneCounter;
 use crate::keyed::lookup::KeyFacts;
 use crate::lookup_index::narrow::LookupFacts;
 use crate::verify::verify_file;
@@ -37,6 +38,8 @@ pub(crate) struct Pruning {
     pub(crate) stored: Stored,
     /// What an index did, in tables that have some.
     pub(crate) lookup: Option<LookupFacts>,
+    /// Zones are counted while files are read.
+    pub(crate) count_zones: bool,
 }
 
 /// What the files of a scan hold, and how much of it was ruled out before anything was read.
@@ -60,6 +63,7 @@ pub(crate) struct Stored {
 /// | `rows_total`, `rows_pruned` | their rows |
 /// | `rows_deleted` | rows of the other files that are deleted, and left out by position |
 /// | `bytes_total`, `bytes_read` | of the other files, and what was read of them: zones and columns that nobody needs are not |
+/// | `zones_total`, `zones_pruned`, `zone_rows_pruned` | on request: zones of the other files, those that zone maps excluded, and their rows |
 /// | `reads` | in how many pieces |
 /// | `key_lookup(exact)`, `…(filter)`, `…(none)` | partitions in which the index of the primary key knew the rows, knew files in which they may be, or knew nothing of the version |
 /// | `rows_by_key` | rows that it named |
@@ -75,7 +79,7 @@ pub(crate) struct CayenneSource {
 
 impl CayenneSource {
     pub(crate) fn new(vortex: Arc<dyn FileSource>, pruning: Pruning) -> Self {
-        let Pruning { total, pruned, rows_by_key, key, stored, ref lookup } = pruning;
+        let Pruning { total, pruned, rows_by_key, key, stored, ref lookup, .. } = pruning;
         let number = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
         for (name, count) in [
             ("files_total", total),
@@ -189,7 +193,10 @@ impl FileSource for CayenneSource {
         stream: usize,
     ) -> DFResult<Arc<dyn FileOpener>> {
         let vortex = self.vortex.create_file_opener(object_store, config, stream)?;
-        let vortex: Arc<dyn FileOpener> = Arc::new(DamageFinder(vortex));
+        let mut vortex: Arc<dyn FileOpener> = Arc::new(DamageFinder(vortex));
+        if self.pruning.count_zones {
+            vortex = Arc::new(ZoneCounter::new(vortex, self, stream));
+        }
         let Some(predicate) = self.vortex.filter() else {
             return Ok(vortex);
         };

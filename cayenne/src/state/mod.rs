@@ -16,7 +16,7 @@ use crate::keys::encoder::KeyEncoding;
 use crate::keys::store::KeyStore;
 use crate::keys::write_keys::{KeyRule, WriteKeys};
 use crate::layout;
-use crate::metastore::{FileRecord, Loaded, WriteRecord};
+use crate::metastore::{FileRecord, Loaded, Storage, WriteRecord};
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
 use crate::stats::{DataSummary, KeyCounts, WriteSummary};
@@ -31,6 +31,8 @@ pub(crate) struct DataFile {
     /// Relative to the partition directory.
     pub(crate) name: String,
     pub(crate) path: PathBuf,
+    /// Its bytes are not at that path, but in the metastore.
+    pub(crate) in_tail: bool,
     pub(crate) sha256: [u8; 32],
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
@@ -47,6 +49,7 @@ impl DataFile {
             id: layout::file_id(&record.path)?,
             name: record.path.clone(),
             path: dir.join(&record.path),
+            in_tail: record.storage != Storage::File,
             sha256: record.sha256,
             summary: record.summary.clone(),
             statistics: Arc::new(record.summary.statistics()),
@@ -413,7 +416,11 @@ impl State {
         }
         let mut needed: Vec<u64> = self.versions.values().map(|entry| entry.generation).collect();
         needed.extend(self.pins.keys().map(|(_, generation)| *generation));
-        let is_needed = |lifetime: Lifetime| needed.iter().any(|generation| lifetime.covers(*generation));
+        needed.sort_unstable();
+        let is_needed = |lifetime: Lifetime| {
+            let first = needed.partition_point(|generation| *generation < lifetime.added);
+            needed.get(first).is_some_and(|generation| lifetime.covers(*generation))
+        };
         self.files.retain_mut(|entry| {
             if !is_needed(entry.lifetime) {
                 expendable.files.push(Arc::clone(&entry.file));

@@ -13,7 +13,7 @@ use super::fetch::Fetch;
 use super::install::InstallOptions;
 use super::manifest::{ManifestFile, PartitionManifest};
 use super::source::FileSource;
-use super::staged::{StagedManifest, data_files, own_schema, record_of};
+use super::staged::{data_files, own_schema, record_of};
 use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
@@ -42,35 +42,36 @@ impl Partition {
         Ok(Alignment { partition: self.clone(), here: HashSet::new(), created })
     }
 
-    /// How many data files the current version has.
-    pub fn file_count(&self) -> usize {
-        self.inner.state.lock().current().files.len()
+    /// Whether this partition has replaced a file that the primary, whose manifest of the current version this is, still has. Then
+    /// it cannot follow that one, and is to be copied anew.
+    pub fn has_diverged_from(&self, manifest: &PartitionManifest) -> bool {
+        let state = self.inner.state.lock();
+        let visible: HashSet<Uuid> = state.current().files.iter().map(|entry| entry.file.id).collect();
+        let replaced = |file: &ManifestFile| !visible.contains(&file.id) && state.file(file.id).is_some();
+        state.current().version == manifest.version && manifest.files.iter().any(replaced)
     }
 
-    /// Forgets those writes `among` the ones that are staged here that are not staged at the partition that this one is a
-    /// replica of, as its manifest says, which was made **after** `among` was looked up. At the same version that means that they
-    /// were discarded there; at another one nothing is known. Answers which.
-    ///
-    /// # Errors
-    /// As [`discard`](Self::discard).
-    pub async fn discard_others(&self, among: &[Uuid], source: &StagedManifest) -> Result<Vec<Uuid>> {
-        if self.version() != source.version {
-            return Ok(Vec::new());
+    /// Staged writes that delete rows of files which the primary, whose manifest of the current version this is, has rewritten. It
+    /// does that to no file that a write of its own counts on: so these were discarded there, and only stand in the way here.
+    pub fn writes_outlived_by(&self, manifest: &PartitionManifest) -> Vec<Uuid> {
+        let state = self.inner.state.lock();
+        if state.current().version != manifest.version {
+            return Vec::new();
         }
-        let others: Vec<Uuid> = among.iter().filter(|id| !source.staged.contains(*id)).copied().collect();
-        for id in &others {
-            self.discard(*id).await?;
+        let mut going: HashSet<Uuid> = state.current().files.iter().map(|entry| entry.file.id).collect();
+        for file in &manifest.files {
+            going.remove(&file.id);
         }
-        Ok(others)
+        let outlived = state.staged().iter().filter(|(_, write)| write.deletes.keys().any(|file| going.contains(file)));
+        outlived.map(|(id, _)| *id).collect()
     }
 }
 
 impl Alignment {
-    /// Brings the files of a version here that are not here yet.
+    /// Brings the files of a version here that are not here yet. The partition may be at a later one.
     ///
     /// # Errors
     /// [`Error::CopyFailed`] and [`Error::CopyDamaged`], which name the file; [`Error::NoRoomForCopy`]; of the disk.
-    /// [`Error::FilesChanged`] when a file was part of this partition once and is not any more.
     pub async fn fetch(
         &mut self,
         manifest: &PartitionManifest,
@@ -78,19 +79,9 @@ impl Alignment {
         options: &InstallOptions,
     ) -> Result<()> {
         let inner = &self.partition.inner;
-        let mut wanted: Vec<ManifestFile> = Vec::new();
-        {
-            let state = inner.state.lock();
-            let visible: HashSet<Uuid> = state.current().files.iter().map(|entry| entry.file.id).collect();
-            for file in
-                manifest.files.iter().filter(|file| !visible.contains(&file.id) && !self.here.contains(&file.id))
-            {
-                if state.file(file.id).is_some() {
-                    return Err(changed(inner, format!("data file '{}' was replaced here before", file.name())));
-                }
-                wanted.push(file.clone());
-            }
-        }
+        let known: HashSet<Uuid> = inner.state.lock().all_files().iter().map(|file| file.id).collect();
+        let new = manifest.files.iter().filter(|file| !known.contains(&file.id) && !self.here.contains(&file.id));
+        let wanted: Vec<ManifestFile> = new.cloned().collect();
         for file in &wanted {
             self.created.add(file.name());
         }
@@ -109,15 +100,16 @@ impl Alignment {
     /// [`Error::FilesChanged`] when this partition is at another version, when a staged write deletes rows of a file that would
     /// go, or when the rows are not the same after all; [`Error::ManifestDamaged`]; of the disk. Nothing has changed then.
     pub async fn commit(self, manifest: &PartitionManifest) -> Result<()> {
-        let Self { partition, created, .. } = self;
+        let Self { partition, created, here } = self;
         let keyed = partition.inner.keyed.clone();
         let guard = match &keyed {
             Some(keyed) => Some(keyed.begin_commit().await),
             None => None,
         };
         let manifest = manifest.clone();
-        let guard =
-            partition.blocking("aligning files", move |inner| swap(inner, &manifest, created).map(|()| guard)).await?;
+        let guard = partition
+            .blocking("aligning files", move |inner| swap(inner, &manifest, &here, created).map(|()| guard))
+            .await?;
         // Not needed for what was asked: who needs the index takes in what it does not know.
         if let (Some(keyed), Some(guard)) = (keyed, guard) {
             let covered = match partition.pin(None) {
@@ -164,7 +156,12 @@ fn added(
     Ok((records, files))
 }
 
-fn swap(inner: &Arc<Inner>, manifest: &PartitionManifest, mut created: CreatedFiles) -> Result<()> {
+fn swap(
+    inner: &Arc<Inner>,
+    manifest: &PartitionManifest,
+    fetched: &HashSet<Uuid>,
+    mut created: CreatedFiles,
+) -> Result<()> {
     manifest.check()?;
     let mut deleted = Deletes::new();
     for file in &manifest.files {
@@ -175,6 +172,9 @@ fn swap(inner: &Arc<Inner>, manifest: &PartitionManifest, mut created: CreatedFi
     }
     let visible = inner.state.lock().current().files.iter().map(|entry| entry.file.id).collect();
     let (records, files) = added(inner, manifest, &visible)?;
+    if let Some(file) = files.iter().find(|file| !fetched.contains(&file.id)) {
+        return Err(changed(inner, format!("data file '{}' was replaced here before", file.name)));
+    }
     inner.step(Step::SyncDirectory)?;
     if !records.is_empty() {
         layout::sync_directory(&inner.dir.join(layout::FILES))?;

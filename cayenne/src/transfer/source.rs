@@ -5,13 +5,16 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::manifest::ManifestFile;
+use crate::partition::Partition;
 use crate::pin::PinnedVersion;
+use crate::state::DataFile;
+use crate::tail::TailReader;
 
 /// Gives the bytes of the data files of a manifest. What it gives is verified by whoever asks.
 #[async_trait]
@@ -28,20 +31,26 @@ pub trait FileSource: Debug + Send + Sync {
 impl FileSource for PinnedVersion {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
         let known = self.files().iter().find(|known| known.file.id == file.id);
-        let Some(path) = known.map(|known| known.file.path.clone()) else {
+        let Some(known) = known.map(|known| Arc::clone(&known.file)) else {
             let message = format!("data file '{}' is not part of version {}", file.name(), self.version());
             return Err(io::Error::new(io::ErrorKind::NotFound, message));
         };
-        read_file(path, range).await
+        read_file(self.partition(), known, range).await
     }
 }
 
-/// Bytes of a file on this disk.
-pub(super) async fn read_file(path: PathBuf, range: Range<u64>) -> io::Result<Bytes> {
+/// Bytes of a data file of a partition.
+pub(super) async fn read_file(partition: Partition, file: Arc<DataFile>, range: Range<u64>) -> io::Result<Bytes> {
     let length = usize::try_from(range.end.saturating_sub(range.start)).map_err(io::Error::other)?;
+    if file.in_tail {
+        let whole = TailReader { partition, file }.bytes().await?;
+        let start = usize::try_from(range.start).map_err(io::Error::other)?;
+        let wanted = whole.as_slice().get(start..).and_then(|rest| rest.get(..length));
+        return wanted.map(Bytes::copy_from_slice).ok_or_else(|| io::ErrorKind::UnexpectedEof.into());
+    }
     let read = move || -> io::Result<Bytes> {
         let mut bytes = vec![0; length];
-        File::open(path)?.read_exact_at(&mut bytes, range.start)?;
+        File::open(&file.path)?.read_exact_at(&mut bytes, range.start)?;
         Ok(Bytes::from(bytes))
     };
     tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?

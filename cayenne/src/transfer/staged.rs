@@ -27,7 +27,7 @@ use crate::file_set::{CreatedFiles, FinishedFiles};
 use crate::keys::key_set;
 use crate::keys::write_keys::KeyRule;
 use crate::layout;
-use crate::metastore::{FileRecord, Schemas, decode_defaults, decode_schema};
+use crate::metastore::{FileRecord, Schemas, Storage, decode_defaults, decode_schema};
 use crate::options::WriteMode;
 use crate::partition::{Inner, Partition};
 use crate::schema::TableSchema;
@@ -50,8 +50,7 @@ pub struct StagedManifest {
     pub version: u64,
     /// The write that made it.
     pub version_write: Option<Uuid>,
-    /// Its data files.
-    pub version_files: u64,
+
     /// The schema of its rows.
     pub schema: ManifestSchema,
     /// The write.
@@ -63,8 +62,6 @@ pub struct StagedManifest {
     pub deletes: Vec<StagedVector>,
     /// Its data files.
     pub files: Vec<ManifestFile>,
-    /// All writes that are staged at the source, this one included.
-    pub staged: Vec<Uuid>,
 }
 
 /// Rows of a file that a staged write deletes.
@@ -109,6 +106,7 @@ impl StagedManifest {
 /// The data files of a staged write, for as long as it is not discarded.
 #[derive(Debug)]
 pub struct StagedFiles {
+    partition: Partition,
     files: BTreeMap<Uuid, Arc<DataFile>>,
 }
 
@@ -119,7 +117,7 @@ impl FileSource for StagedFiles {
             let message = format!("data file '{}' is not part of the write", file.name());
             return Err(io::Error::new(io::ErrorKind::NotFound, message));
         };
-        read_file(known.path.clone(), range).await
+        read_file(self.partition.clone(), Arc::clone(known), range).await
     }
 }
 
@@ -132,16 +130,15 @@ impl Partition {
         let export = move |inner: &Arc<Inner>| {
             let metastore = inner.metastore.lock();
             // Nothing is published or staged while the metastore is locked.
-            let (current, staged, files) = {
+            let (current, files) = {
                 let state = inner.state.lock();
                 let files = state.staged().get(&write_id).map(|write| write.files.clone()).unwrap_or_default();
-                let current = (state.current().version, state.current().files.len() as u64);
-                (current, state.staged().keys().copied().collect(), files)
+                (state.current().version, files)
             };
-            let manifest = metastore.export_staged(&inner.identity, write_id, current, staged)?;
+            let manifest = metastore.export_staged(&inner.identity, write_id, current)?;
             let unknown = || Error::UnknownWrite { place: Arc::clone(&inner.place), write_id };
             let files = files.into_iter().map(|file| (file.id, file)).collect();
-            Ok((manifest.ok_or_else(unknown)?, StagedFiles { files }))
+            Ok((manifest.ok_or_else(unknown)?, StagedFiles { partition: Self { inner: Arc::clone(inner) }, files }))
         };
         self.blocking("exporting a staged write", export).await
     }
@@ -285,6 +282,7 @@ pub(super) fn record_of(
         schema_id: schema.id,
         path: file.name(),
         sha256: file.sha256.0,
+        storage: Storage::File,
         summary: DataSummary { rows: file.rows, deleted_rows: 0, bytes: file.bytes, files: 1, columns },
         added: None,
         removed: None,

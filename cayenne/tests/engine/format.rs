@@ -63,6 +63,7 @@ pub fn make_format_1(dir: &Path) {
                  FROM new_writes;
              INSERT INTO files SELECT file_id, path, write_id, schema_id, rows, bytes, sha256, column_stats,
                  added_generation, removed_generation FROM new_files;
+             DROP TABLE tail;
              DROP TABLE new_files;
              DROP TABLE new_writes;
              DROP TABLE new_versions;
@@ -110,5 +111,5 @@ async fn a_format_to_come_is_refused() {
     connection.execute("UPDATE settings SET value = 99 WHERE key = 'format'", []).unwrap();
     drop(connection);
     let refused = Partition::open(dir.path(), PartitionOptions::default());
-    assert!(matches!(refused, Err(Error::Format { found: 99, supported: 2, .. })), "{refused:?}");
+    assert!(matches!(refused, Err(Error::Format { found: 99, supported: 3, .. })), "{refused:?}");
 }

@@ -45,8 +45,19 @@ pub fn create(dir: &Path, schema: SchemaRef) -> Partition {
 }
 
 pub async fn stage(partition: &Partition, mode: WriteMode, batches: &[RecordBatch]) -> cayenne::Result<Uuid> {
+    stage_with(partition, mode, batches, 0).await
+}
+
+/// Into the tail, if the rows have no more than so many bytes.
+pub async fn stage_with(
+    partition: &Partition,
+    mode: WriteMode,
+    batches: &[RecordBatch],
+    tail_bytes: u64,
+) -> cayenne::Result<Uuid> {
     let write_id = Uuid::new_v4();
-    let mut writer = partition.begin_write(write_id, mode).await?;
+    let mut writer =
+        partition.begin_write_with(write_id, mode, WriteOptions { tail_bytes, ..WriteOptions::default() }).await?;
     for batch in batches {
         writer.write(batch.clone()).await?;
     }

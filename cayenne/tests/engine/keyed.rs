@@ -201,8 +201,11 @@ pub async fn values(partition: &Partition) -> Vec<(i64, i64)> {
 
 pub async fn found(partition: &Partition, list: &[(i64, &'static str)]) -> Vec<Row> {
     let plan = partition.lookup(&keys(list), &ScanRequest::default()).await.unwrap();
+    let mut direct = decode(&partition.get(&keys(list)).await.unwrap());
+    direct.sort_unstable();
     let mut list = decode(&run(plan).await);
     list.sort_unstable();
+    assert_eq!(direct, list, "with a plan and without");
     list
 }
 

@@ -278,7 +278,9 @@ impl World {
 
     async fn stage(&mut self, write: &Pending) -> cayenne::Result<KeyCounts> {
         let partition = self.partition();
-        let options = WriteOptions { key_rule: Some(write.rule), ..WriteOptions::default() };
+        // Every other version goes to the tail, if it is small.
+        let tail_bytes = partition.version() % 2 * 4096;
+        let options = WriteOptions { key_rule: Some(write.rule), tail_bytes, ..WriteOptions::default() };
         let mut writer = partition.begin_write_with(write.id, write.mode, options).await?;
         if !write.deleted.is_empty() {
             let request = ScanRequest { row_ids: true, ..ScanRequest::default() };

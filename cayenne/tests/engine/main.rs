@@ -26,6 +26,7 @@ mod replicas;
 mod resources;
 mod roundtrip;
 mod small_writes;
+mod tail;
 mod transactions;
 mod transfer;
 mod types;

@@ -130,13 +130,11 @@ async fn an_alignment_takes_over_nothing_but_the_same_rows() {
     rewrite_all(&one).await.unwrap();
     let held = align(&one, &other).await.unwrap_err().to_string();
     assert!(held.contains("a staged write deletes rows"), "{held}");
-    let later = stage(&one, WriteMode::Append, &[numbers(0, 1)]).await.unwrap();
-    let (now, _) = one.export_staged(later).await.unwrap();
-    let elsewhere = StagedManifest { version: 2, ..now.clone() };
-    let none = other.discard_others(&[staged], &elsewhere).await.unwrap();
-    assert!(none.is_empty(), "of another version nothing is known");
-    assert_eq!(other.discard_others(&[staged, later], &now).await.unwrap(), [staged]);
-    one.discard(later).await.unwrap();
+    let mut now = one.pin(None).unwrap().export().await.unwrap();
+    assert_eq!(other.writes_outlived_by(&now), [staged]);
+    now.version += 1;
+    assert!(other.writes_outlived_by(&now).is_empty(), "of another version nothing is known");
+    other.discard(staged).await.unwrap();
     let before = data_files(b.path());
     let pin = one.pin(None).unwrap();
     let manifest = pin.export().await.unwrap();
@@ -148,7 +146,7 @@ async fn an_alignment_takes_over_nothing_but_the_same_rows() {
     assert_eq!(data_files(b.path()).len(), before.len() + 1, "what was fetched has gone");
     align(&one, &other).await.unwrap();
     align(&one, &other).await.unwrap();
-    assert_eq!(other.file_count(), one.file_count());
+    assert_eq!(other.pin(None).unwrap().files_digest(), one.pin(None).unwrap().files_digest());
     assert_eq!(ids(&other, None).await, (0..3_010).collect::<Vec<_>>());
 }
 

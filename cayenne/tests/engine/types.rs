@@ -59,7 +59,12 @@ async fn round_trip(seed: u64) {
             let cut = any.below(batch.num_rows());
             batches.extend([batch.slice(0, cut), batch.slice(cut, batch.num_rows() - cut)]);
         }
-        put(&partition, WriteMode::Append, &batches).await;
+        let tail_bytes = (seed + partition.version()) % 2 * 200_000;
+        let staged = stage_with(&partition, WriteMode::Append, &batches, tail_bytes).await;
+        partition
+            .publish(staged.unwrap_or_else(|error| panic!("{what}: {error}")), partition.version() + 1)
+            .await
+            .unwrap();
         written.extend(batches);
     }
     drop(partition);

@@ -49,6 +49,10 @@ pub struct Args {
     /// Memory for footers of data files, beside the other memory
     #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = bytes)]
     footer_cache: u64,
+    /// Memory for segments of data files and the rows of small writes, beside the other memory; 0 for none; by default a 64th of that,
+    /// between 256MiB and 2GiB
+    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    segment_cache: Option<u64>,
     /// Space that writes leave free on the disk of the data directory: with less no rows are taken in, and reads go on; by
     /// default a twentieth of the disk, at most 1GiB
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
@@ -89,6 +93,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.compaction_memory_fraction = args.compaction_memory_fraction;
     options.compaction_threads = usize::try_from(args.compaction_threads)?;
     options.footer_cache_bytes = args.footer_cache;
+    options.segment_cache_bytes = args.segment_cache;
     options.disk_reserve_bytes = args.disk_reserve;
     options.copy_bytes_per_second = args.copy_rate;
     let handle = Executor::start(options).await?;

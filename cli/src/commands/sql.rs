@@ -60,6 +60,12 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         width: on_terminal.then(terminal_width),
     };
     match text {
+        Some(text) if text.trim_start().starts_with('\\') && text.trim().lines().count() == 1 => {
+            let repl = Repl::new(connection, settings, tokio::runtime::Handle::current());
+            tokio::task::spawn_blocking(move || repl.run_command(text.trim()))
+                .await
+                .context("the command ended early")?
+        }
         Some(text) => run_all(&mut connection, &text, &settings).await,
         None => {
             let repl = Repl::new(connection, settings, tokio::runtime::Handle::current());

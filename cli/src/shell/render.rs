@@ -2,11 +2,9 @@
 use std::io::Write;
 
 use ancho_common::error::Error;
-use anyhow::Context;
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Schema, SchemaRef},
-    json::{WriterBuilder, writer::LineDelimited},
     util::display::{ArrayFormatter, DurationFormat, FormatOptions},
 };
 use clap::ValueEnum;
@@ -136,10 +134,8 @@ impl<'w> Renderer<'w> {
     }
 
     fn write_json(&mut self, batch: &RecordBatch) -> anyhow::Result<()> {
-        let mut writer = WriterBuilder::new().with_explicit_nulls(true).build::<_, LineDelimited>(&mut self.out);
-        writer.write(batch).context("write the rows as JSON")?;
-        writer.finish().context("write the rows as JSON")?;
-        Ok(())
+        let lines = ancho_scheduler::frontend::http::render::json_lines(batch)?;
+        Ok(self.out.write_all(&lines)?)
     }
 
     fn write_waiting(&mut self) -> anyhow::Result<()> {

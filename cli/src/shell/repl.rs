@@ -165,6 +165,14 @@ impl Repl {
         }
     }
 
+    /// Carries one backslash command out, without a prompt. Blocks.
+    ///
+    /// # Errors
+    /// It is unknown, or fails.
+    pub fn run_command(mut self, line: &str) -> anyhow::Result<()> {
+        self.command(line).map(drop)
+    }
+
     fn command(&mut self, line: &str) -> anyhow::Result<Next> {
         let (name, argument) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
         let argument = argument.trim();

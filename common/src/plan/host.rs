@@ -37,6 +37,8 @@ pub struct ScanPartition {
 /// One executor's part of a scan.
 #[derive(Debug, Clone)]
 pub struct LocalScan {
+    /// Count the zones that are skipped, for `EXPLAIN ANALYZE`.
+    pub count_zones: bool,
     /// Name, for messages.
     pub table: String,
     /// Schema of the whole table, and behind it the [names](super::row_ids) of rows if they may be asked for.

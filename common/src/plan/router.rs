@@ -296,6 +296,14 @@ impl RowRouter {
         }
         let route = sent.route.clone();
         for (rows, ipc) in encode(&held.batches)? {
+            if rows == 1 && ipc.len() > LARGEST_ROW {
+                return Err(Error::invalid(format!(
+                    "table {}: a row has {} MiB, and one may have {} MiB; nothing was written: split its values",
+                    self.target.table,
+                    ipc.len().div_ceil(1 << 20),
+                    LARGEST_ROW >> 20
+                )));
+            }
             let batch = StageBatch {
                 partition_id: partition.0,
                 epoch: route.epoch,
@@ -417,6 +425,9 @@ fn encode(batches: &[RecordBatch]) -> Result<Vec<(usize, Vec<u8>)>> {
     }
     Ok(out)
 }
+
+/// Bytes of the largest row: it must fit one message to its owner.
+const LARGEST_ROW: usize = 63 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -377,8 +377,9 @@ impl CayenneScanExec {
         })
     }
 
-    fn request(&self, variant: &Variant) -> LocalScan {
+    fn request(&self, variant: &Variant, context: &TaskContext) -> LocalScan {
         LocalScan {
+            count_zones: context.session_config().options().explain.show_statistics,
             table: self.source.table.clone(),
             schema: Arc::clone(&self.source.schema),
             partitions: variant.partitions.clone(),
@@ -504,7 +505,7 @@ impl ExecutionPlan for CayenneScanExec {
             .into());
         }
         let figures = Figures::of_source(&self.metrics, stream);
-        let request = self.request(variant);
+        let request = self.request(variant, &context);
         let local = Arc::clone(&self.local);
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
         let opened = async move {

@@ -3,7 +3,10 @@
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::{ids::TableId, partition::PartitionKey};
+use crate::{
+    ids::{PartitionId, TableId, WriteId},
+    partition::PartitionKey,
+};
 
 /// Longest escaped part of a name: file systems take 255 bytes.
 const LONGEST: usize = 150;
@@ -12,6 +15,30 @@ const LONGEST: usize = 150;
 #[must_use]
 pub fn dataset_folder(name: &str) -> String {
     format!("v1/dataset={}", escaped(name))
+}
+
+/// The folder of the journals of a cluster.
+#[must_use]
+pub fn journals(cluster_id: &str) -> String {
+    format!("v1/journals/{}", escaped(cluster_id))
+}
+
+/// The folder of a partition's journal. Its data files are named by [`file`].
+#[must_use]
+pub fn journal(cluster_id: &str, partition: PartitionId) -> String {
+    format!("{}/{partition}", journals(cluster_id))
+}
+
+/// A checkpoint in a journal: the manifest of a version.
+#[must_use]
+pub fn checkpoint(folder: &str, id: Uuid) -> String {
+    format!("{folder}/checkpoints/{id}.cayenne")
+}
+
+/// The manifest of a write in a journal.
+#[must_use]
+pub fn journal_write(folder: &str, write: WriteId) -> String {
+    format!("{folder}/writes/{write}.json")
 }
 
 /// The head of a dataset's folder.

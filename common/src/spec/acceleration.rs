@@ -15,7 +15,7 @@ use super::{
     settings, snapshots,
 };
 use crate::{
-    duration,
+    durability, duration,
     partition::{PartitionSpec, hash::MAX_BUCKETS},
 };
 
@@ -119,12 +119,23 @@ impl AccelerationSpec {
         if !indexes.is_empty() {
             params.insert(settings::INDEXES.to_owned(), settings::index_list(&indexes));
         }
+        params.extend(read_durability(&mut fields, problems));
         let snapshots = snapshots::read_options(&mut fields, problems);
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
         let refresh_mode = if published { SNAPSHOT_MODE } else { "full" }.to_owned();
         Some(Self { partition_by, primary_key, refresh_mode, refresh_check_interval, params, snapshots })
     }
+}
+
+/// `replicas` and `durability`, as options of the table.
+fn read_durability(fields: &mut Fields<'_>, problems: &mut Problems) -> BTreeMap<String, String> {
+    let given = |key: &'static str| Some((key.to_owned(), fields.scalar(key, problems)?.1.trim().to_owned()));
+    let options = [durability::REPLICAS, durability::DURABILITY].into_iter().filter_map(given).collect();
+    if let Some((key, problem)) = durability::problem(&options) {
+        problems.add(&fields.path(key), problem);
+    }
+    options
 }
 
 fn check_engine(fields: &mut Fields<'_>, problems: &mut Problems) {

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use serde_norway::Value;
 
 use super::fields::{KeyPath, Problems, alternatives, kind, nearest, scalar};
-use crate::snapshot::{
-    SnapshotLocation,
-    policy::{self, SnapshotPolicy},
+use crate::{
+    durability::{self, DURABILITY, REPLICAS},
+    snapshot::{
+        SnapshotLocation,
+        policy::{self, SnapshotPolicy},
+    },
 };
 
 /// What a parameter's value must look like.
@@ -29,7 +32,7 @@ const AUTO: &[&str] = &["auto"];
 const PLACED_BY_EXECUTORS: &str = "executors keep partitions below their own data directory: remove it";
 const ENGINE_WIDE: &str = "this is a setting of the whole engine, not of one dataset: remove it";
 const FOOTER_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --footer-cache";
-const SEGMENT_CACHE: &str = "columns are kept by the system's page cache and by no cache of the engine: remove it";
+const SEGMENT_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --segment-cache";
 const COMPACTION_SHARE: &str = "compaction has one share of an executor's memory: remove it, and start executors with --compaction-memory-fraction";
 const RENAMED_CLUSTERING: &str = "this parameter is withdrawn: write `cayenne_cluster_by`";
 
@@ -60,6 +63,7 @@ const RULES: &[(&str, Rule)] = &[
     ("cayenne_segment_cache_mb", Rule::Refused(SEGMENT_CACHE)),
     ("cayenne_shard_key_columns", Rule::Columns),
     ("cayenne_sort_columns", Rule::Columns),
+    ("cayenne_tail_max_bytes", Rule::AtMost(262_144, AUTO)),
     ("cayenne_target_file_size_mb", Rule::Number(1, AUTO)),
     ("cayenne_unsupported_type_action", Rule::Word(&["error", "string", "warn", "ignore"])),
     ("cayenne_upload_concurrency", Rule::Number(1, AUTO)),
@@ -80,7 +84,9 @@ const SPELLINGS: [(&str, &str); 3] = [
 const NOT_YET: [&str; 5] = ["cayenne_s3_", "cayenne_datalake_", "cayenne_cdc_", "cayenne_metastore_", "cayenne_sort_"];
 
 /// The parameters that change what the engine does. The others are understood, and refused rather than ignored.
-const IN_EFFECT: [&str; 18] = [
+const IN_EFFECT: &[&str] = &[
+    "cayenne_scan_concurrency",
+    "cayenne_tail_max_bytes",
     "cayenne_cluster_by",
     "cayenne_compaction_background_interval_ms",
     "cayenne_compaction_max_files_per_pick",
@@ -177,7 +183,7 @@ pub fn check_table_option(name: &str, value: &str) -> Result<(), String> {
         TIME_COLUMN => Ok(()),
         INDEXES => parse_indexes(value).map(drop),
         // Checked together, see `contradictions` and `snapshot_problem`.
-        SNAPSHOTS_LOCATION | SNAPSHOTS_PARAMS => Ok(()),
+        SNAPSHOTS_LOCATION | SNAPSHOTS_PARAMS | REPLICAS | DURABILITY => Ok(()),
         known if policy::OPTIONS.contains(&known) => Ok(()),
         other => check_param(other, value),
     }
@@ -194,7 +200,7 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
     });
     let both = (!sort_columns(params).is_empty() && !cluster_columns(params).is_empty())
         .then(|| ("cayenne_cluster_by", "it cannot be combined with `sort_columns`: remove one of them".to_owned()));
-    twice.chain(both).chain(snapshot_location(params).err()).collect()
+    twice.chain(both).chain(snapshot_location(params).err()).chain(durability::problem(params)).collect()
 }
 
 /// The columns that compaction sorts rows by.
@@ -325,7 +331,7 @@ fn unknown(key: &str) -> String {
     if key == TIME_COLUMN {
         return "it belongs to the dataset itself: write it beside `name`".to_owned();
     }
-    if key == INDEXES {
+    if [INDEXES, REPLICAS, DURABILITY].contains(&key) {
         return "it belongs to the acceleration itself: write it beside `params`".to_owned();
     }
     match nearest(key, RULES.iter().map(|(name, _)| *name)) {

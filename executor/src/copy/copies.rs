@@ -197,6 +197,16 @@ impl Copies {
         }
     }
 
+    /// Connections to other executors.
+    pub(crate) fn channels(&self) -> &Channels {
+        &self.inner.channels
+    }
+
+    /// How files are fetched from them.
+    pub(crate) fn install_options(&self) -> InstallOptions {
+        self.inner.install_options()
+    }
+
     /// How far each is.
     #[must_use]
     pub fn reports(&self) -> Vec<CopyReport> {
@@ -292,6 +302,14 @@ async fn run(
 }
 
 impl Inner {
+    fn install_options(&self) -> InstallOptions {
+        InstallOptions {
+            range_bytes: RANGE,
+            in_flight: IN_FLIGHT,
+            limit: Some(self.memory.clone()),
+            ..InstallOptions::default()
+        }
+    }
     fn announce(&self) {
         self.changes.send_modify(|n| *n += 1);
     }
@@ -317,12 +335,9 @@ impl Inner {
             state.lock().round = Arc::clone(&progress);
             let peer = Arc::new(peer);
             let install = InstallOptions {
-                range_bytes: RANGE,
-                in_flight: IN_FLIGHT,
-                limit: Some(self.memory.clone()),
                 older_copy: older.filter(|older| *older != dir).or_else(|| is_whole(&held).then_some(held)),
                 progress,
-                ..InstallOptions::default()
+                ..self.install_options()
             };
             let source = Arc::clone(&peer) as Arc<dyn cayenne::FileSource>;
             let installed = Partition::install(&dir, &manifest, source, self.options.clone(), &install).await;

@@ -30,10 +30,11 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Files of one version on another executor.
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(crate) struct Peer {
     client: TransferClient<Channel>,
     export_id: String,
-    throttle: Arc<Throttle>,
+    /// Of copies of whole partitions.
+    throttle: Option<Arc<Throttle>>,
     fetched: AtomicU64,
 }
 
@@ -45,21 +46,14 @@ impl Peer {
         partition: PartitionId,
         wanted: &CopyWanted,
     ) -> Result<(PartitionManifest, Self)> {
-        let limit = 2 * MAX_RANGE as usize;
-        let mut client = TransferClient::new(channels.get(&wanted.url)?).max_decoding_message_size(limit);
         let request = ExportRequest {
             partition_id: partition.0,
             epoch: wanted.source_epoch,
             version: wanted.version,
             write_id: wanted.write.map(|id: WriteId| id.to_string()).unwrap_or_default(),
+            ..ExportRequest::default()
         };
-        let silent = |_| Error::unavailable(format!("executor {} does not answer", wanted.url));
-        let mut pieces = timeout(PATIENCE, client.export(request)).await.map_err(silent)??.into_inner();
-        let (mut json, mut export_id) = (Vec::new(), String::new());
-        while let Some(piece) = timeout(PATIENCE, pieces.message()).await.map_err(silent)?? {
-            json.extend_from_slice(&piece.manifest);
-            export_id = piece.export_id;
-        }
+        let (json, peer) = Self::ask(channels, &wanted.url, request).await?;
         let manifest = PartitionManifest::decode(&json)
             .map_err(|e| from_storage(&format!("copying partition id {partition} from {}", wanted.url), e))?;
         if manifest.partition_id != partition.0 {
@@ -68,8 +62,20 @@ impl Peer {
                 wanted.url, manifest.partition_id
             )));
         }
-        let (throttle, fetched) = (Arc::clone(throttle), AtomicU64::new(0));
-        Ok((manifest, Self { client, export_id, throttle, fetched }))
+        Ok((manifest, Self { throttle: Some(Arc::clone(throttle)), ..peer }))
+    }
+
+    /// Asks for a manifest. The files of what it names come at full speed: writes may be waiting for them.
+    pub(crate) async fn ask(channels: &Channels, url: &str, request: ExportRequest) -> Result<(Vec<u8>, Self)> {
+        let mut client = TransferClient::new(channels.get(url)?).max_decoding_message_size(2 * MAX_RANGE as usize);
+        let silent = |_| Error::unavailable(format!("executor {url} does not answer"));
+        let mut pieces = timeout(PATIENCE, client.export(request)).await.map_err(silent)??.into_inner();
+        let (mut json, mut export_id) = (Vec::new(), String::new());
+        while let Some(piece) = timeout(PATIENCE, pieces.message()).await.map_err(silent)?? {
+            json.extend_from_slice(&piece.manifest);
+            export_id = piece.export_id;
+        }
+        Ok((json, Self { client, export_id, throttle: None, fetched: AtomicU64::new(0) }))
     }
 
     /// Bytes that came.
@@ -81,7 +87,9 @@ impl Peer {
 #[async_trait]
 impl FileSource for Peer {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
-        self.throttle.take(range.end - range.start).await;
+        if let Some(throttle) = &self.throttle {
+            throttle.take(range.end - range.start).await;
+        }
         let request =
             ReadRequest { export_id: self.export_id.clone(), file: file.name(), start: range.start, end: range.end };
         let mut client = self.client.clone();
@@ -92,9 +100,12 @@ impl FileSource for Peer {
             io::Error::new(kind, status.message().to_owned())
         })?;
         let bytes = reply.into_inner().bytes;
-        metrics::counter!(metric::COPIED_BYTES).increment(bytes.len() as u64);
+        let counter = if self.throttle.is_some() { metric::COPIED_BYTES } else { metric::REPLICATED_BYTES };
+        metrics::counter!(counter).increment(bytes.len() as u64);
         self.fetched.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.throttle.count(bytes.len() as u64);
+        if let Some(throttle) = &self.throttle {
+            throttle.count(bytes.len() as u64);
+        }
         Ok(bytes)
     }
 }

@@ -1,4 +1,4 @@
-//! Versions of partitions for other executors: a manifest, and ranges of the files that it names. A version stays for as
+//! Versions and staged writes of partitions for other executors: a manifest, and ranges of the files that it names. A version stays for as
 //! long as somebody reads from it.
 use std::{
     collections::HashMap,
@@ -16,7 +16,7 @@ use ancho_proto::v1::{
     transfer_server::{Transfer, TransferServer},
 };
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile, PinnedVersion};
+use cayenne::{FileSource, ManifestFile};
 use futures::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
@@ -40,7 +40,7 @@ pub struct TransferService {
 
 #[derive(Debug, Clone)]
 struct Export {
-    pin: PinnedVersion,
+    source: Arc<dyn FileSource>,
     files: Arc<HashMap<String, ManifestFile>>,
     used: Instant,
 }
@@ -64,19 +64,30 @@ impl TransferService {
     }
 
     async fn export_version(&self, request: proto::ExportRequest) -> Result<(Uuid, Bytes)> {
-        let write = match request.write_id.as_str() {
-            "" => None,
-            id => Some(WriteId::parse(id).map_err(|e| Error::invalid(format!("write id {id:?}: {e}")))?),
-        };
         let partition = PartitionId(request.partition_id);
-        let pin = self.host.pin_to_copy(partition, request.epoch, request.version, write).await?;
         let exported = |e| from_storage(&format!("copying partition id {partition}"), e);
+        if let Some(write) = optional_id(&request.staged_write_id)? {
+            let (manifest, files) = self.host.export_staged(partition, request.epoch, write).await?;
+            let json = manifest.encode().map_err(exported)?;
+            return Ok((self.keep(Arc::new(files), manifest.files), json.into()));
+        }
+        let stored =
+            self.host.reached(partition, request.epoch, request.version, optional_id(&request.write_id)?).await?;
+        let pin = stored.pin(request.exact.then_some(request.version)).map_err(exported)?;
+        if pin.files_digest().to_string() == request.unless_files {
+            return Ok((Uuid::nil(), Bytes::new()));
+        }
         let manifest = pin.export().await.map_err(exported)?;
         let json = manifest.encode().map_err(exported)?;
-        let files = manifest.files.into_iter().map(|file| (file.name(), file)).collect();
+        Ok((self.keep(Arc::new(pin), manifest.files), json.into()))
+    }
+
+    /// Keeps files for those who come with the id that is answered.
+    fn keep(&self, source: Arc<dyn FileSource>, files: Vec<ManifestFile>) -> Uuid {
+        let files = files.into_iter().map(|file| (file.name(), file)).collect();
         let id = Uuid::new_v4();
-        self.exports.lock().insert(id, Export { pin, files: Arc::new(files), used: Instant::now() });
-        Ok((id, json.into()))
+        self.exports.lock().insert(id, Export { source, files: Arc::new(files), used: Instant::now() });
+        id
     }
 
     async fn read_range(&self, request: proto::ReadRequest) -> Result<Bytes> {
@@ -99,11 +110,15 @@ impl TransferService {
                 known.bytes
             )));
         }
-        export.pin.read(known, start..end).await.map_err(|error| match error.kind() {
+        export.source.read(known, start..end).await.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Error::corrupt(format!("file {file}: {error}")),
             _ => Error::internal(format!("reading file {file}: {error}")),
         })
     }
+}
+
+fn optional_id(text: &str) -> Result<Option<WriteId>> {
+    (!text.is_empty()).then(|| crate::ingest::write_id(text)).transpose()
 }
 
 #[tonic::async_trait]
@@ -111,7 +126,7 @@ impl Transfer for TransferService {
     type ExportStream = BoxStream<'static, Result<proto::ExportChunk, Status>>;
 
     async fn export(&self, request: Request<proto::ExportRequest>) -> Result<Response<Self::ExportStream>, Status> {
-        let (id, manifest) = self.export_version(request.into_inner()).await?;
+        let (id, manifest) = self.export_version(request.into_inner()).await.map_err(|e| self.host.excuse(e))?;
         let pieces = (0..manifest.len().div_ceil(PIECE)).map(move |number| {
             let piece = manifest.slice(number * PIECE..((number + 1) * PIECE).min(manifest.len()));
             Ok(proto::ExportChunk { export_id: id.to_string(), manifest: piece })

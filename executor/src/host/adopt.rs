@@ -25,7 +25,9 @@ impl PartitionHost {
             let needed = assignment.source.as_ref().map_or(0, |source| source.version);
             match (assignment.duty, here) {
                 (Duty::Copy, _) => wanted.extend(assignment.to_copy().map(|copy| (*id, copy))),
-                (Duty::Hold, Some(Store::Open(partition))) if partition.version() >= needed => {}
+                (Duty::Hold, Some(Store::Open(partition))) if partition.version() >= needed => {
+                    keep.insert(*id);
+                }
                 (Duty::Hold, _) => {
                     wanted.extend(assignment.to_copy().map(|copy| (*id, copy)));
                     // One that is whole is about to take its place.
@@ -49,10 +51,15 @@ impl PartitionHost {
             Store::Open(partition) => Some(partition.version()),
             Store::Missing | Store::Damaged(_) => None,
         };
-        if needed == 0 || here.is_some_and(|version| version >= needed) {
+        if needed == 0 {
             return Ok(());
         }
-        let Some(copy) = self.copies.take(slot.id, needed).await else {
+        // A copy is better than what was left here at the same version: that may be why it was made.
+        let Some(copy) = self.copies.take(slot.id, needed.max(here.unwrap_or(0))).await else {
+            if here.is_some_and(|version| version >= needed) {
+                self.copies.taken(slot.id);
+                return Ok(());
+            }
             return match &assignment.source {
                 Some(source) => Err(Error::unavailable(format!(
                     "{}: it is still being copied from executor {}; try again",
@@ -69,11 +76,14 @@ impl PartitionHost {
             former.retire();
         }
         slot.set_store(Store::Missing);
-        drop(store);
         let (id, dir, options) = (slot.id, slot.dir.clone(), self.options.partitions.clone());
         let aside = self.aside.join(format!("{id}-{}", Uuid::new_v4()));
         let version = copy.version;
         let opened = tokio::task::spawn_blocking(move || {
+            // Closed first: SQLite removes the log by its path when the last user goes, and that will be the copy's.
+            if let Store::Open(former) = store {
+                former.close();
+            }
             // What lay in the place before goes.
             cayenne::remove_partition(&dir, &aside).map_err(|e| Error::internal(format!("clearing the way: {e}")))?;
             put_in_place(&copy.dir, &dir)

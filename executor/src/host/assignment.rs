@@ -43,12 +43,16 @@ pub struct Assignment {
     pub write_options: WriteOptions,
     /// What else these parameters say.
     pub tuning: TableTuning,
-    /// Where it is in the newest snapshot of its table; looked at only when it is needed.
+    /// Where it is in its journal or in the newest snapshot of its table; looked at only when it is needed.
     pub snapshot: Option<proto::PartitionSnapshot>,
     /// What is to be done with it.
     pub duty: Duty,
     /// Who has its rows, if that is not (only) this executor.
     pub source: Option<CopySource>,
+    /// Of a follower: where the primary is reached.
+    pub primary: Option<String>,
+    /// It has other owners, too.
+    pub replicated: bool,
 }
 
 /// What is to be done with a partition.
@@ -96,6 +100,12 @@ impl Assignment {
             version,
             write: self.commits.get(&version).copied(),
         })
+    }
+
+    /// Whether every committed write is somewhere else too: on another owner, or in a journal.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.replicated || self.snapshot.as_ref().is_some_and(|stored| !stored.journal.is_empty())
     }
 
     /// The partition as errors name it.
@@ -185,6 +195,8 @@ fn assignment<'a>(
         write_options: table_params::write_options(&params).map_err(bad)?,
         tuning: table_params::tuning(&params).map_err(bad)?,
         snapshot: message.snapshot.clone(),
+        primary: Some(message.primary_url.clone()).filter(|url| !url.is_empty()),
+        replicated: message.replicated,
         duty: match message.duty() {
             proto::Duty::Hold => Duty::Hold,
             proto::Duty::Copy => Duty::Copy,

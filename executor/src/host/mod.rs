@@ -4,6 +4,8 @@
 //! * [`assignment`] – what the schedulers say, checked on receipt
 //! * `adopt` – a copy takes its place
 //! * `columns` – columns here and those of the table
+//! * `follow` – a follower stages the primary's writes and takes over its files
+//! * `damage` – what is found damaged is replaced
 //! * `slot` – one partition: on disk, assigned, committed
 //! * [`tenure`] – what the schedulers said of a partition, and what follows: the rules, without disk and clock
 //! * `open` – what is on disk at start
@@ -21,6 +23,8 @@
 mod adopt;
 pub mod assignment;
 pub(crate) mod columns;
+mod damage;
+mod follow;
 mod open;
 mod publish;
 mod reconcile;
@@ -59,7 +63,7 @@ pub use self::{
     table_params::TableTuning,
     verify::verify_directory,
 };
-pub(crate) use self::{scan::failure, storage_error::from_storage};
+pub(crate) use self::{publish::alter, scan::failure, storage_error::from_storage};
 use crate::{copy::Copies, session::Lease, snapshots::Snapshots};
 
 /// Hindrances that are reported. They travel with every beat; when there are more, one cause is behind them all.
@@ -166,6 +170,8 @@ pub struct PartitionHost {
     /// Index of the last set of assignments that was applied; `None` before the first.
     applied: Mutex<Option<u64>>,
     reconciling: tokio::sync::Mutex<()>,
+    /// When a partition that can be replaced was last seen damaged.
+    damaged_at: Mutex<Option<Instant>>,
     loaded: watch::Sender<Arc<Vec<LoadedPartition>>>,
     hindered: watch::Sender<Arc<Vec<HinderedPartition>>>,
     /// Grows with every change that a waiting request may be waiting for.
@@ -222,6 +228,11 @@ impl PartitionHost {
 
     fn slot(&self, id: PartitionId) -> Option<Arc<Slot>> {
         self.slots.read().get(&id).cloned()
+    }
+
+    /// What is known of a partition's journal.
+    pub(crate) fn journal_of(&self, id: PartitionId) -> ancho_common::error::Result<Arc<crate::snapshots::Journal>> {
+        Ok(self.slot(id).ok_or_else(|| self.unknown(id))?.journal())
     }
 
     fn all_slots(&self) -> Vec<Arc<Slot>> {

@@ -120,10 +120,14 @@ pub(super) async fn advance(
             let altered = alter(partition, write, &change).await;
             altered.map_err(|e| from_storage(&format!("changing columns for version {next}"), e))?;
         }
+        let staged = partition.staged_write(write.0);
         let published = partition.publish_soon(write.0, next).await;
         newest = Some(published.map_err(|e| from_storage(&format!("publishing version {next}"), e))?);
         slot.published(next, write);
-        info!(place = %slot.place(), version = next, write = %write, "published");
+        if let Some(staged) = staged.filter(|_| !partition.tuning().follows) {
+            crate::metric::count_superseded(&partition.identity().table, &staged);
+        }
+        tracing::debug!(place = %slot.place(), version = next, write = %write, "published");
     }
     Ok(newest)
 }
@@ -133,7 +137,8 @@ pub(super) async fn durable(newest: Published) -> Result<()> {
     newest.durable().await.map_err(|e| from_storage("syncing a version", e))
 }
 
-async fn alter(partition: &Partition, write: WriteId, change: &ColumnChange) -> cayenne::Result<()> {
+/// Stages a change of columns.
+pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &ColumnChange) -> cayenne::Result<()> {
     // The order of rows comes with the parameters, after all changes. A former one must not stand in the way.
     partition.tune(Tuning { row_order: RowOrder::Arrival, ..partition.tuning().as_ref().clone() })?;
     partition.alter(write.0, schema_change(&partition.schema(), change)).await

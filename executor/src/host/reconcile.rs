@@ -96,6 +96,12 @@ impl PartitionHost {
         }
         self.adopt_copy(slot, &assignment).await?;
         let mut partition = self.partition_for(slot, &assignment).await?;
+        slot.check_follows()?;
+        if assignment.is_protected()
+            && let Some(damage) = super::damage::damage(slot)
+        {
+            return Err(self.replace_from_store(slot, &assignment, damage).await);
+        }
         let place = assignment.place();
         if slot.committed() == 0 && partition.version() == 0 && !same_columns(&partition, &assignment) {
             // Without a row there is nothing to change. What may be staged here has the old columns and is never committed.
@@ -112,7 +118,9 @@ impl PartitionHost {
         let (local, committed) = (partition.version(), slot.committed());
         match slot.standing(local) {
             Standing::Current => {}
-            Standing::Behind => return Err(behind(&place, local, committed, slot)),
+            Standing::Behind => {
+                return Err(self.replace_from_store(slot, &assignment, behind(&place, local, committed, slot)).await);
+            }
             Standing::Ahead => {
                 return Err(Error::corrupt(format!(
                     "{place}: version {local} is on disk and the schedulers know only version {committed}; \
@@ -126,6 +134,9 @@ impl PartitionHost {
             )));
         }
         publish::drop_dead_writes(slot, &partition).await;
+        if !self.is_restoring(slot) {
+            self.end_restore(slot);
+        }
         Ok(())
     }
 
@@ -134,6 +145,9 @@ impl PartitionHost {
         let place = assignment.place();
         if let Store::Open(partition) = slot.store() {
             return Ok(partition);
+        }
+        if self.is_restoring(slot) {
+            return Err(self.bring_back(slot, assignment));
         }
         // Looked at again each time: an operator may have put it right, or the system's refusal may be over.
         let (id, dir, options) = (slot.id, slot.dir.clone(), self.options.partitions.clone());
@@ -145,7 +159,9 @@ impl PartitionHost {
             Store::Open(partition) => Ok(partition),
             Store::Missing | Store::Damaged(_) if slot.may_start_empty() => self.create(slot, assignment).await,
             Store::Missing => Err(self.bring_back(slot, assignment)),
-            Store::Damaged(reason) => Err(Error::corrupt(format!("{place}: {reason}"))),
+            Store::Damaged(reason) => {
+                Err(self.replace_from_store(slot, assignment, Error::corrupt(format!("{place}: {reason}"))).await)
+            }
         }
     }
 

@@ -1,4 +1,5 @@
-//! A partition whose rows are not on this disk: brought back from the newest snapshot if that has them all, otherwise lost.
+//! A partition whose rows are not on this disk: brought back from its journal, or from the newest snapshot if that has them
+//! all, otherwise lost.
 use std::sync::Arc;
 
 use ancho_common::error::Error;
@@ -7,7 +8,7 @@ use super::{
     Assignment, PartitionHost,
     slot::{Slot, Store},
 };
-use crate::snapshots::{Restore, Snapshots, Wanted};
+use crate::snapshots::{Restore, Snapshots, Wanted, newest_version};
 
 impl PartitionHost {
     /// What uploads and restores share.
@@ -25,12 +26,44 @@ impl PartitionHost {
         self.dir.join(partition.to_string())
     }
 
+    /// Whether a restore works in the partition's directory. One that keeps failing does not count: an operator may have put the
+    /// directory back meanwhile.
+    pub(super) fn is_restoring(&self, slot: &Slot) -> bool {
+        self.snapshots.running.lock().get(&slot.id).is_some_and(|restore| !restore.is_pausing())
+    }
+
+    /// Gives up what is here of a partition, which is unfit for `reason`, if the store has all its rows and no other owner does.
+    /// Answers what keeps it from being served. To be called with the slot's work lock held.
+    pub(super) async fn replace_from_store(
+        self: &Arc<Self>,
+        slot: &Arc<Slot>,
+        assignment: &Assignment,
+        reason: Error,
+    ) -> Error {
+        let complete = assignment.snapshot.as_ref().is_some_and(|stored| slot.is_reached_from(newest_version(stored)));
+        if !complete || assignment.replicated {
+            return reason;
+        }
+        tracing::warn!(%reason, "a partition is restored from the object store");
+        if let Store::Open(partition) = slot.store() {
+            self.leave_alone(&partition).await;
+            // If it stays open, the restore says so.
+            let _ = tokio::task::spawn_blocking(move || partition.close()).await;
+        }
+        slot.set_store(Store::Missing);
+        self.bring_back(slot, assignment)
+    }
+
     /// Sees to it that a partition is brought back, and says what keeps it from being served until then. To be called with
     /// the slot's work lock held.
     pub(super) fn bring_back(self: &Arc<Self>, slot: &Arc<Slot>, assignment: &Assignment) -> Error {
         let place = assignment.place();
         let snapshot = match &assignment.snapshot {
-            Some(snapshot) if slot.is_reached_from(snapshot.version) => snapshot,
+            Some(snapshot) if slot.is_reached_from(newest_version(snapshot)) => snapshot,
+            // The assignment that names the latest commits is on its way.
+            Some(snapshot) if !snapshot.journal.is_empty() => {
+                return Error::unavailable(format!("{place} is about to be restored"));
+            }
             other => {
                 self.snapshots.running.lock().remove(&slot.id);
                 return self.lost(slot, &place, other.as_ref().map(|snapshot| snapshot.version));
@@ -47,6 +80,7 @@ impl PartitionHost {
             place: place.clone(),
             snapshot: snapshot.clone(),
             dir: slot.dir.clone(),
+            aside: self.aside.join(format!("{}-{}", slot.id, uuid::Uuid::new_v4())),
             options: self.options.partitions.clone(),
         };
         let (host, restored) = (Arc::downgrade(self), Arc::clone(slot));

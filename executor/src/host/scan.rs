@@ -34,7 +34,7 @@ impl ScanHost for PartitionHost {
         metrics::counter!(metric::SCANS).increment(1);
         let mut pins = Vec::with_capacity(request.partitions.len());
         for wanted in &request.partitions {
-            let pin = self.pin(wanted).await?;
+            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
             check_columns(&request, &pin)?;
             pins.push((wanted.partition, pin));
         }
@@ -45,6 +45,7 @@ impl ScanHost for PartitionHost {
             limit: request.limit,
             streams: request.streams,
             row_ids: wanted.names_rows(),
+            count_zones: request.count_zones,
             ..ScanRequest::default()
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
@@ -62,15 +63,19 @@ impl ScanHost for PartitionHost {
     }
 
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError {
-        failure(table, error)
+        failure_as(table, error, |error| self.excuse(error))
     }
 }
 
 /// What went wrong while stored rows were read, in Ancho's kinds.
 pub(crate) fn failure(table: &str, error: DataFusionError) -> DataFusionError {
+    failure_as(table, error, |error| error)
+}
+
+fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(Error) -> Error) -> DataFusionError {
     match error {
         DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {
-            Ok(storage) => from_storage(&format!("reading table {table}"), *storage).into(),
+            Ok(storage) => told(from_storage(&format!("reading table {table}"), *storage)).into(),
             Err(source) => DataFusionError::External(source),
         },
         other => other,

@@ -7,7 +7,7 @@ use ancho_common::{
     ids::{PartitionId, WriteId},
     plan::host::ScanPartition,
 };
-use cayenne::{Partition, PinnedVersion};
+use cayenne::{Partition, PinnedVersion, StagedFiles, StagedManifest};
 
 use super::{Assignment, Duty, PartitionHost, columns::same_columns, from_storage, slot::Slot, tenure::Fit};
 
@@ -51,21 +51,37 @@ impl PartitionHost {
         })
     }
 
-    /// The newest version of a partition, for another executor to copy: at least `version`, which `made_by` made.
+    /// A partition that is to be copied, brought to at least `version`, which `made_by` made.
     ///
     /// # Errors
     /// As [`pin`](Self::pin).
-    pub(crate) async fn pin_to_copy(
+    pub(crate) async fn reached(
         &self,
         partition: PartitionId,
         epoch: u64,
         version: u64,
         made_by: Option<WriteId>,
-    ) -> Result<PinnedVersion> {
+    ) -> Result<Partition> {
         self.check_held(partition, epoch)?;
         let slot = self.slot(partition).ok_or_else(|| self.unknown(partition))?;
-        let stored = self.reach(&slot, version, made_by).await?;
-        stored.pin(None).map_err(|error| from_storage("copying a partition", error))
+        self.reach(&slot, version, made_by).await
+    }
+
+    /// A sealed write, for followers and for the journal.
+    ///
+    /// # Errors
+    /// As [`pin`](Self::pin); `Conflict` when it is not staged any more.
+    pub(crate) async fn export_staged(
+        &self,
+        partition: PartitionId,
+        epoch: u64,
+        write: WriteId,
+    ) -> Result<(StagedManifest, StagedFiles)> {
+        let stored = self.reached(partition, epoch, 0, None).await?;
+        stored.export_staged(write.0).await.map_err(|error| match error {
+            cayenne::Error::UnknownWrite { .. } => Error::conflict(format!("{error}; write again")),
+            other => from_storage("handing a write on", other),
+        })
     }
 
     /// The open partition for a writer that comes with an epoch, and with the number of changes of columns that its rows
@@ -137,7 +153,7 @@ impl PartitionHost {
     /// Whether a write is durable and not visible in any partition.
     pub(crate) fn is_staged(&self, write: WriteId) -> bool {
         let mut open = self.all_slots().into_iter().filter_map(|slot| slot.partition().ok());
-        open.any(|partition| partition.staged().iter().any(|s| s.write_id == write.0))
+        open.any(|partition| partition.staged_write(write.0).is_some())
     }
 
     /// Drops a write wherever it is staged. Fine if it is nowhere.
@@ -152,7 +168,7 @@ impl PartitionHost {
         let mut first_error = Ok(());
         for slot in slots {
             let Ok(partition) = slot.partition() else { continue };
-            if !partition.staged().iter().any(|s| s.write_id == write.0) {
+            if partition.staged_write(write.0).is_none() {
                 continue;
             }
             let _work = slot.work.lock().await;

@@ -2,6 +2,7 @@
 use std::{
     collections::HashMap,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Instant,
 };
 
@@ -17,6 +18,12 @@ use super::{
     Assignment, HinderedPartition,
     tenure::{Fit, Standing, Tenure},
 };
+
+use crate::snapshots::Journal;
+
+/// How long a follower that cannot follow refuses to serve. That gets it replaced if the primary is there; if that one is gone,
+/// its rows are as good as any, and are needed.
+const DIVERGED_FOR: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Longest reason that goes upwards, in bytes: the schedulers keep it in their replicated state.
 const MAX_REASON: usize = 300;
@@ -40,6 +47,8 @@ pub(super) struct Slot {
     /// Held while the directory, the version or the set of staged writes changes, so that such changes come one after
     /// the other. Readers do not take it.
     pub(super) work: tokio::sync::Mutex<()>,
+    /// Held while rewritten files are taken over from the primary; taken before `work`.
+    pub(super) aligning: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
 
@@ -57,6 +66,10 @@ struct State {
     changes: HashMap<WriteId, ColumnChange>,
     /// Since when nobody assigns it.
     unassigned_since: Instant,
+    /// When it was found to have rewritten files that the primary has not.
+    diverged: Option<Instant>,
+    /// What was uploaded of this store under this epoch.
+    journal: Arc<Journal>,
 }
 
 impl Slot {
@@ -69,7 +82,10 @@ impl Slot {
             id,
             dir: partitions_dir.join(id.to_string()),
             work: tokio::sync::Mutex::new(()),
+            aligning: tokio::sync::Mutex::new(()),
             state: Mutex::new(State {
+                diverged: None,
+                journal: Arc::default(),
                 store,
                 assignment: None,
                 hindrance: None,
@@ -105,6 +121,24 @@ impl Slot {
             state.tenure.opened(staged_in(partition));
         }
         state.store = store;
+        (state.diverged, state.journal) = (None, Arc::default());
+    }
+
+    pub(super) fn journal(&self) -> Arc<Journal> {
+        Arc::clone(&self.state.lock().journal)
+    }
+
+    /// It cannot follow the primary of this epoch. Answers what hinders it now.
+    pub(super) fn diverge(&self, epoch: u64) -> Error {
+        self.state.lock().diverged = Some(Instant::now());
+        self.hinder(epoch, Some(diverged(&self.place())));
+        diverged(&self.place())
+    }
+
+    /// Whether it can follow, as far as is known.
+    pub(super) fn check_follows(&self) -> Result<()> {
+        let lately = self.state.lock().diverged.is_some_and(|at| at.elapsed() < DIVERGED_FOR);
+        if lately { Err(diverged(&self.place())) } else { Ok(()) }
     }
 
     /// The open partition, or why there is none.
@@ -132,6 +166,9 @@ impl Slot {
     /// Takes in a newer assignment. The committed version never goes back within the life of the process.
     pub(super) fn assign(&self, assignment: Assignment) {
         let mut state = self.state.lock();
+        if state.tenure.epoch() != Some(assignment.epoch) {
+            state.journal = Arc::default();
+        }
         state.tenure.assign(assignment.epoch, assignment.version, &assignment.commits);
         state.changes.clone_from(&assignment.changes);
         state.assignment = Some(assignment);
@@ -235,8 +272,7 @@ impl Slot {
     ) -> Option<(u64, WriteId)> {
         let state = self.state.lock();
         // What changes columns needs no rows.
-        let is_here =
-            |id: WriteId| state.changes.contains_key(&id) || partition.staged().iter().any(|s| s.write_id == id.0);
+        let is_here = |id: WriteId| state.changes.contains_key(&id) || partition.staged_write(id.0).is_some();
         state.tenure.next_version(partition.version(), target, named, is_here)
     }
 
@@ -259,6 +295,10 @@ impl Slot {
     pub(super) fn dead_writes(&self) -> Vec<WriteId> {
         self.state.lock().tenure.dead_writes()
     }
+}
+
+fn diverged(place: &str) -> Error {
+    Error::stale_route(format!("{place}: its files are not those of the primary; it is to be copied anew"))
 }
 
 fn staged_in(partition: &Partition) -> Vec<WriteId> {

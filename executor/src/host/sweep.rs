@@ -18,6 +18,7 @@ impl PartitionHost {
         if self.applied.lock().is_none() {
             return;
         }
+        self.report_damage();
         for slot in self.all_slots() {
             if slot.unassigned_since().is_some() {
                 self.remove_unassigned(&slot).await;

@@ -1,12 +1,15 @@
 //! What the parameters of a table mean for the storage engine. Their values were checked when the table was made, so what
 //! cannot be read here was written by another release.
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
 use ancho_common::spec::settings::{TIME_COLUMN, cluster_columns, indexes, sort_columns};
 use cayenne::{
     CompactionOptions, Compression, ConflictDetection, DeletionMode, PartitionOptions, RowOrder, TableSettings, Tuning,
     WriteOptions,
 };
+
+/// Parts of a write with at most so many bytes go to the tail, unless the table says otherwise.
+const TAIL_BYTES: u64 = 8 << 10;
 
 type Params = BTreeMap<String, String>;
 
@@ -23,6 +26,8 @@ pub struct TableTuning {
     pub row_order: RowOrder,
     /// Columns of each secondary index.
     pub indexes: Vec<Vec<String>>,
+    /// Splits of a file that are decoded at once; `None` for the engine's choice.
+    pub scan_concurrency: Option<NonZeroUsize>,
 }
 
 impl TableTuning {
@@ -36,6 +41,8 @@ impl TableTuning {
             compaction: self.compaction.clone(),
             row_order: self.row_order.clone(),
             indexes: self.indexes.clone(),
+            scan_concurrency: self.scan_concurrency,
+            follows: false,
         }
     }
 }
@@ -74,6 +81,7 @@ pub(super) fn write_options(params: &Params) -> Result<WriteOptions, String> {
     Ok(WriteOptions {
         target_file_bytes: target_file_bytes(params)?,
         compression: compression(params)?,
+        tail_bytes: number(params, "cayenne_tail_max_bytes")?.unwrap_or(TAIL_BYTES),
         ..WriteOptions::default()
     })
 }
@@ -110,7 +118,14 @@ pub(super) fn tuning(params: &Params) -> Result<TableTuning, String> {
             (true, false) => RowOrder::Clustered(clustered),
         },
         indexes: indexes(params),
+        scan_concurrency: scan_concurrency(params),
     })
+}
+
+/// 0 and the words for it mean one split after the other.
+fn scan_concurrency(params: &Params) -> Option<NonZeroUsize> {
+    let given = params.get("cayenne_scan_concurrency").filter(|text| *text != "auto")?;
+    NonZeroUsize::new(given.parse().unwrap_or(0_usize).clamp(1, 1024))
 }
 
 fn target_file_bytes(params: &Params) -> Result<Option<u64>, String> {

@@ -37,6 +37,7 @@ impl PartitionHost {
         let partitions = shares.of_table.get(&assignment.table_id).copied().unwrap_or(1);
         let key_share = self.options.key_memory_bytes / shares.keyed.max(1);
         let tuning = assignment.tuning.for_partition(&self.options.partitions, partitions, key_share);
+        let tuning = cayenne::Tuning { follows: assignment.primary.is_some(), ..tuning };
         if *partition.tuning() != tuning
             && let Err(error) = partition.tune(tuning)
         {

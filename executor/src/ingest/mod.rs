@@ -8,6 +8,8 @@
 //!   scheduler ──────┴── Seal … commit … Publish | Discard ◄──────────────┘
 //! ```
 //!
+//! Between seal and commit, `Replicate` has followers stage the same, and `Journal` brings it into the object store.
+//!
 //! Rows to delete come as batches of their names, on the same way. If another write is committed between a seal and its
 //! commit, `Rebase` says whether it changed one of these rows.
 //!
@@ -112,6 +114,17 @@ impl Ingest {
         self.host.discard(id).await
     }
 
+    /// Stages a part that its primary has sealed.
+    async fn replicate_part(&self, request: proto::ReplicateRequest) -> Result<()> {
+        let id = write_id(&request.write_id)?;
+        self.host.replicate(PartitionId(request.partition_id), request.epoch, request.schema_version, id).await?;
+        if self.registry.was_dropped(id) {
+            self.host.discard(id).await?;
+            return Err(Error::conflict(format!("write {id} was dropped while it was replicated")));
+        }
+        Ok(())
+    }
+
     /// Checks sealed parts of a write against what was committed meanwhile.
     async fn rebase_all(&self, request: &proto::RebaseRequest) -> Result<Vec<proto::RebasedPartition>> {
         let write = write_id(&request.write_id)?;
@@ -156,7 +169,7 @@ impl ExecutorService for Ingest {
         &self,
         request: Request<Streaming<proto::StageRequest>>,
     ) -> Result<Response<proto::StageReply>, Status> {
-        Ok(Response::new(self.stage_stream(request.into_inner()).await?))
+        Ok(Response::new(self.stage_stream(request.into_inner()).await.map_err(|e| self.host.excuse(e))?))
     }
 
     async fn seal(&self, request: Request<proto::SealRequest>) -> Result<Response<proto::SealReply>, Status> {
@@ -164,11 +177,27 @@ impl ExecutorService for Ingest {
         // On its own task: a caller that goes away must not leave a partition half sealed.
         let sealing = tokio::spawn(async move { this.seal_write(request.into_inner()).await });
         let sealed = sealing.await.map_err(|e| Error::internal(format!("sealing stopped: {e}")))?;
-        Ok(Response::new(sealed?))
+        Ok(Response::new(sealed.map_err(|e| self.host.excuse(e))?))
+    }
+
+    async fn replicate(
+        &self,
+        request: Request<proto::ReplicateRequest>,
+    ) -> Result<Response<proto::ReplicateReply>, Status> {
+        let this = self.clone();
+        // On its own task, as sealing is.
+        let staging = tokio::spawn(async move { this.replicate_part(request.into_inner()).await });
+        let staged = staging.await.map_err(|e| Error::internal(format!("replicating stopped: {e}")))?;
+        staged.map_err(|e| self.host.excuse(e))?;
+        Ok(Response::new(proto::ReplicateReply { incarnation: self.incarnation.to_string() }))
+    }
+
+    async fn journal(&self, request: Request<proto::JournalRequest>) -> Result<Response<proto::JournalReply>, Status> {
+        Ok(Response::new(self.host.journal(request.into_inner()).await.map_err(|e| self.host.excuse(e))?))
     }
 
     async fn rebase(&self, request: Request<proto::RebaseRequest>) -> Result<Response<proto::RebaseReply>, Status> {
-        let partitions = self.rebase_all(&request.into_inner()).await?;
+        let partitions = self.rebase_all(&request.into_inner()).await.map_err(|e| self.host.excuse(e))?;
         Ok(Response::new(proto::RebaseReply { partitions }))
     }
 
@@ -203,6 +232,6 @@ impl ExecutorService for Ingest {
     }
 }
 
-fn write_id(text: &str) -> Result<WriteId> {
+pub(crate) fn write_id(text: &str) -> Result<WriteId> {
     WriteId::parse(text).map_err(|e| Error::invalid(format!("write id {text:?}: {e}")))
 }

@@ -181,7 +181,9 @@ impl OpenWrite {
             KeyRule::Newest => None,
             KeyRule::Unique => Some(cayenne::KeyRule::Unique),
         };
-        let form = WriteForm { id: self.id, mode, options: WriteOptions { key_rule, ..options } };
+        // What replaces all rows is there to stay.
+        let tail_bytes = if self.scope.overwrite { 0 } else { options.tail_bytes };
+        let form = WriteForm { id: self.id, mode, options: WriteOptions { key_rule, tail_bytes, ..options } };
         let part = state.parts.entry(partition).or_insert_with(|| Part {
             epoch,
             place: place.to_owned(),

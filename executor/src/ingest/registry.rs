@@ -52,6 +52,11 @@ impl Registry {
         self.inner.lock().writes.contains_key(&id)
     }
 
+    /// Whether it was dropped lately.
+    pub(super) fn was_dropped(&self, id: WriteId) -> bool {
+        self.inner.lock().dropped.contains_key(&id)
+    }
+
     /// Takes no new requests.
     pub(super) fn close(&self) {
         self.inner.lock().closed = true;

@@ -106,7 +106,7 @@ impl Ingest {
         let held = Received { rows: summary.rows + summary.deleted_rows, deletes: deleted_rows };
         check_rows(&format!("partition id {partition}, as stored"), write, held, expected(part))?;
         // Under another epoch or without a session the commit would be refused anyway; say so now.
-        self.host.check_held(partition, part.epoch)?;
+        self.host.check_whole(partition, part.epoch)?;
         let builds_on_version = whole.deleted_rows > 0 || (whole.keys.is_some() && !write.scope.overwrite);
         let sealed = proto::SealedPartition {
             partition_id: part.partition_id,

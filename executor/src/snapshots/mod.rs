@@ -1,10 +1,13 @@
 //! Partitions go into an object store, and come back from it.
 //!
 //! * `upload` – a partition at a version becomes a manifest and data files in the store
+//! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `source` – data files of a store, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
+mod journal;
 mod read;
+mod replay;
 mod restore;
 mod source;
 mod stored;
@@ -26,7 +29,10 @@ use cayenne::InstallLimit;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-pub(crate) use self::restore::{Restore, Wanted};
+pub(crate) use self::{
+    journal::Journal,
+    restore::{Restore, Wanted, newest_version},
+};
 
 /// Partitions that are uploaded at a time.
 const UPLOADS: usize = 2;
@@ -78,6 +84,10 @@ impl Snapshots {
         self.stores.lock().insert(location.to_owned(), store.clone());
         Ok(store)
     }
+}
+
+fn message_of(object: StoredObject) -> proto::StoredObject {
+    proto::StoredObject { key: object.key, bytes: object.bytes, sha256: object.sha256 }
 }
 
 fn stored_object(message: &proto::StoredObject) -> StoredObject {

@@ -2,6 +2,8 @@
 //! is tried again until it is there, or until another snapshot or nobody is wanted here.
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
@@ -23,8 +25,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// A restore that is under way. Dropping it ends it; what is on the disk by then is used by the next.
 #[derive(Debug)]
 pub(crate) struct Restore {
-    /// Of this manifest.
-    manifest: String,
+    /// Of this.
+    snapshot: proto::PartitionSnapshot,
+    /// Between two attempts.
+    pausing: Arc<AtomicBool>,
     progress: Arc<InstallProgress>,
     failure: Arc<Mutex<Option<Error>>>,
     _task: AbortOnDropHandle<()>,
@@ -38,6 +42,8 @@ pub(crate) struct Wanted {
     pub(crate) place: String,
     pub(crate) snapshot: proto::PartitionSnapshot,
     pub(crate) dir: PathBuf,
+    /// Where a metastore goes that is in the way.
+    pub(crate) aside: PathBuf,
     pub(crate) options: PartitionOptions,
 }
 
@@ -52,7 +58,8 @@ impl Restore {
         F: Future<Output = ()> + Send + 'static,
     {
         let (progress, failure) = (Arc::<InstallProgress>::default(), Arc::<Mutex<Option<Error>>>::default());
-        let manifest = key_of(&wanted.snapshot).to_owned();
+        let (snapshot, pausing) = (wanted.snapshot.clone(), Arc::<AtomicBool>::default());
+        let pauses = Arc::clone(&pausing);
         let (snapshots, follow, note) = (Arc::clone(snapshots), Arc::clone(&progress), Arc::clone(&failure));
         let task = async move {
             let mut pause = FIRST_PAUSE;
@@ -64,7 +71,9 @@ impl Restore {
                         *note.lock() = Some(error);
                     }
                 }
+                pauses.store(true, Ordering::SeqCst);
                 tokio::time::sleep(pause).await;
+                pauses.store(false, Ordering::SeqCst);
                 pause = (pause * 2).min(LONGEST_PAUSE);
             };
             info!(
@@ -73,12 +82,17 @@ impl Restore {
             );
             done(partition).await;
         };
-        Self { manifest, progress, failure, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
+        Self { snapshot, pausing, progress, failure, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
     }
 
     /// Whether it is of this manifest.
     pub(crate) fn is_of(&self, snapshot: &proto::PartitionSnapshot) -> bool {
-        self.manifest == key_of(snapshot)
+        self.snapshot == *snapshot
+    }
+
+    /// Whether it has failed, and waits for its next attempt.
+    pub(crate) fn is_pausing(&self) -> bool {
+        self.pausing.load(Ordering::SeqCst)
     }
 
     /// Why the partition cannot be served yet.
@@ -98,12 +112,13 @@ impl Restore {
     }
 }
 
-fn key_of(snapshot: &proto::PartitionSnapshot) -> &str {
-    snapshot.manifest.as_ref().map_or("", |object| object.key.as_str())
+/// The version that a restore ends at.
+pub(crate) fn newest_version(snapshot: &proto::PartitionSnapshot) -> u64 {
+    snapshot.version + snapshot.journal.len() as u64
 }
 
 async fn install(snapshots: &Snapshots, wanted: &Wanted, progress: &Arc<InstallProgress>) -> Result<Partition> {
-    let Wanted { partition, place, snapshot, dir, options } = wanted;
+    let Wanted { partition, place, snapshot, dir, aside, options } = wanted;
     let _one = snapshots.restores.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
     let store = snapshots.store(&snapshot.location)?;
     let object = snapshot.manifest.as_ref().ok_or_else(|| Error::internal("a snapshot without a manifest"))?;
@@ -121,6 +136,11 @@ async fn install(snapshots: &Snapshots, wanted: &Wanted, progress: &Arc<InstallP
         ..InstallOptions::default()
     };
     let source = Arc::new(StoredFiles { store, folder: snapshot.folder.clone() });
-    let installed = Partition::install(dir, &manifest, source, options.clone(), &install).await;
-    installed.map_err(|e| from_storage("restoring a partition", e))
+    let failed = |e| from_storage("restoring a partition", e);
+    cayenne::set_metastore_aside(dir, aside).map_err(failed)?;
+    let installed = Partition::install(dir, &manifest, Arc::clone(&source) as _, options.clone(), &install)
+        .await
+        .map_err(failed)?;
+    super::replay::replay(&installed, &snapshot.journal, &source, &install).await?;
+    Ok(installed)
 }

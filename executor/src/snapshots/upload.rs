@@ -10,7 +10,7 @@ use ancho_common::{
 };
 use ancho_proto::v1 as proto;
 use bytes::Bytes;
-use cayenne::PartitionManifest;
+use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
@@ -46,23 +46,7 @@ impl PartitionHost {
         let dir = self.partition_dir(partition);
         let missing: Vec<_> = manifest.files.iter().filter(|file| !there.contains(&file.id)).collect();
         let (uploaded_files, data_bytes) = (missing.len() as u64, missing.iter().map(|file| file.bytes).sum::<u64>());
-        let objects: Vec<_> = missing
-            .into_iter()
-            .map(|file| {
-                let key = names::file(&request.folder, file.id);
-                let object = StoredObject { key, bytes: file.bytes, sha256: file.sha256.to_string() };
-                Ok::<_, Error>((object, dir.join(file.name())))
-            })
-            .collect();
-        stream::iter(objects)
-            .try_for_each_concurrent(FILES_IN_FLIGHT, |(object, path)| {
-                let store = store.clone();
-                async move {
-                    store.write_file(&object, path).await?;
-                    arrived(&store, &object).await
-                }
-            })
-            .await?;
+        upload_files((&store, &request.folder), (&pin, &dir), &missing).await?;
         let bytes = Bytes::from(manifest.encode().map_err(|e| from_storage("exporting a partition", e))?);
         let object = StoredObject::of(request.manifest_key.clone(), &bytes);
         store.write(&object.key, bytes).await?;
@@ -74,13 +58,37 @@ impl PartitionHost {
             files: manifest.files.iter().map(|file| file.id.to_string()).collect(),
             uploaded_files: uploaded_files + 1,
             uploaded_bytes: data_bytes + object.bytes,
-            manifest: Some(proto::StoredObject { key: object.key, bytes: object.bytes, sha256: object.sha256 }),
+            manifest: Some(super::message_of(object)),
         })
     }
 }
 
+/// Brings data files of a partition's directory into a folder of a store. Their bytes are checked on the way.
+pub(super) async fn upload_files(
+    (store, folder): (&SnapshotStore, &str),
+    (source, dir): (&dyn FileSource, &std::path::Path),
+    files: &[&ManifestFile],
+) -> Result<()> {
+    let upload = |position: usize| async move {
+        let file = files[position];
+        let object =
+            StoredObject { key: names::file(folder, file.id), bytes: file.bytes, sha256: file.sha256.to_string() };
+        if file.bytes > LARGEST_TAIL_FILE {
+            store.write_file(&object, dir.join(file.name())).await?;
+        } else {
+            // It may have no file of its own.
+            let read = source.read(file, 0..file.bytes).await;
+            let bytes = read.map_err(|e| Error::corrupt(format!("reading data file {}: {e}", file.name())))?;
+            object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
+            store.write(&object.key, bytes).await?;
+        }
+        arrived(store, &object).await
+    };
+    stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(FILES_IN_FLIGHT, upload).await
+}
+
 /// Data files that a manifest names. None if it cannot be had: then all are brought again.
-async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> BTreeSet<Uuid> {
+pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> BTreeSet<Uuid> {
     let read = async {
         let bytes = store.read_checked(manifest).await?;
         PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading the former manifest", e))

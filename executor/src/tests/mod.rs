@@ -254,6 +254,7 @@ impl Node {
 
 fn scan_of(partitions: &[(u64, u64, u64, Option<WriteId>)]) -> LocalScan {
     LocalScan {
+        count_zones: false,
         table: "orders".into(),
         schema: table_schema(),
         partitions: partitions

@@ -4,6 +4,7 @@
 //! [`processes`] runs the `ancho` binary, so that nodes can be killed and paused.
 pub mod in_process;
 mod metrics;
+pub mod network;
 pub mod processes;
 
 use std::time::Duration;

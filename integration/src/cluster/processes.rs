@@ -7,6 +7,7 @@ use std::{
     net::{Ipv4Addr, TcpStream},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,7 +19,7 @@ use nix::{
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{leader, metrics, wait_serving};
+use super::{leader, metrics, network::Network, wait_serving};
 use crate::{client::Client, ports::free_port, wait::wait_until};
 
 /// Longest time for one node to be ready after its start.
@@ -38,6 +39,7 @@ pub struct ProcessBuilder {
     streams: usize,
     partition_wait: Duration,
     session_ttl: Duration,
+    network: Option<Arc<Network>>,
     failover_after: Duration,
     environment: Vec<(String, String)>,
 }
@@ -51,6 +53,7 @@ impl Default for ProcessBuilder {
             partition_wait: Duration::from_secs(30),
             session_ttl: Duration::from_secs(10),
             failover_after: Duration::from_secs(60),
+            network: None,
             environment: Vec::new(),
         }
     }
@@ -99,6 +102,28 @@ impl ProcessBuilder {
         self
     }
 
+    /// Each process on a host of this network: the schedulers first, then the executors.
+    #[must_use]
+    pub fn network(mut self, network: Option<Arc<Network>>) -> Self {
+        self.network = network;
+        self
+    }
+
+    fn address(&self, host: usize) -> Ipv4Addr {
+        self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |network| network.address(host))
+    }
+
+    /// The same node on its host.
+    fn hosted(&self, host: usize, mut node: Node) -> Node {
+        node.address = self.address(host);
+        node.arguments.extend(["--bind".to_owned(), node.address.to_string()]);
+        if let Some(network) = &self.network {
+            node.arguments.splice(..0, network.launching(host, &node.binary));
+            node.binary = "ip".into();
+        }
+        node
+    }
+
     /// An environment variable of every node.
     #[must_use]
     pub fn env(mut self, name: &str, value: &str) -> Self {
@@ -117,18 +142,19 @@ impl ProcessBuilder {
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
         let mut cluster = Processes { schedulers: Vec::new(), executors: Vec::new(), logs, finished: false, dir };
         let ports = (0..self.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
-        let internal: Vec<String> = ports.iter().map(|p| format!("http://127.0.0.1:{}", p.internal)).collect();
+        let internal: Vec<String> =
+            ports.iter().enumerate().map(|(host, p)| format!("http://{}:{}", self.address(host), p.internal)).collect();
         for (index, ports) in ports.into_iter().enumerate() {
             let node = cluster.node(&binary, &format!("scheduler-{}", index + 1), &self.environment);
             let arguments = self.scheduler_arguments(index, &ports, &internal, &node.data_dir);
-            let node = Node { arguments, metrics_port: ports.metrics, ..node };
+            let node = self.hosted(index, Node { arguments, metrics_port: ports.metrics, ..node });
             cluster.schedulers.push(SchedulerNode { node, ports });
         }
         for number in 1..=self.executors {
             let node = cluster.node(&binary, &format!("executor-{number}"), &self.environment);
             let metrics_port = free_port()?;
             let arguments = self.executor_arguments(free_port()?, metrics_port, &internal, &node.data_dir);
-            cluster.executors.push(Node { arguments, metrics_port, ..node });
+            cluster.executors.push(self.hosted(self.schedulers + number - 1, Node { arguments, metrics_port, ..node }));
         }
         for scheduler in &mut cluster.schedulers {
             scheduler.node.spawn()?;
@@ -151,7 +177,6 @@ impl ProcessBuilder {
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("data-dir", data_dir.display().to_string());
         flag("node-id", (index + 1).to_string());
-        flag("bind", "127.0.0.1".to_owned());
         flag("flight-port", ports.flight.to_string());
         flag("http-port", ports.http.to_string());
         flag("metrics-port", ports.metrics.to_string());
@@ -172,7 +197,6 @@ impl ProcessBuilder {
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("scheduler-address", internal.join(","));
         flag("data-dir", data_dir.display().to_string());
-        flag("bind", "127.0.0.1".to_owned());
         flag("port", port.to_string());
         flag("metrics-port", metrics_port.to_string());
         flag("streams", self.streams.to_string());
@@ -226,6 +250,7 @@ struct Node {
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
     data_dir: PathBuf,
+    address: Ipv4Addr,
     metrics_port: u16,
     log: PathBuf,
     child: Option<Child>,
@@ -308,6 +333,7 @@ impl Processes {
             arguments: Vec::new(),
             environment: environment.to_vec(),
             data_dir: self.dir.path().join(name),
+            address: Ipv4Addr::LOCALHOST,
             metrics_port: 0,
             log: self.logs.join(format!("{name}.log")),
             child: None,
@@ -323,7 +349,7 @@ impl Processes {
     /// Where a scheduler (from 0) serves Flight SQL.
     #[must_use]
     pub fn flight_url(&self, scheduler: usize) -> String {
-        format!("grpc://127.0.0.1:{}", self.schedulers[scheduler].ports.flight)
+        format!("grpc://{}:{}", self.schedulers[scheduler].node.address, self.schedulers[scheduler].ports.flight)
     }
 
     /// A client of a scheduler (from 0).
@@ -347,8 +373,8 @@ impl Processes {
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
         let mut total = 0.0;
-        for port in nodes.filter(|n| n.child.is_some()).map(|n| n.metrics_port) {
-            let (status, text) = tokio::task::spawn_blocking(move || http_get(port, "/metrics")).await??;
+        for (address, port) in nodes.filter(|n| n.child.is_some()).map(|n| (n.address, n.metrics_port)) {
+            let (status, text) = tokio::task::spawn_blocking(move || http_get(address, port, "/metrics")).await??;
             ensure!(status == 200, "the metrics at port {port} answer {status}");
             total += metrics::sum(&text, name);
         }
@@ -443,10 +469,10 @@ impl Processes {
     /// It is not within a minute, or has ended.
     pub async fn wait_scheduler_ready(&mut self, scheduler: usize) -> anyhow::Result<()> {
         let node = &mut self.schedulers[scheduler];
-        let (port, name) = (node.ports.http, node.node.name.clone());
+        let (address, port, name) = (node.node.address, node.ports.http, node.node.name.clone());
         let what = format!("{name} ready");
         let waited = wait_until(&what, READY_LIMIT, || async move {
-            let (status, body) = tokio::task::spawn_blocking(move || http_get(port, "/v1/ready")).await??;
+            let (status, body) = tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready")).await??;
             ensure!(status == 200, "it says {status} {body}");
             Ok(Some(()))
         });
@@ -564,8 +590,8 @@ fn tail(path: &Path) -> String {
 }
 
 /// One request to a node on the loopback address: status and body.
-fn http_get(port: u16, path: &str) -> anyhow::Result<(u16, String)> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+fn http_get(address: Ipv4Addr, port: u16, path: &str) -> anyhow::Result<(u16, String)> {
+    let mut stream = TcpStream::connect((address, port))?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
     let mut reply = String::new();

@@ -27,6 +27,7 @@ mod crash_matrix;
 mod differential;
 mod engine;
 mod executor_kill;
+mod faults;
 mod flight_sql_adbc;
 mod leader_kill;
 mod loading;

@@ -164,6 +164,9 @@ pub struct Hello {
     pub streams: u32,
     #[prost(uint64, tag = "8")]
     pub memory_bytes: u64,
+    /// What it fails together with; replicas are spread over zones. Empty for none.
+    #[prost(string, tag = "9")]
+    pub zone: ::prost::alloc::string::String,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -318,7 +321,7 @@ pub struct Assignment {
     /// How often the columns of the table have changed.
     #[prost(uint64, tag = "11")]
     pub schema_version: u64,
-    /// Where the partition is in the newest snapshot of the table; absent for nowhere.
+    /// Where the partition is in an object store: in its journal, or else in the newest snapshot of the table; absent for nowhere.
     #[prost(message, optional, tag = "12")]
     pub snapshot: ::core::option::Option<PartitionSnapshot>,
     #[prost(enumeration = "Duty", tag = "13")]
@@ -326,6 +329,12 @@ pub struct Assignment {
     /// Who has the partition's rows: of a copy, and of a partition that the executor has just become the owner of.
     #[prost(message, optional, tag = "14")]
     pub source: ::core::option::Option<CopySource>,
+    /// Of a follower: the owner that takes the partition's writes and rewrites its files. Empty for that one itself.
+    #[prost(string, tag = "15")]
+    pub primary_url: ::prost::alloc::string::String,
+    /// The partition has more owners than one.
+    #[prost(bool, tag = "16")]
+    pub replicated: bool,
 }
 /// An executor from which a partition is copied.
 #[allow(clippy::all)]
@@ -341,7 +350,7 @@ pub struct CopySource {
     pub version: u64,
 }
 #[allow(clippy::all)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PartitionSnapshot {
     /// JSON of where the snapshot is and how the place is reached. Secrets in it are references to the environment.
     #[prost(string, tag = "1")]
@@ -354,6 +363,21 @@ pub struct PartitionSnapshot {
     pub version: u64,
     #[prost(message, optional, tag = "4")]
     pub manifest: ::core::option::Option<StoredObject>,
+    /// What made each version after that one, where the manifest is the checkpoint of a journal.
+    #[prost(message, repeated, tag = "5")]
+    pub journal: ::prost::alloc::vec::Vec<JournalEntry>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JournalEntry {
+    #[prost(string, tag = "1")]
+    pub write_id: ::prost::alloc::string::String,
+    /// The manifest of a write; absent for a change of columns.
+    #[prost(message, optional, tag = "2")]
+    pub manifest: ::core::option::Option<StoredObject>,
+    /// JSON of that change.
+    #[prost(string, tag = "3")]
+    pub column_change: ::prost::alloc::string::String,
 }
 /// An object in a store, and what it must be.
 #[allow(clippy::all)]
@@ -1228,6 +1252,58 @@ pub struct SealedPartition {
     pub removed: u64,
 }
 #[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicateRequest {
+    #[prost(string, tag = "1")]
+    pub write_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub partition_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    /// As in the senders' headers.
+    #[prost(uint64, tag = "4")]
+    pub schema_version: u64,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicateReply {
+    #[prost(string, tag = "1")]
+    pub incarnation: ::prost::alloc::string::String,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JournalRequest {
+    #[prost(string, tag = "1")]
+    pub write_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub partition_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    /// As in `UploadSnapshotRequest`.
+    #[prost(string, tag = "4")]
+    pub location: ::prost::alloc::string::String,
+    /// The folder of the partition's journal there.
+    #[prost(string, tag = "5")]
+    pub folder: ::prost::alloc::string::String,
+    /// The checkpoint must be of this version or a later one.
+    #[prost(uint64, tag = "6")]
+    pub least_version: u64,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JournalReply {
+    /// The manifest of a version, that version, and the state of its files.
+    #[prost(message, optional, tag = "1")]
+    pub checkpoint: ::core::option::Option<StoredObject>,
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    /// The manifest of the write.
+    #[prost(message, optional, tag = "4")]
+    pub write: ::core::option::Option<StoredObject>,
+}
+#[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RebaseRequest {
     #[prost(string, tag = "1")]
@@ -1530,6 +1606,49 @@ pub mod executor_client {
             req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Seal"));
             self.inner.unary(req, path, codec).await
         }
+        /// Has a follower stage what the primary has sealed: durable when it answers.
+        pub async fn replicate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplicateRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReplicateReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/ancho.v1.Executor/Replicate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("ancho.v1.Executor", "Replicate"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has the primary bring a sealed part into an object store, with a checkpoint from which it can be replayed.
+        pub async fn journal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JournalRequest>,
+        ) -> std::result::Result<tonic::Response<super::JournalReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/ancho.v1.Executor/Journal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Journal"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Checks sealed parts that delete rows against commits that came between. A part that deletes a row which another
         /// write has changed is refused as a conflict.
         pub async fn rebase(
@@ -1682,6 +1801,16 @@ pub mod executor_server {
             &self,
             request: tonic::Request<super::SealRequest>,
         ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status>;
+        /// Has a follower stage what the primary has sealed: durable when it answers.
+        async fn replicate(
+            &self,
+            request: tonic::Request<super::ReplicateRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReplicateReply>, tonic::Status>;
+        /// Has the primary bring a sealed part into an object store, with a checkpoint from which it can be replayed.
+        async fn journal(
+            &self,
+            request: tonic::Request<super::JournalRequest>,
+        ) -> std::result::Result<tonic::Response<super::JournalReply>, tonic::Status>;
         /// Checks sealed parts that delete rows against commits that came between. A part that deletes a row which another
         /// write has changed is refused as a conflict.
         async fn rebase(
@@ -1868,6 +1997,94 @@ pub mod executor_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/ancho.v1.Executor/Replicate" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplicateSvc<T: Executor>(pub Arc<T>);
+                    impl<
+                        T: Executor,
+                    > tonic::server::UnaryService<super::ReplicateRequest>
+                    for ReplicateSvc<T> {
+                        type Response = super::ReplicateReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplicateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Executor>::replicate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplicateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/ancho.v1.Executor/Journal" => {
+                    #[allow(non_camel_case_types)]
+                    struct JournalSvc<T: Executor>(pub Arc<T>);
+                    impl<T: Executor> tonic::server::UnaryService<super::JournalRequest>
+                    for JournalSvc<T> {
+                        type Response = super::JournalReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JournalRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Executor>::journal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JournalSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -2309,6 +2526,15 @@ pub struct ExportRequest {
     pub version: u64,
     #[prost(string, tag = "4")]
     pub write_id: ::prost::alloc::string::String,
+    /// That very version and no later one.
+    #[prost(bool, tag = "5")]
+    pub exact: bool,
+    /// The digest of the ids of the data files that the caller has: if the version has the same, nothing is answered.
+    #[prost(string, tag = "6")]
+    pub unless_files: ::prost::alloc::string::String,
+    /// Not a version, but this staged write.
+    #[prost(string, tag = "7")]
+    pub staged_write_id: ::prost::alloc::string::String,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -3,6 +3,7 @@
 //! * [`assign`] chooses owners for partitions that are about to be made;
 //! * [`plan`] finds owners for partitions whose owner is gone, where no row is left behind;
 //! * [`stamp`] puts the choices of [`assign`] into a request on its way into the log;
+//! * [`replicas`] keeps partitions at their number of replicas, [`readers`] says which of them a query reads;
 //! * [`moves`] says which partitions should go from one executor to another.
 //!
 //! The order of wishes: partitions of one table are spread evenly over the live executors; tables with the same
@@ -10,7 +11,10 @@
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
 mod load;
 pub mod moves;
+pub mod readers;
+pub mod replicas;
 mod shape;
+mod spread;
 mod units;
 
 #[cfg(test)]
@@ -22,11 +26,12 @@ use std::{
 };
 
 use ancho_common::{
+    durability::{self, DURABILITY, Durability},
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, PartitionSpec},
 };
 
-use self::{load::Load, shape::Shape};
+use self::{load::Load, shape::Shape, spread::Spread};
 use crate::state::{ClusterState, Command, Liveness, NewPartition, Partition, Placement, Request, Table};
 
 /// Limits of one round of placement.
@@ -126,6 +131,9 @@ pub fn plan(state: &ClusterState, policy: &PlacementPolicy) -> PlacementPlan {
 }
 
 /// Chooses owners for the new partitions of a request that names none. Owners that are given stay.
+///
+/// A new table that has neither a source nor replicas to fall back on gets its durability from the cluster's object store, if
+/// there is one.
 pub fn stamp(state: &ClusterState, request: &mut Request) {
     stamp_command(state, &mut request.command);
 }
@@ -134,11 +142,15 @@ fn stamp_command(state: &ClusterState, command: &mut Command) {
     match command {
         Command::CreateTable(new) => {
             let spec = new.partition_spec.clone();
-            stamp_partitions(state, None, &spec, &mut new.partitions);
+            let replicas = durability::replicas(&new.params);
+            if new.dataset.is_none() && replicas == 1 && state.snapshots.location.is_some() {
+                new.params.entry(DURABILITY.to_owned()).or_insert_with(|| Durability::ObjectStore.as_str().to_owned());
+            }
+            stamp_partitions(state, None, &spec, replicas, &mut new.partitions);
         }
         Command::EnsurePartitions { table, partitions } => {
             if let Some(existing) = state.tables.get(table) {
-                stamp_partitions(state, Some(existing.id), &existing.partition_spec, partitions);
+                stamp_partitions(state, Some(existing.id), &existing.partition_spec, existing.replicas(), partitions);
             }
         }
         Command::AcceptLoss { partition, owners, .. } if owners.is_empty() => {
@@ -157,6 +169,7 @@ fn stamp_partitions(
     state: &ClusterState,
     table: Option<TableId>,
     spec: &PartitionSpec,
+    replicas: usize,
     partitions: &mut [NewPartition],
 ) {
     let existing: BTreeSet<&PartitionKey> = table
@@ -171,6 +184,14 @@ fn stamp_partitions(
     let keys: Vec<PartitionKey> = open.iter().map(|p| p.key.clone()).collect();
     for (partition, owners) in open.iter_mut().zip(assign(state, table, spec, &keys)) {
         partition.owners = owners;
+    }
+    if replicas > 1 {
+        let held = table.and_then(|id| state.tables.get(&id)).into_iter().flat_map(|t| t.partitions.values());
+        let owners = held.flat_map(|p| &p.owners).chain(open.iter().flat_map(|p| &p.owners));
+        let mut spread = Spread::new(state, spec, owners);
+        for partition in open {
+            spread.fill(&partition.key, &mut partition.owners, replicas);
+        }
     }
 }
 

@@ -13,9 +13,10 @@ use ancho_common::ids::{ExecutorId, PartitionId};
 
 use super::{
     PlacementPolicy,
+    spread::neighbours,
     units::{Family, Unit, units},
 };
-use crate::state::{ClusterState, Command, NewMove};
+use crate::state::{ClusterState, Command, NewMove, Relieves};
 
 /// An executor has too little if it has less than this part of what all have on average.
 const TOO_LITTLE: u64 = 4;
@@ -60,7 +61,12 @@ impl MovePlan {
     /// The command that begins the moves.
     #[must_use]
     pub fn into_command(self) -> Command {
-        let moves = self.moves.into_iter().map(|m| NewMove { partition: m.partition, epoch: m.epoch, to: m.to });
+        let moves = self.moves.into_iter().map(|m| NewMove {
+            partition: m.partition,
+            epoch: m.epoch,
+            to: m.to,
+            relieves: Relieves::Owner(m.from),
+        });
         Command::StartMoves { moves: moves.collect() }
     }
 }
@@ -94,7 +100,7 @@ pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
 fn leaves(state: &ClusterState) -> bool {
     let draining: BTreeSet<&ExecutorId> = state.live_executors().filter(|e| e.draining).map(|e| &e.id).collect();
     let mut partitions = state.tables.values().flat_map(|t| t.partitions.values());
-    !draining.is_empty() && partitions.any(|p| p.owners.first().is_some_and(|owner| draining.contains(owner)))
+    !draining.is_empty() && partitions.any(|p| p.owners.iter().any(|owner| draining.contains(owner)))
 }
 
 /// An executor has far less than the others.
@@ -136,17 +142,18 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
 }
 
 /// What each executor that may be given something has: in all, and of each family.
-struct Scales {
+struct Scales<'a> {
+    state: &'a ClusterState,
     total: BTreeMap<ExecutorId, u64>,
     families: BTreeMap<Family, BTreeMap<ExecutorId, u64>>,
 }
 
-impl Scales {
-    fn of(state: &ClusterState, units: &[Unit]) -> Self {
+impl<'a> Scales<'a> {
+    fn of(state: &'a ClusterState, units: &[Unit]) -> Self {
         let total: BTreeMap<ExecutorId, u64> =
             state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), 0)).collect();
         let families = units.iter().map(|unit| (unit.family.clone(), total.clone())).collect();
-        let mut scales = Self { total, families };
+        let mut scales = Self { state, total, families };
         for unit in units {
             scales.put(unit);
         }
@@ -164,7 +171,21 @@ impl Scales {
         }
     }
 
-    fn hand_over(&mut self, unit: &mut Unit, to: &ExecutorId) {
+    /// Whether a unit can go to an executor without bringing replicas together, there or in its zone.
+    fn keeps_apart(&self, unit: &Unit, to: &ExecutorId) -> bool {
+        let near = |executor| neighbours(self.state, executor, &unit.peers);
+        !unit.peers.contains(to) && near(to) <= near(&unit.owner)
+    }
+
+    fn hand_over(&mut self, units: &mut [Unit], chosen: usize, to: &ExecutorId) {
+        if !units[chosen].peers.is_empty() {
+            // A partition has one move at a time.
+            let moved: BTreeSet<PartitionId> = units[chosen].parts.iter().map(|part| part.partition).collect();
+            for (position, other) in units.iter_mut().enumerate() {
+                other.fixed |= position != chosen && other.parts.iter().any(|part| moved.contains(&part.partition));
+            }
+        }
+        let unit = &mut units[chosen];
         let of_family = self.families.get_mut(&unit.family).and_then(|weights| weights.get_mut(&unit.owner));
         for weight in [self.total.get_mut(&unit.owner), of_family].into_iter().flatten() {
             *weight = weight.saturating_sub(unit.weight);
@@ -175,17 +196,21 @@ impl Scales {
 
     /// Gives away what executors have that are not on the scales, the heaviest first.
     fn empty_those_that_leave(&mut self, units: &mut [Unit]) {
-        let mut leaving: Vec<&mut Unit> =
-            units.iter_mut().filter(|unit| !unit.fixed && !self.total.contains_key(&unit.owner)).collect();
-        leaving.sort_by(|a, b| a.family.cmp(&b.family).then(b.weight.cmp(&a.weight)));
-        for unit in leaving {
+        let mut leaving: Vec<usize> =
+            (0..units.len()).filter(|at| !self.total.contains_key(&units[*at].owner)).collect();
+        leaving.sort_by_key(|at| (&units[*at].family, Reverse(units[*at].weight)));
+        for position in leaving {
+            let unit = &units[position];
             let lightest = self
                 .total
                 .iter()
-                .min_by_key(|(id, total)| (self.of_family(&unit.family, id), **total))
+                .filter(|(id, _)| !unit.fixed && !unit.peers.contains(id))
+                .min_by_key(|(id, total)| {
+                    (neighbours(self.state, id, &unit.peers), self.of_family(&unit.family, id), **total)
+                })
                 .map(|(id, _)| id.clone());
             if let Some(to) = lightest {
-                self.hand_over(unit, &to);
+                self.hand_over(units, position, &to);
             }
         }
     }
@@ -197,11 +222,13 @@ impl Scales {
         for family in families {
             while let Some(weights) = self.families.get(&family) {
                 let step = Gap::all(weights, &self.total).into_iter().find_map(|gap| {
-                    let unit = gap.choose(units, |unit| unit.family == family && unit.owner == gap.from)?;
+                    let unit = gap.choose(units, |unit| {
+                        unit.family == family && unit.owner == gap.from && self.keeps_apart(unit, &gap.to)
+                    })?;
                     Some((unit, gap.to))
                 });
                 let Some((unit, to)) = step else { break };
-                self.hand_over(&mut units[unit], &to);
+                self.hand_over(units, unit, &to);
                 moved = true;
             }
         }
@@ -215,12 +242,12 @@ impl Scales {
             let step = Gap::all(&self.total, &self.total).into_iter().find_map(|gap| {
                 let fits = |unit: &Unit| {
                     let (has, gets) = (self.of_family(&unit.family, &gap.from), self.of_family(&unit.family, &gap.to));
-                    unit.owner == gap.from && has.saturating_sub(gets) >= unit.weight
+                    unit.owner == gap.from && self.keeps_apart(unit, &gap.to) && has.saturating_sub(gets) >= unit.weight
                 };
                 Some((gap.choose(units, fits)?, gap.to.clone()))
             });
             let Some((unit, to)) = step else { break };
-            self.hand_over(&mut units[unit], &to);
+            self.hand_over(units, unit, &to);
             moved = true;
         }
         moved

@@ -1,6 +1,8 @@
 //! Which tables line up: those whose partitions are the same set of buckets.
 use ancho_common::partition::{PartitionKey, PartitionSpec};
 
+use crate::state::{ClusterState, Table};
+
 /// The numbers of buckets of a table that is partitioned by buckets only, with the hash that fills them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Shape {
@@ -9,6 +11,15 @@ pub(super) struct Shape {
 }
 
 impl Shape {
+    /// The tables that line up with one that has this spec.
+    pub(super) fn tables_like<'a>(
+        state: &'a ClusterState,
+        spec: &PartitionSpec,
+    ) -> impl Iterator<Item = &'a Table> + use<'a> {
+        let shape = Self::of(spec);
+        let tables = state.tables.values().map(|table| &**table);
+        tables.filter(move |table| shape.is_some() && Self::of(&table.partition_spec) == shape)
+    }
     /// None for a table with another kind of expression or with none. An unpartitioned table has no shape: lining
     /// these up would put all of them on one executor.
     pub(super) fn of(spec: &PartitionSpec) -> Option<Self> {

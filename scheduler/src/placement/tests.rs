@@ -74,6 +74,7 @@ fn fill(state: &mut ClusterState, table: TableId, bytes: u64) {
         .partitions
         .values()
         .map(|p| StagedPart {
+            protection: Default::default(),
             partition: p.id,
             epoch: p.epoch,
             executor: p.owners[0].clone(),
@@ -307,6 +308,7 @@ proptest! {
 fn commit(state: &mut ClusterState, table: TableId, number: usize) {
     let partition = state.tables[&table].partitions.values().nth(number).unwrap();
     let part = StagedPart {
+        protection: Default::default(),
         partition: partition.id,
         epoch: partition.epoch,
         executor: partition.owners[0].clone(),

@@ -37,6 +37,8 @@ pub(super) struct Unit {
     pub(super) parts: Vec<Part>,
     /// It stays: it is on its way already, its table is being loaded, or its owner is down or cannot serve it.
     pub(super) fixed: bool,
+    /// Who has other replicas of its partitions, and so cannot take it.
+    pub(super) peers: Vec<ExecutorId>,
 }
 
 /// One partition of a unit.
@@ -50,13 +52,14 @@ pub(super) struct Part {
 /// Names a unit, and orders units: buckets by number.
 type UnitKey = (Family, Vec<(Option<u64>, Option<String>)>, ExecutorId, bool, Option<PartitionId>);
 
-/// All partitions that have an owner, as units in a fixed order.
+/// All replicas of all partitions, as units in a fixed order.
 pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
     let mut units: BTreeMap<UnitKey, Unit> = BTreeMap::new();
     for table in state.tables.values() {
         let family = Family::of(table);
-        for partition in table.partitions.values() {
-            let Some((owner, fixed)) = standing(state, table, partition) else { continue };
+        for (partition, holder) in table.partitions.values().flat_map(|p| p.owners.iter().map(move |owner| (p, owner)))
+        {
+            let (owner, fixed) = standing(state, table, partition, holder);
             // Only buckets of several tables belong together.
             let alone = (!matches!(family, Family::Buckets(..))).then_some(partition.id);
             let key = (family.clone(), shape::sort_key(&partition.key), owner.clone(), fixed, alone);
@@ -66,7 +69,13 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 weight: 0,
                 parts: Vec::new(),
                 fixed,
+                peers: Vec::new(),
             });
+            for peer in partition.owners.iter().filter(|peer| *peer != holder) {
+                if !unit.peers.contains(peer) {
+                    unit.peers.push(peer.clone());
+                }
+            }
             unit.weight = unit.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
             unit.parts.push(Part { partition: partition.id, epoch: partition.epoch, bytes: partition.bytes });
         }
@@ -74,14 +83,19 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
     units.into_values().collect()
 }
 
-/// Who has a partition or is about to, and whether that is settled.
-fn standing<'a>(state: &'a ClusterState, table: &Table, partition: &'a Partition) -> Option<(&'a ExecutorId, bool)> {
+/// Who has an owner's replica of a partition or is about to, and whether that is settled.
+fn standing<'a>(
+    state: &'a ClusterState,
+    table: &Table,
+    partition: &Partition,
+    owner: &'a ExecutorId,
+) -> (&'a ExecutorId, bool) {
     match state.moves.get(&partition.id) {
-        Some(moving) => Some((&moving.to, true)),
+        Some(moving) if moving.from == *owner && !moving.adds => (&moving.to, true),
+        Some(_) => (owner, true),
         None => {
-            let owner = partition.owners.first()?;
             let hindered = state.executors.get(owner).is_some_and(|e| e.hindered.contains_key(&partition.id));
-            Some((owner, table.load.is_some() || hindered || !is_live(state, owner)))
+            (owner, table.load.is_some() || hindered || !is_live(state, owner))
         }
     }
 }

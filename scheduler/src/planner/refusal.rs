@@ -21,6 +21,10 @@ pub enum Replan {
 /// (`ts >= CAST(ts AS DATE)`). It has no type of its own.
 const BOUNDS_MISUSED: &str = "Selectivity is out of limit";
 
+/// What the engine says of a window on an executor whose input is not sorted by a column that is constant, or equal to another:
+/// that it is, is not known beyond an exchange between processes.
+const ORDER_NOT_KNOWN: &str = "PARTITION BY expression to be ordered";
+
 impl Replan {
     /// The options of the next plan; `None` if it was planned with them already.
     #[must_use]
@@ -71,7 +75,7 @@ impl std::error::Error for PlanError {}
 
 impl From<Error> for PlanError {
     fn from(error: Error) -> Self {
-        Self { error, replan: None }
+        Self { replan: error.message.contains(ORDER_NOT_KNOWN).then_some(Replan::InOnePiece), error }
     }
 }
 
@@ -84,7 +88,8 @@ impl From<DataFusionError> for PlanError {
             return refused.clone();
         }
         let misused = matches!(error.find_root(), DataFusionError::Internal(text) | DataFusionError::Plan(text) if text.contains(BOUNDS_MISUSED));
-        Self { error: error.into(), replan: misused.then_some(Replan::WithoutBounds) }
+        let failure = Self::from(Error::from(error));
+        if misused { Self { replan: Some(Replan::WithoutBounds), ..failure } } else { failure }
     }
 }
 

@@ -26,6 +26,7 @@ use super::{
     handlers::{self, Workers},
     partitioners::Partitioners,
     rules::rules,
+    suspects::Suspects,
     time_travel::TimeTravel,
     topology::{StagedWrites, Topology},
     write::AnchoQueryPlanner,
@@ -45,6 +46,7 @@ pub struct Sessions {
     base: SessionState,
     /// The same without co-located joins.
     shuffled: SessionState,
+    suspects: Arc<Suspects>,
     partitioners: Partitioners,
     streams: Option<usize>,
     running: RunningQueries,
@@ -87,10 +89,13 @@ impl Sessions {
         optimizer.hash_join_single_partition_threshold = BROADCAST_BYTES;
         optimizer.hash_join_single_partition_threshold_rows = BROADCAST_ROWS;
         extend(&mut config, parts)?;
+        let suspects = Arc::<Suspects>::default();
+        config.set_extension(Arc::clone(&suspects));
         let base = |colocate: bool| Self::base(config.clone(), parts, local(), colocate);
         Ok(Self {
             base: base(true)?,
             shuffled: base(false)?,
+            suspects,
             partitioners: Partitioners::default(),
             streams,
             running: parts.running.clone(),
@@ -176,6 +181,7 @@ impl Sessions {
             partitioners: self.partitioners.clone(),
             gather: options.gather,
             bounds: options.bounds,
+            preference: self.suspects.preference(),
             staged,
         }));
         config.set_distributed_max_tasks_per_stage(urls.len().max(2))?;
@@ -210,6 +216,20 @@ pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Optio
     let config = session.config_mut();
     let mut header = options_header(config.options())?;
     header.extend(s3_header(options)?);
+    running.name_in(&mut header);
+    config.set_distributed_passthrough_headers(header)?;
+    Ok(session)
+}
+
+/// The session, its scans also counting what costs something to count. The option that says so travels to every task.
+///
+/// # Errors
+/// The options do not fit a header.
+pub fn with_statistics(session: &SessionState, running: &RunningQuery) -> Result<SessionState> {
+    let mut session = session.clone();
+    let config = session.config_mut();
+    config.options_mut().explain.show_statistics = true;
+    let mut header = options_header(config.options())?;
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
     Ok(session)

@@ -76,6 +76,7 @@ fn executors(state: &ClusterState) -> Result<RecordBatch> {
         ("loaded", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| e.loaded.len() as u64)))),
         ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.rows))))),
         ("bytes", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.bytes))))),
+        ("zone", text(all.iter().map(|e| e.zone.clone()).collect())),
     ])
 }
 
@@ -122,6 +123,13 @@ fn partitions(state: &ClusterState) -> Result<RecordBatch> {
         ("bytes", number(&|p| p.bytes)),
         // What keeps it from being served; NULL where it is.
         ("hindrance", Arc::new(rows.iter().map(|r| hindrance(state, r.1)).collect::<StringArray>())),
+        // Owners that serve it now.
+        ("replicas", number(&|p| p.owners.iter().filter_map(|id| state.serving(id, p)).count() as u64)),
+        // Whether the object store has every write.
+        (
+            "journaled",
+            Arc::new(rows.iter().map(|r| Some(r.1.journal.is_some())).collect::<arrow::array::BooleanArray>()),
+        ),
     ])
 }
 
@@ -144,6 +152,8 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("version", number(&|t| t.version)),
         ("rows", number(&|t| t.rows())),
         ("bytes", number(&|t| t.bytes())),
+        ("replicas", number(&|t| t.replicas() as u64)),
+        ("durability", text(all.iter().map(|t| t.durability().as_str().to_owned()).collect())),
     ])
 }
 

@@ -67,12 +67,8 @@ impl AnchoTable {
         let keys: Vec<PartitionKey> = all.iter().map(|p| p.key.clone()).collect();
         let keep = partitioner.may_match(filters, &keys)?;
         let kept: Vec<&Partition> = all.iter().zip(keep).filter(|(_, keep)| *keep).map(|(p, _)| *p).collect();
-        let partitions = kept
-            .iter()
-            // An empty partition needs no owner: it has no rows to read.
-            .filter(|p| p.version > 0 || topology.staged.contains_key(&p.id))
-            .map(|p| topology.place(&self.table, p))
-            .collect::<ancho_common::error::Result<_>>()?;
+        let named = self.schema.fields().len() > self.table.schema.0.fields().len();
+        let partitions = topology.place(&self.table, &kept, named)?;
         let layout = partitioner.single_bucket().map(|(buckets, column)| BucketLayout {
             buckets,
             hash_version: self.table.partition_spec.hash_version,

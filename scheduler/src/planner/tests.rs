@@ -58,6 +58,7 @@ fn with_table(state: &mut ClusterState, name: &str, partition_by: &[&str], rows:
         .partitions
         .values()
         .map(|p| StagedPart {
+            protection: Default::default(),
             partition: p.id,
             epoch: p.epoch,
             executor: p.owners[0].clone(),
@@ -86,6 +87,7 @@ fn cluster() -> Arc<ClusterState> {
     let mut state = ClusterState::default();
     for n in [1, 2] {
         let command = Command::RegisterExecutor {
+            zone: String::new(),
             executor: ExecutorId(format!("e{n}")),
             incarnation: "1".into(),
             url: format!("http://127.0.0.{n}:1"),

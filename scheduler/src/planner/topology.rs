@@ -13,8 +13,9 @@ use ancho_common::{
 
 use super::partitioners::Partitioners;
 use crate::{
+    placement::readers::{ReadPreference, readers},
     sessions::unserved,
-    state::{ClusterState, Partition, Table},
+    state::{ClusterState, Executor, Partition, Table},
 };
 
 /// In every query's session; all scans of the query see exactly these versions.
@@ -30,6 +31,8 @@ pub struct Topology {
     pub gather: bool,
     /// Scans tell the planner the bounds of columns.
     pub bounds: bool,
+    /// Which replicas are read.
+    pub preference: ReadPreference,
     /// What the transaction that plans has staged, by partition; nothing outside of one.
     pub staged: Arc<StagedWrites>,
 }
@@ -38,14 +41,26 @@ pub struct Topology {
 pub type StagedWrites = BTreeMap<PartitionId, WriteId>;
 
 impl Topology {
-    /// What to read of a partition, and where.
+    /// What to read of partitions of a table, and where. Rows that are to be `named` are read where they will be deleted, at the
+    /// primary, which also is the only one to have what a transaction has staged.
     ///
     /// # Errors
     /// `Unavailable`, naming table and partition, where no owner can serve it now.
-    pub fn place(&self, table: &Table, partition: &Partition) -> Result<PlacedPartition> {
-        let Some(owner) = self.state.serving_owner(partition) else {
-            return Err(unserved(&self.state, table, partition));
+    pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
+        let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
+        let readers = chooses.then(|| readers(&self.state, table, &self.preference));
+        let place = |partition: &&Partition| {
+            let owner = match &readers {
+                Some(readers) if !self.staged.contains_key(&partition.id) => readers.get(&partition.id).copied(),
+                _ => self.state.serving_primary(partition),
+            };
+            self.place_at(table, partition, owner.ok_or_else(|| unserved(&self.state, table, partition))?)
         };
+        // An empty partition needs no owner: it has no rows to read.
+        partitions.iter().filter(|p| p.version > 0 || self.staged.contains_key(&p.id)).map(place).collect()
+    }
+
+    fn place_at(&self, table: &Table, partition: &Partition, owner: &Executor) -> Result<PlacedPartition> {
         if owner.plan_key != plan_key() {
             return Err(Error::unavailable(format!(
                 "table {}: executor {} runs {}, this scheduler runs {}; bring both to one release",

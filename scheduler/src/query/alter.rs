@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     alter::ColumnChange,
+    durability::Durability,
     error::{Error, ErrorKind, Result},
     ids::WriteId,
     partition::Partitioner,
@@ -308,7 +309,8 @@ pub(super) fn adjusted(
         ));
     }
     check_layout(&table.name, &table.schema.0, &params)?;
-    let changed = params != table.params || definition.is_some();
+    // Set again, they bring what is missing into the object store.
+    let changed = params != table.params || definition.is_some() || table.durability() == Durability::ObjectStore;
     let schema_version = table.schema_version;
     Ok(changed.then_some(Command::SetParams { table: table.id, schema_version, params, definition }))
 }

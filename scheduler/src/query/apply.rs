@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     ids::TableId,
-    spec::{ClusterSpec, DatasetSpec},
+    spec::{ClusterSpec, DatasetSpec, settings::TIME_COLUMN},
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -120,7 +120,7 @@ impl<'a> Applier<'a> {
     /// Exchanges the parameters of a table, and with them the definition that they are from.
     pub(super) async fn adjust(&self, table: &Table, spec: &DatasetSpec, definition: Option<String>) -> Result<()> {
         if let Some(command) = alter::adjusted(table, spec.table_params(), definition)? {
-            propose(self.engine.node(), command).await?;
+            self.engine.define(command, &Caller::default()).await?;
         }
         Ok(())
     }
@@ -150,6 +150,9 @@ impl<'a> Applier<'a> {
 
     /// Replaces the rows of the table by those of its source, in one commit.
     async fn load(&self, spec: &DatasetSpec, table: TableId) -> Result<u64> {
+        if let Some(rule) = keep_rule(&spec.acceleration.primary_key, spec.table_params().get(TIME_COLUMN)) {
+            tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
+        }
         let dataset = dataset_of(spec);
         let dataset = &dataset;
         self.engine
@@ -165,6 +168,15 @@ impl<'a> Applier<'a> {
             })
             .await
     }
+}
+
+/// Which row a load keeps where the source repeats a key; `None` without a key.
+fn keep_rule(key: &[String], time_column: Option<&String>) -> Option<String> {
+    let rule = match time_column.filter(|column| !key.contains(column)) {
+Some(column) => format!("the newest by {column} is kept"),
+None => "the last to arrive is kept; files are read side by side, so only a time_column makes that the same row each time".to_owned(),
+};
+    (!key.is_empty()).then_some(rule)
 }
 
 /// What is told of a dataset.

@@ -33,7 +33,9 @@ use crate::planner::{
     parameters::points_in_time,
     recursion,
     refusal::{PlanError, PlanResult},
-    session, single_row, subqueries, values,
+    session, single_row, sort_subqueries, subqueries,
+    suspects::Suspects,
+    values,
 };
 
 /// A session that sees one state of the cluster.
@@ -71,6 +73,14 @@ impl Attempt {
     /// The options do not fit a header.
     pub fn reaching(&self, options: &S3Options) -> Result<Self> {
         Ok(Self::new(session::with_s3(&self.session, &self.running, options)?, self.running.clone()))
+    }
+
+    /// The same attempt, for `EXPLAIN ANALYZE`.
+    ///
+    /// # Errors
+    /// The options do not fit a header.
+    pub fn analyzing(&self) -> Result<Self> {
+        Ok(Self::new(session::with_statistics(&self.session, &self.running)?, self.running.clone()))
     }
 
     /// The session.
@@ -149,6 +159,9 @@ impl Attempt {
         reads.dedup_by(|a, b| a.url == b.url);
         for read in reads {
             if !answers(&read.url).await {
+                if let Some(suspects) = self.session.config().get_extension::<Suspects>() {
+                    suspects.add(&read.url);
+                }
                 return Error::unavailable(format!(
                     "table {}: partition {} cannot be served now: executor {} does not answer; try again",
                     read.table, read.partition, read.url
@@ -219,7 +232,7 @@ async fn answers(url: &str) -> bool {
 /// # Errors
 /// `Unsupported` for what it would get wrong.
 pub(super) fn understood(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let plan = intervals::measure(copies::number(plan)?)?;
+    let plan = intervals::measure(copies::number(sort_subqueries::rewrite(plan)?)?)?;
     let plan = limits::rewrite(memberships::rewrite(plan)?)?;
     misread::check(&plan)?;
     let plan = single_row::rewrite(values::rewrite(on_subqueries::rewrite(plan)?)?)?;

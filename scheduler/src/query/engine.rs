@@ -321,11 +321,28 @@ impl QueryEngine {
     /// # Errors
     /// Those of the command, and of the log.
     pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
+        let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
         let command = match caller.may_repeat() {
             true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },
             false => command,
         };
-        propose(&self.node, command).await.map(|_| 0)
+        propose(&self.node, command).await?;
+        if let Some(table) = adjusted {
+            Box::pin(self.begin_journals(table)).await?;
+        }
+        Ok(0)
+    }
+
+    /// What a table promises from now on also holds for the rows that it has.
+    async fn begin_journals(&self, table: ancho_common::ids::TableId) -> Result<()> {
+        let begun = self.write_attempts(|state, _| async move {
+            if let Some(table) = state.tables.get(&table) {
+                self.writer().begin_journals(&state, table).await?;
+            }
+            Ok(0)
+        });
+        let told = "the options are set, but the table's rows are not in the object store yet; set them again";
+        begun.await.map(drop).map_err(|e| e.context(told))
     }
 
     async fn changed(&self, sql: &str, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {

@@ -171,6 +171,14 @@ async fn odd_one(
             return Error::from(error).context(&format!("file {file} of {from} is no readable {kind}"));
         }
     }
+    for other in files.iter().skip(1) {
+        let pair = [files[0].clone(), other.clone()];
+        if let Err(error) = columns(session, store, format, &pair).await {
+            let [first, other] = pair.map(|file| file.location);
+            return Error::from(error)
+                .context(&format!("the files /{first} and /{other} of {from} do not go together"));
+        }
+    }
     Error::from(together).context(&format!("the files of {from} do not go together"))
 }
 

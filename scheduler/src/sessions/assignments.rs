@@ -1,11 +1,15 @@
 //! What an executor is told to hold.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{ids::ExecutorId, schema::to_ipc, snapshot::StoredObject};
+use ancho_common::{
+    ids::ExecutorId,
+    schema::to_ipc,
+    snapshot::{StoredObject, names},
+};
 use ancho_proto::v1;
 use bytes::Bytes;
 
-use crate::state::{ClusterState, CommitRecord, Move, MovePhase, Partition, Table};
+use crate::state::{ClusterState, CommitRecord, Journal, JournalEntry, Move, MovePhase, Partition, Table};
 
 /// How often the files of a table are looked at although nothing was written.
 const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
@@ -69,6 +73,11 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
                 schema_version: table.schema_version,
                 duty: duty.to_proto().into(),
                 source: duty.source(),
+                primary_url: match duty {
+                    Duty::Hold { primary: Some(url), .. } => url,
+                    _ => String::new(),
+                },
+                replicated: partition.owners.len() > 1,
             }
         })
         .collect();
@@ -76,6 +85,9 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
 }
 
 fn snapshot(state: &ClusterState, table: &Table, partition: &Partition) -> Option<v1::PartitionSnapshot> {
+    if let Some(kept) = &partition.journal {
+        return Some(journal(kept, names::journal(&state.cluster_id, partition.id)));
+    }
     let (snapshot, part) = state.snapshots.part_of(table, partition.id)?;
     Some(v1::PartitionSnapshot {
         // A location has no part that JSON cannot hold.
@@ -83,7 +95,30 @@ fn snapshot(state: &ClusterState, table: &Table, partition: &Partition) -> Optio
         folder: snapshot.folder.clone(),
         version: part.version,
         manifest: Some(stored_object(&part.manifest)),
+        journal: Vec::new(),
     })
+}
+
+fn journal(journal: &Journal, folder: String) -> v1::PartitionSnapshot {
+    let entry = |entry: &JournalEntry| match entry {
+        JournalEntry::Write(id, manifest) => v1::JournalEntry {
+            write_id: id.to_string(),
+            manifest: Some(stored_object(manifest)),
+            column_change: String::new(),
+        },
+        JournalEntry::Alter(id, change) => v1::JournalEntry {
+            write_id: id.to_string(),
+            manifest: None,
+            column_change: serde_json::to_string(change).unwrap_or_default(),
+        },
+    };
+    v1::PartitionSnapshot {
+        location: serde_json::to_string(&journal.location).unwrap_or_default(),
+        folder,
+        version: journal.checkpoint.version,
+        manifest: Some(stored_object(&journal.checkpoint.manifest)),
+        journal: journal.entries.iter().map(entry).collect(),
+    }
 }
 
 /// As messages have it.
@@ -96,7 +131,8 @@ pub(crate) fn stored_object(object: &StoredObject) -> v1::StoredObject {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Duty {
     /// It owns it; the former owner, at this URL, still has it as it was under an epoch and at a version.
-    Hold { former: Option<(String, u64, u64)> },
+    /// It follows the primary at the other URL, unless it is that one itself.
+    Hold { former: Option<(String, u64, u64)>, primary: Option<String> },
     /// It copies it from the owner at this URL, the sooner the better if commits wait for it.
     Copy { from: String, epoch: u64, closing: bool },
     /// It was the owner under this epoch, up to this version.
@@ -109,9 +145,13 @@ impl Duty {
         let url = |id: &ExecutorId| state.executors.get(id).map(|e| e.url.clone());
         if partition.owners.contains(executor) {
             let former = moving
-                .filter(|m| m.phase == MovePhase::Leaving)
+                .filter(|m| m.phase == MovePhase::Leaving && m.to == *executor)
                 .and_then(|m| Some((url(&m.from)?, m.epoch.saturating_sub(1), m.version)));
-            return Some(Self::Hold { former });
+            let primary = partition.owners.first().filter(|first| *first != executor).and_then(url);
+            return Some(Self::Hold { former, primary });
+        }
+        if partition.eligible.contains(executor) && moving.is_none_or(|m| m.to != *executor) {
+            return Some(Self::Leave { epoch: partition.epoch.saturating_sub(1), version: partition.version });
         }
         let moving = moving?;
         match moving.phase {
@@ -141,7 +181,9 @@ impl Duty {
 
     fn source(&self) -> Option<v1::CopySource> {
         match self {
-            Self::Hold { former } => former.clone().map(|(url, epoch, version)| v1::CopySource { url, epoch, version }),
+            Self::Hold { former, .. } => {
+                former.clone().map(|(url, epoch, version)| v1::CopySource { url, epoch, version })
+            }
             Self::Copy { from, epoch, .. } => Some(v1::CopySource { url: from.clone(), epoch: *epoch, version: 0 }),
             Self::Leave { .. } => None,
         }
@@ -218,6 +260,7 @@ mod tests {
         let partition = before.tables[&table].partitions.values().nth(2).unwrap().id;
         let write_id = WriteId::new();
         let part = StagedPart {
+            protection: Default::default(),
             partition,
             epoch: 1,
             executor: id("a"),

@@ -64,8 +64,8 @@ pub(super) async fn mark_down(inner: &Arc<Inner>) {
     }
 }
 
-/// Runs [`placement::plan`] after each change of the state, and when an executor has been down for long enough, and proposes
-/// what it finds.
+/// Runs [`placement::plan`] and [`placement::replicas::repair`] after each change of the state, and when an executor has been
+/// down for long enough, and proposes what they find.
 pub(super) async fn place(inner: &Inner) {
     let mut states = inner.raft.watch();
     let mut leadership = inner.raft.leadership();
@@ -82,14 +82,13 @@ pub(super) async fn place(inner: &Inner) {
             let state = Arc::clone(&states.borrow_and_update());
             let (given_up, next) = absence.look(&state, Instant::now());
             look_again = next;
-            let plan = placement::plan(&state, &PlacementPolicy { given_up, ..inner.options.placement.clone() });
-            if !plan.is_empty() {
-                tracing::info!(%plan, "placing partitions");
-                if let Err(error) = inner.propose(term, Command::Place { placements: plan.placements }).await {
-                    tracing::warn!(%error, "partitions could not be placed yet");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                    states.mark_changed();
-                }
+            let policy = PlacementPolicy { given_up, ..inner.options.placement.clone() };
+            if let Some(command) = next_placement(&state, &policy)
+                && let Err(error) = inner.propose(term, command).await
+            {
+                tracing::warn!(%error, "partitions could not be placed yet");
+                tokio::time::sleep(RETRY_PAUSE).await;
+                states.mark_changed();
             }
         }
         let changed = tokio::select! {
@@ -102,6 +101,19 @@ pub(super) async fn place(inner: &Inner) {
         }
         tokio::time::sleep(inner.options.placement_debounce).await;
     }
+}
+
+fn next_placement(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
+    let plan = placement::plan(state, policy);
+    if !plan.is_empty() {
+        tracing::info!(%plan, "placing partitions");
+        return Some(Command::Place { placements: plan.placements });
+    }
+    placement::replicas::repair(state, policy).inspect(|command| match command {
+        Command::ChangeReplicas { changes } => tracing::info!(partitions = changes.len(), "changing sets of replicas"),
+        Command::StartMoves { moves } => tracing::info!(partitions = moves.len(), "rebuilding replicas"),
+        _ => {}
+    })
 }
 
 /// Longest time between two looks at moves.

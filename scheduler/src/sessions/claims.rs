@@ -55,6 +55,7 @@ impl Claims {
             version: self.hello.version.clone(),
             plan_key: self.hello.plan_key.clone(),
             streams: self.hello.streams.max(1),
+            zone: self.hello.zone.clone(),
         }
     }
 

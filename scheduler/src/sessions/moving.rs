@@ -269,7 +269,10 @@ mod tests {
             cluster.apply(register("b", "1"));
             cluster.apply(Command::CreateTable(Box::new(new_table("t", 2, &["a"]))));
             cluster.commit();
-            let moves = cluster.ids().map(|partition| NewMove { partition, epoch: 1, to: id("b") }).to_vec();
+            let moves = cluster
+                .ids()
+                .map(|partition| NewMove { relieves: Default::default(), partition, epoch: 1, to: id("b") })
+                .to_vec();
             cluster.apply(Command::StartMoves { moves });
             cluster
         }
@@ -277,6 +280,7 @@ mod tests {
         /// A row in each partition: what never held one moves at once.
         fn commit(&mut self) {
             let parts = self.ids().map(|partition| StagedPart {
+                protection: Default::default(),
                 partition,
                 epoch: 1,
                 executor: id("a"),

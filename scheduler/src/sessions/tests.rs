@@ -116,6 +116,7 @@ fn is_down(executor: &str) -> impl Fn(&ClusterState) -> bool {
 
 fn hello(executor: &str, incarnation: &str) -> Hello {
     Hello {
+        zone: String::new(),
         cluster_id: String::new(),
         executor_id: executor.into(),
         incarnation: incarnation.into(),
@@ -247,6 +248,7 @@ async fn an_executor_registers_and_is_told_what_to_hold_over_the_network() {
 
     let write_id = WriteId::new();
     let part = StagedPart {
+        protection: Default::default(),
         partition: ancho_common::ids::PartitionId(2),
         epoch: 1,
         executor: id("a"),

@@ -107,6 +107,7 @@ pub fn hindrance(state: &ClusterState, partition: &Partition) -> (bool, String) 
         damaged &= hindrance.as_ref().is_some_and(|h| h.kind == ErrorKind::Corrupt);
         holders.push(match (executor, hindrance) {
             (Some(e), Some(hindrance)) => format!("executor {} cannot serve it: {}", e.url, hindrance.message),
+            (Some(e), None) if state.serving(id, partition).is_some() => format!("executor {} has a replica", e.url),
             (Some(e), None) if e.liveness == Liveness::Up => format!("executor {} is still loading it", e.url),
             (Some(e), None) => format!("executor {} is down", e.url),
             (None, _) => format!("executor {id} is gone"),

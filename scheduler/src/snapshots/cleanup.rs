@@ -54,7 +54,7 @@ fn missing<'a>(found: &[Listed], named: &'a BTreeSet<String>) -> Vec<&'a str> {
 }
 
 /// What is not named and old. Pure.
-fn unnamed<'a>(
+pub(super) fn unnamed<'a>(
     found: &'a [Listed],
     named: &'a BTreeSet<String>,
     now_ms: u64,

@@ -119,6 +119,7 @@ mod tests {
             let known = &self.0.tables[&table];
             let partition = known.partitions.values().next().unwrap();
             let part = StagedPart {
+                protection: Default::default(),
                 partition: partition.id,
                 epoch: partition.epoch,
                 executor: id("a"),

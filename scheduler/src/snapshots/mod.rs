@@ -13,12 +13,13 @@
 //! * [`contents`] – what is listed, and the rows of a snapshot; `pins`: which one readers are given
 //! * [`automatic`] – snapshots that are made unasked; `due`: when
 //! * [`mirroring`] – what other clusters publish is brought here; `mirrors`: when it is looked for
-//! * `cleanup` – what no snapshot names goes
+//! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
 //! * `metrics` – what is counted
 pub mod automatic;
 mod cleanup;
 pub mod contents;
 mod due;
+pub mod journals;
 mod lease;
 pub(crate) mod metrics;
 pub mod mirroring;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     alter::ColumnChange,
+    durability::{DURABILITY, REPLICAS},
     error::Error,
     ids::{TableId, WriteId},
     spec::settings::{INDEXES, TIME_COLUMN, cluster_columns, index_list, indexes, is_of_snapshots, sort_columns},
@@ -34,7 +35,11 @@ pub struct Alteration {
 }
 
 /// Parameters that say how rows are laid down and looked after, not what they are: they may change while a table is there.
-const CHANGEABLE: [&str; 13] = [
+const CHANGEABLE: &[&str] = &[
+    DURABILITY,
+    REPLICAS,
+    "cayenne_scan_concurrency",
+    "cayenne_tail_max_bytes",
     "cayenne_cluster_by",
     "cayenne_compaction_background_interval_ms",
     "cayenne_compaction_max_files_per_pick",
@@ -191,6 +196,7 @@ impl ClusterState {
             } else if matches!(change, ColumnChange::Add { .. }) {
                 partition.columns.push(ColumnSummary { nulls: Some(partition.rows), ..ColumnSummary::default() });
             }
+            partition.journal_change(write_id, &change);
             partition.version += 1;
             let (version, table_version) = (partition.version, table.version + 1);
             partition.remember(CommitRecord { version, write_id, table_version, at_ms });
@@ -221,6 +227,7 @@ impl ClusterState {
                 table.name
             )));
         }
+        self.journal_location(&params).map_err(|e| e.context(&format!("table {}", table.name)))?;
         if let Some(fixed) = fixed_difference(&table.params, &params) {
             return Err(Error::unsupported(format!(
                 "table {}: {fixed} is decided when the table is made; make it anew to change it",

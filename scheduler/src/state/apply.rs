@@ -29,7 +29,7 @@ impl ClusterState {
     fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
         match command {
             Command::InitCluster { cluster_id } => self.init_cluster(cluster_id),
-            Command::RegisterExecutor { executor, incarnation, url, version, plan_key, streams } => self
+            Command::RegisterExecutor { executor, incarnation, url, version, plan_key, streams, zone } => self
                 .register_executor(Executor {
                     id: executor,
                     incarnation,
@@ -37,6 +37,7 @@ impl ClusterState {
                     version,
                     plan_key,
                     streams,
+                    zone,
                     liveness: Liveness::Up,
                     loaded: Default::default(),
                     hindered: Default::default(),
@@ -60,6 +61,7 @@ impl ClusterState {
             }
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
             Command::Place { placements } => self.place(placements),
+            Command::ChangeReplicas { changes } => self.change_replicas(changes),
             Command::StartMoves { moves } => self.start_moves(moves, now_ms),
             Command::AdvanceMoves { steps } => self.advance_moves(steps),
             Command::AcceptLoss { partition, epoch, owners } => self.accept_loss(partition, epoch, owners),

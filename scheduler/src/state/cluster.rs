@@ -10,7 +10,9 @@ use ancho_common::{
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
 
-use super::{alter::Alteration, answered::Answered, moves::Move, snapshots::Snapshots, written::Written};
+use super::{
+    alter::Alteration, answered::Answered, journal::Journal, moves::Move, snapshots::Snapshots, written::Written,
+};
 
 /// The whole replicated state. Cloned on write only while a reader holds the former one.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -191,8 +193,14 @@ pub struct Partition {
     pub key: PartitionKey,
     /// Grows with every change of owners.
     pub epoch: u64,
-    /// Who holds it; the first takes writes.
+    /// Its in-sync replicas: the primary, which takes writes, then its followers.
     pub owners: Vec<ExecutorId>,
+    /// Former owners that were down and have missed no write since.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub eligible: Vec<ExecutorId>,
+    /// What the object store has of it, if that is everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal: Option<Arc<Journal>>,
     /// Grows with every commit; 0 is empty.
     pub version: u64,
     /// Rows at `version`.
@@ -248,6 +256,9 @@ pub struct Executor {
     pub plan_key: String,
     /// Streams per task that it wants (its cores).
     pub streams: u32,
+    /// What it fails together with; empty if it does not say.
+    #[serde(default)]
+    pub zone: String,
     /// Whether its session is held.
     pub liveness: Liveness,
     /// What it can serve: partition and epoch.
@@ -291,11 +302,7 @@ impl ClusterState {
 
     /// The owner that can serve a partition now, primary first: it is up and has loaded the current epoch.
     pub fn serving_owner(&self, partition: &Partition) -> Option<&Executor> {
-        partition
-            .owners
-            .iter()
-            .filter_map(|id| self.executors.get(id))
-            .find(|e| e.liveness == Liveness::Up && e.loaded.get(&partition.id) == Some(&partition.epoch))
+        partition.owners.iter().find_map(|id| self.serving(id, partition))
     }
 
     /// Executors with a session.

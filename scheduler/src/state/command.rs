@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     cluster::{Awaited, ColumnSummary, Dataset, Schema, TableName},
+    journal::Uploaded,
     moves::{MoveStep, NewMove},
+    replicas::ReplicaChange,
     snapshots::PublishedSnapshot,
 };
 
@@ -51,6 +53,9 @@ pub enum Command {
         plan_key: String,
         /// Streams per task.
         streams: u32,
+        /// What it fails together with; empty if it does not say.
+        #[serde(default)]
+        zone: String,
     },
     /// Its session lapsed or ended.
     ExecutorDown {
@@ -91,6 +96,11 @@ pub enum Command {
     Place {
         /// Decisions; one whose epoch is not the current one is skipped.
         placements: Vec<Placement>,
+    },
+    /// Drops replicas that are lost, and takes in those that need no copy.
+    ChangeReplicas {
+        /// Decisions; one that does not fit the state any more is skipped.
+        changes: Vec<ReplicaChange>,
     },
     /// Begins moves of partitions to other executors.
     StartMoves {
@@ -332,6 +342,20 @@ pub struct StagedPart {
     /// right after it. Rows that are merely added build on none.
     #[serde(default)]
     pub base: Option<u64>,
+    /// Where else it is.
+    #[serde(default)]
+    pub protection: Protection,
+}
+
+/// Where a staged part is besides the disk of the primary.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Protection {
+    /// The followers that have staged it, each with the start of its process.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub followers: BTreeMap<ExecutorId, String>,
+    /// What the object store has of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uploaded: Option<Uploaded>,
 }
 
 /// What a transaction staged in a partition.

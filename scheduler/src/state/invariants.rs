@@ -24,6 +24,8 @@ use super::{
 /// | ST-10 | no two executors that are up have the same URL |
 /// | ST-11 | remembered answers are of this state's past |
 /// | ST-12 | a table that is being loaded has no commit yet, and replaces no table but an older one |
+/// | RP-1 | whoever is eligible to come back as an owner is none |
+/// | JN-1 | a journal leads from its checkpoint to the committed version |
 /// | MV-1 … MV-4 | see [`moves::violations`] |
 /// | SN-1, SN-2 | of snapshots: see [`Snapshots`](super::Snapshots) |
 #[must_use]
@@ -93,6 +95,12 @@ fn check_table(state: &ClusterState, table: &Table, found: &mut Vec<String>) {
 }
 
 fn check_partition(partition: &Partition, place: &str, found: &mut Vec<String>) {
+    if partition.eligible.iter().any(|id| partition.owners.contains(id)) {
+        found.push(format!("RP-1: an owner of {place} is taken to have left"));
+    }
+    if partition.journal.as_ref().is_some_and(|j| j.checkpoint.version + j.entries.len() as u64 != partition.version) {
+        found.push(format!("JN-1: the journal of {place} does not lead to version {}", partition.version));
+    }
     let commits = &partition.commits;
     let grows = commits.windows(2).all(|pair| pair[0].version + 1 == pair[1].version);
     let writes: BTreeSet<_> = commits.iter().map(|c| c.write_id).collect();

@@ -11,9 +11,11 @@ mod alter;
 mod apply;
 mod executors;
 mod history;
+mod journal;
 mod layout;
 mod loads;
 mod moves;
+mod replicas;
 mod snapshots;
 mod tables;
 mod transactions;
@@ -34,12 +36,14 @@ pub use cluster::{
     TableName,
 };
 pub use command::{
-    AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Refusal, Request, Response,
-    StagedPart, TransactionPart, WriteRequest,
+    AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Protection, Refusal,
+    Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
 pub use invariants::violations;
+pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
-pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove};
+pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
+pub use replicas::ReplicaChange;
 pub use snapshots::{LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use writes::{KEEP_COMMITS, read_only};

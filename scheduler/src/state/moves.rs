@@ -10,9 +10,10 @@
 //!                                                                   Return: from Leaving, if the new owner died at once
 //! ```
 //!
+//! A move that adds a replica is over with its switch: nobody leaves.
+//!
 //! Nothing here decides when: the leader proposes steps ([`crate::sessions::moving`]), and one that does not fit the
 //! state any more changes nothing.
-use std::sync::Arc;
 
 use ancho_common::ids::{ExecutorId, PartitionId};
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,9 @@ pub struct Move {
     pub from: ExecutorId,
     /// The executor that becomes the owner.
     pub to: ExecutorId,
+    /// The target becomes one more replica, and `from` stays one.
+    #[serde(default)]
+    pub adds: bool,
     /// Epoch of the partition: the one that the move began on, or after the switch the one that the switch made.
     pub epoch: u64,
     /// How far it is.
@@ -76,6 +80,22 @@ pub struct NewMove {
     pub epoch: u64,
     /// To this executor.
     pub to: ExecutorId,
+    /// Whose place that one takes.
+    #[serde(default)]
+    pub relieves: Relieves,
+}
+
+/// Whose place the target of a move takes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Relieves {
+    /// That of the first owner.
+    #[default]
+    Primary,
+    /// That of this owner.
+    Owner(ExecutorId),
+    /// It becomes one more replica.
+    Nobody,
 }
 
 /// A move's next step.
@@ -118,20 +138,25 @@ impl ClusterState {
     /// Begins moves. A partition that never held rows changes hands at once. Skipped are those of partitions that are gone, changed hands, are moving or have no owner, and those to an
     /// executor that may not take any.
     pub(super) fn start_moves(&mut self, moves: Vec<NewMove>, now_ms: u64) -> Applied {
-        for NewMove { partition: id, epoch, to } in moves {
+        for NewMove { partition: id, epoch, to, relieves } in moves {
             let Some((_, partition)) = self.find_partition(id) else { continue };
-            let Some(from) = partition.owners.first().cloned() else { continue };
+            let from = match &relieves {
+                Relieves::Primary | Relieves::Nobody => partition.owners.first(),
+                Relieves::Owner(owner) => partition.owners.iter().find(|id| *id == owner),
+            };
+            let Some(from) = from.cloned() else { continue };
+            let adds = relieves == Relieves::Nobody;
             let target = self.executors.get(&to).filter(|e| e.may_take());
             let sound = partition.epoch == epoch && !partition.owners.contains(&to) && target.is_some();
             if !sound || self.moves.contains_key(&id) {
                 continue;
             }
             if partition.version == 0 {
-                self.give(id, to);
+                self.give(id, (!adds).then_some(&from), to);
                 continue;
             }
             let phase = MovePhase::Waiting;
-            self.moves.insert(id, Move { from, to, epoch, phase, version: 0, since_ms: now_ms });
+            self.moves.insert(id, Move { from, to, adds, epoch, phase, version: 0, since_ms: now_ms });
         }
         Ok(Outcome::Done)
     }
@@ -169,17 +194,19 @@ impl ClusterState {
 
     /// The one entry with which a partition changes hands.
     fn switch(&mut self, id: PartitionId, version: u64, incarnation: &str) {
-        let Some(Move { from, to, .. }) = self.moves.get(&id).cloned() else { return };
+        let Some(Move { from, to, adds, .. }) = self.moves.get(&id).cloned() else { return };
         let ready = self
             .executors
             .get(&to)
             .is_some_and(|target| target.liveness == Liveness::Up && target.incarnation == incarnation);
         let Some((_, partition)) = self.find_partition(id) else { return };
-        if !ready || partition.version != version || partition.owners.first() != Some(&from) {
+        if !ready || partition.version != version || !partition.owners.contains(&from) {
             return;
         }
-        let epoch = self.give(id, to);
-        if let Some(known) = self.moves.get_mut(&id) {
+        let epoch = self.give(id, (!adds).then_some(&from), to);
+        if adds {
+            self.moves.remove(&id);
+        } else if let Some(known) = self.moves.get_mut(&id) {
             (known.epoch, known.phase, known.version) = (epoch, MovePhase::Leaving, version);
         }
     }
@@ -190,22 +217,17 @@ impl ClusterState {
         let up = |executor: &ExecutorId| self.executors.get(executor).is_some_and(|e| e.liveness == Liveness::Up);
         let unchanged = self.find_partition(id).is_some_and(|(_, partition)| partition.version == version);
         if up(&from) && !up(&to) && unchanged {
-            self.give(id, from);
+            self.give(id, Some(&to), from);
             self.moves.remove(&id);
         }
     }
 
-    /// Puts another executor in the first owner's place; the new epoch.
-    fn give(&mut self, id: PartitionId, to: ExecutorId) -> u64 {
-        self.forget_loaded(&[id]);
-        let home = self.tables.values_mut().find(|table| table.partitions.contains_key(&id));
-        let Some(partition) = home.and_then(|table| Arc::make_mut(table).partitions.get_mut(&id)) else { return 0 };
-        match partition.owners.first_mut() {
-            Some(first) => *first = to,
+    /// Puts an executor in the place of an owner, or behind all; the new epoch.
+    fn give(&mut self, id: PartitionId, from: Option<&ExecutorId>, to: ExecutorId) -> u64 {
+        self.change_owners(id, |partition| match partition.owners.iter_mut().find(|owner| Some(&**owner) == from) {
+            Some(owner) => *owner = to,
             None => partition.owners.push(to),
-        }
-        partition.epoch += 1;
-        partition.epoch
+        })
     }
 
     /// Whether commits of a partition wait for it to change hands.
@@ -225,7 +247,7 @@ impl ClusterState {
 /// | id | invariant |
 /// |---|---|
 /// | MV-1 | a move is of a partition that exists, between two executors that are known; a partition has one at most |
-/// | MV-2 | until the switch the partition is its first owner's, under the epoch that the move began on, and not the target's |
+/// | MV-2 | until the switch the partition is its source's, under the epoch that the move began on, and not the target's |
 /// | MV-3 | after the switch it is the target's and not the former owner's, under the epoch that the switch made |
 /// | MV-4 | no commit of a partition is lost by its switch: the version that both had is not newer than the partition's |
 pub(super) fn violations(state: &ClusterState, found: &mut Vec<String>) {
@@ -248,7 +270,7 @@ fn check(known: &Move, partition: &Partition, place: &str, found: &mut Vec<Strin
         MovePhase::Leaving => (&known.to, &known.from, "MV-3"),
         _ => (&known.from, &known.to, "MV-2"),
     };
-    if partition.owners.first() != Some(is) || partition.owners.contains(was) || partition.epoch != known.epoch {
+    if !partition.owners.contains(is) || partition.owners.contains(was) || partition.epoch != known.epoch {
         found.push(format!(
             "{rule}: {place} is {} from {} to {} under epoch {}, its owners are {:?} under epoch {}",
             known.phase.as_str(),

@@ -216,9 +216,12 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
-    /// Whether the newest snapshot of a table has all rows of a partition: nothing was committed there since but changes of
-    /// columns, which need none.
+    /// Whether the object store has all rows of a partition: in its journal, or in the newest snapshot of its table if nothing
+    /// was committed since but changes of columns, which need none.
     pub fn is_restorable(&self, table: &Table, partition: &Partition) -> bool {
+        if partition.journal.is_some() {
+            return true;
+        }
         let Some((_, part)) = self.snapshots.part_of(table, partition.id) else { return false };
         let since = partition.commits.iter().filter(|commit| commit.version > part.version);
         let (count, needs_no_rows) = since

@@ -214,6 +214,7 @@ impl ClusterState {
         if new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
             self.check_not_awaited(&new.name)?;
         }
+        self.journal_location(&new.params).map_err(|e| e.context(&format!("table {}", new.name)))?;
         let mut replaces = None;
         if let Some(existing) = self.table(&new.name) {
             let id = existing.id;
@@ -352,6 +353,7 @@ impl ClusterState {
                 continue;
             }
             if let Some(partition) = Arc::make_mut(table).partitions.get_mut(&placement.partition) {
+                partition.eligible.retain(|id| !owners.contains(id));
                 partition.owners = owners;
                 partition.epoch += 1;
                 moved.push(partition.id);
@@ -409,6 +411,8 @@ impl ClusterState {
             key: new.key,
             epoch: 1,
             owners: self.known_owners(new.owners),
+            eligible: Vec::new(),
+            journal: None,
             version: 0,
             rows: 0,
             bytes: 0,
@@ -420,7 +424,7 @@ impl ClusterState {
     }
 
     /// Without repetitions and executors that are not registered (any more): the leader places what is left over.
-    fn known_owners(&self, owners: Vec<ExecutorId>) -> Vec<ExecutorId> {
+    pub(super) fn known_owners(&self, owners: Vec<ExecutorId>) -> Vec<ExecutorId> {
         let mut known: Vec<ExecutorId> = Vec::with_capacity(owners.len());
         for owner in owners {
             if self.executors.contains_key(&owner) && !known.contains(&owner) {

@@ -5,6 +5,7 @@ mod loads;
 mod mirrors;
 mod moves;
 mod properties;
+mod replicas;
 mod snapshots;
 mod transactions;
 
@@ -33,6 +34,7 @@ pub(crate) fn id(name: &str) -> ExecutorId {
 
 pub(crate) fn register(name: &str, incarnation: &str) -> Command {
     Command::RegisterExecutor {
+        zone: String::new(),
         executor: id(name),
         incarnation: incarnation.into(),
         url: format!("http://{name}"),
@@ -129,6 +131,7 @@ impl Cluster {
         let known =
             |min: &str, max: &str| ColumnSummary { nulls: Some(0), min: Some(min.into()), max: Some(max.into()) };
         StagedPart {
+            protection: Default::default(),
             partition: partition.id,
             epoch: partition.epoch,
             executor: executor.id.clone(),
@@ -234,6 +237,7 @@ fn a_new_start_of_an_executor_has_loaded_nothing() {
 fn an_address_belongs_to_the_executor_that_took_it_last() {
     let mut cluster = Cluster::with_executors(&["a"]);
     cluster.ok(Command::RegisterExecutor {
+        zone: String::new(),
         executor: id("b"),
         incarnation: "1".into(),
         url: "http://a".into(),

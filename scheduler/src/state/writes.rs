@@ -186,6 +186,7 @@ impl ClusterState {
                 part.executor
             )));
         }
+        self.check_protection(table, partition, part)?;
         check_statistics(table, part).and_then(|()| check_deleted(partition, part)).map_err(|e| e.context(&place))
     }
 }
@@ -258,6 +259,8 @@ impl Partition {
         self.rows = merged.rows;
         self.columns = merged.columns;
         self.bytes = self.bytes.saturating_add(part.bytes);
+        self.eligible.clear();
+        self.journal_write(commit.write_id, part.protection.uploaded);
         self.version = commit.version;
         self.remember(commit);
     }

@@ -70,7 +70,12 @@ impl Scheduler {
         let count = context.rng.random_range(1..=4);
         let moves: Vec<NewMove> = all
             .choose_multiple(context.rng, count)
-            .map(|(partition, epoch)| NewMove { partition: *partition, epoch: *epoch, to: executor.clone() })
+            .map(|(partition, epoch)| NewMove {
+                relieves: Default::default(),
+                partition: *partition,
+                epoch: *epoch,
+                to: executor.clone(),
+            })
             .collect();
         if !moves.is_empty() {
             self.propose(Command::StartMoves { moves }, Then::Nothing, context);

@@ -103,6 +103,7 @@ impl Write {
 
     pub(super) fn commit(&self) -> Command {
         let parts = self.parts.iter().map(|(id, part)| StagedPart {
+            protection: Default::default(),
             partition: *id,
             epoch: part.epoch,
             executor: part.owner.clone(),

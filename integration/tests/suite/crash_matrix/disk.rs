@@ -21,7 +21,7 @@ pub(super) fn check_tidy(partitions: &Path) -> anyhow::Result<()> {
             .map(|entry| Ok(format!("files/{}", entry?.file_name().to_string_lossy())))
             .collect::<std::io::Result<_>>()?;
         let metastore = Connection::open_with_flags(dir.join("partition.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        let mut named = metastore.prepare("SELECT path FROM files")?;
+        let mut named = metastore.prepare("SELECT path FROM files EXCEPT SELECT path FROM tail")?;
         let named = named.query_map([], |row| row.get(0))?.collect::<Result<BTreeSet<String>, _>>()?;
         let staged: i64 =
             metastore.query_row("SELECT count(*) FROM writes WHERE version IS NULL", [], |row| row.get(0))?;

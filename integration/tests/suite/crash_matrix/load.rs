@@ -40,8 +40,12 @@ pub(super) struct Load {
 impl Load {
     /// Makes the tables.
     pub(super) async fn start(client: Client, name: &str) -> anyhow::Result<Self> {
-        for table in ["a", "c", "d", "e"] {
-            client.update(&format!("CREATE TABLE {table} (k BIGINT, v BIGINT) PARTITION BY (bucket(4, k))")).await?;
+        // Small writes of two tables go to the tail, those of the others to files.
+        for (table, tail) in [("a", "0"), ("c", "auto"), ("d", "0"), ("e", "0")] {
+            let options = format!("WITH (cayenne_tail_max_bytes = '{tail}')");
+            client
+                .update(&format!("CREATE TABLE {table} (k BIGINT, v BIGINT) {options} PARTITION BY (bucket(4, k))"))
+                .await?;
         }
         client.update("CREATE TABLE b (k BIGINT, v BIGINT, PRIMARY KEY (k)) PARTITION BY (bucket(4, k))").await?;
         for table in ["c", "d"] {

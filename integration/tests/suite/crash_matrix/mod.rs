@@ -2,6 +2,7 @@
 //! kind run. Afterwards the tables hold what was asked for, once, and its disk no file that nothing names.
 mod disk;
 mod load;
+mod upkeep;
 
 use std::{fs, path::Path, time::Duration};
 

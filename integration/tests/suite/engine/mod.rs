@@ -1,6 +1,7 @@
 //! The storage engine's abilities, as a cluster's user sees them.
 mod alter;
 mod as_of;
+mod cases;
 mod compaction;
 mod figures;
 mod indexes;

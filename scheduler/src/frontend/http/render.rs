@@ -87,18 +87,7 @@ impl Renderer {
     pub fn new(format: Format, schema: &Schema) -> Result<Self> {
         let names = || schema.fields().iter().map(|field| field.name().as_str());
         let form = match format {
-            Format::Json => Form::Json {
-                names: distinct(names())
-                    .iter()
-                    .map(|name| {
-                        let mut out = Vec::with_capacity(name.len() + 3);
-                        json_text(name, &mut out);
-                        out.push(b':');
-                        out
-                    })
-                    .collect(),
-                started: false,
-            },
+            Format::Json => Form::Json { names: json_names(schema), started: false },
             Format::Csv => {
                 let mut header = Vec::new();
                 for (index, name) in names().enumerate() {
@@ -121,7 +110,10 @@ impl Renderer {
     /// A value has no text form, such as a date outside of the calendar.
     pub fn rows(&mut self, batch: &RecordBatch) -> Result<Bytes> {
         match &mut self.form {
-            Form::Json { names, started } => json_rows(batch, names, started).map_err(unrendered),
+            Form::Json { names, started } => {
+                json_rows(batch, names, || if std::mem::replace(started, true) { ",\n" } else { "[" }, "")
+                    .map_err(unrendered)
+            }
             Form::Csv { header } => csv_rows(batch, std::mem::take(header)).map_err(unrendered),
             Form::Arrow(writer) => {
                 writer.write(batch).map_err(unrendered)?;
@@ -169,12 +161,35 @@ fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
         .collect()
 }
 
-fn json_rows(batch: &RecordBatch, names: &[Vec<u8>], started: &mut bool) -> Result<Bytes, ArrowError> {
+/// Rows as one JSON object in each line, with the values that an answer over HTTP has.
+///
+/// # Errors
+/// As [`Renderer::rows`].
+pub fn json_lines(batch: &RecordBatch) -> Result<Bytes> {
+    json_rows(batch, &json_names(batch.schema_ref()), || "", "\n").map_err(unrendered)
+}
+
+/// `"name":` of each column.
+fn json_names(schema: &Schema) -> Vec<Vec<u8>> {
+    let key = |name: &String| {
+        let mut out = Vec::with_capacity(name.len() + 3);
+        json_text(name, &mut out);
+        out.push(b':');
+        out
+    };
+    distinct(schema.fields().iter().map(|field| field.name().as_str())).iter().map(key).collect()
+}
+
+fn json_rows(
+    batch: &RecordBatch,
+    names: &[Vec<u8>],
+    mut before: impl FnMut() -> &'static str,
+    after: &str,
+) -> Result<Bytes, ArrowError> {
     let columns = batch.columns().iter().map(|c| Cell::new(c.as_ref())).collect::<Result<Vec<_>, _>>()?;
     let mut out = Vec::new();
     for row in 0..batch.num_rows() {
-        out.extend_from_slice(if *started { b",\n" } else { b"[" });
-        *started = true;
+        out.extend_from_slice(before().as_bytes());
         out.push(b'{');
         for (index, (name, column)) in names.iter().zip(&columns).enumerate() {
             if index > 0 {
@@ -184,6 +199,7 @@ fn json_rows(batch: &RecordBatch, names: &[Vec<u8>], started: &mut bool) -> Resu
             column.json(row, &mut out)?;
         }
         out.push(b'}');
+        out.extend_from_slice(after.as_bytes());
     }
     Ok(out.into())
 }

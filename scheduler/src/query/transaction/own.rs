@@ -117,6 +117,7 @@ mod tests {
             url: "http://e".into(),
         };
         let part = |id: u64| StagedPart {
+            protection: Default::default(),
             partition: PartitionId(id),
             epoch: 1,
             executor: ExecutorId("e".into()),

@@ -26,6 +26,7 @@ fn commit(
     executor: &str,
 ) -> Result<Outcome, Refusal> {
     let part = StagedPart {
+        protection: Default::default(),
         partition,
         epoch,
         executor: id(executor),
@@ -54,7 +55,9 @@ fn phase(cluster: &Cluster, partition: PartitionId) -> Option<MovePhase> {
 }
 
 fn begin(cluster: &mut Cluster, partition: PartitionId) {
-    cluster.ok(Command::StartMoves { moves: vec![NewMove { partition, epoch: 1, to: id("b") }] });
+    cluster.ok(Command::StartMoves {
+        moves: vec![NewMove { relieves: Default::default(), partition, epoch: 1, to: id("b") }],
+    });
     assert_eq!(phase(cluster, partition), Some(MovePhase::Waiting));
     cluster.ok(step(partition, 1, MoveAction::Copy));
 }
@@ -97,7 +100,9 @@ fn commits_wait_while_it_is_closing() {
 #[test]
 fn a_move_ends_with_its_partition_and_needs_a_target_that_may_take_it() {
     let (mut cluster, _, partition) = cluster();
-    let to = |name: &str, epoch| Command::StartMoves { moves: vec![NewMove { partition, epoch, to: id(name) }] };
+    let to = |name: &str, epoch| Command::StartMoves {
+        moves: vec![NewMove { relieves: Default::default(), partition, epoch, to: id(name) }],
+    };
     for (name, epoch) in [("a", 1), ("c", 1), ("b", 2)] {
         cluster.ok(to(name, epoch));
         assert_eq!(phase(&cluster, partition), None, "{name} {epoch}");

@@ -156,6 +156,7 @@ fn staged(state: &ClusterState, table: &Table, part: &Part) -> Option<StagedPart
         max: Some((min + rows).to_string()),
     };
     Some(StagedPart {
+        protection: Default::default(),
         partition: partition.id,
         epoch: partition.epoch + u64::from(stale),
         executor: owner.id.clone(),
@@ -197,6 +198,7 @@ fn command(state: &ClusterState, step: &Step) -> Command {
     };
     match step {
         Step::Register { executor: n, incarnation, shared_url } => Command::RegisterExecutor {
+            zone: String::new(),
             executor: executor(n),
             incarnation: incarnation.to_string(),
             url: if *shared_url { "http://shared".into() } else { format!("http://e{n}") },
@@ -259,7 +261,12 @@ fn command(state: &ClusterState, step: &Step) -> Command {
                 .iter()
                 .filter_map(|(position, current)| {
                     let (partition, epoch) = *all_partitions(state).get(usize::from(*position))?;
-                    Some(NewMove { partition, epoch: if *current { epoch } else { epoch + 1 }, to: executor(to) })
+                    Some(NewMove {
+                        relieves: Default::default(),
+                        partition,
+                        epoch: if *current { epoch } else { epoch + 1 },
+                        to: executor(to),
+                    })
                 })
                 .collect(),
         },

@@ -1,8 +1,6 @@
-//! The cache of parsed file footers. A footer holds a file's layout tree and the position of every
-//! segment; with it at hand a warm scan reads column data only.
-//!
-//! Column segments themselves are not cached here: they are read from local files, which the
-//! operating system's page cache already keeps, bounded and shared, in the same form.
+//! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's layout tree and
+//! the position of every segment, and [`segments`]. Each has a bound of its own.
+pub(crate) mod segments;
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -10,20 +8,39 @@ use std::sync::{Arc, LazyLock};
 use datafusion::execution::cache::cache_manager::FileMetadataCache;
 use datafusion::execution::cache::default_cache::DefaultCache;
 
+use segments::{SegmentStats, Segments};
+
 const SHARED_BYTES: usize = 128 << 20;
+const DEFAULT_SEGMENT_BYTES: u64 = 256 << 20;
 
 static SHARED: LazyLock<ReadCache> = LazyLock::new(|| ReadCache::new(SHARED_BYTES));
 
-/// A bounded, shareable cache of file footers. Cloning gives another handle to the same cache.
+/// A bounded, shareable cache of footers and segments. Cloning gives another handle to the same cache.
 #[derive(Clone)]
 pub struct ReadCache {
     footers: Arc<FileMetadataCache>,
+    segments: Arc<Segments>,
 }
 
 impl ReadCache {
-    /// A cache that keeps at most `bytes` of footers, least recently used ones go first.
+    /// A cache that keeps at most `bytes` of footers and 256 MiB of segments, least recently used ones go first.
     pub fn new(bytes: usize) -> Self {
-        Self { footers: Arc::new(DefaultCache::new(bytes)) }
+        Self { footers: Arc::new(DefaultCache::new(bytes)), segments: Arc::new(Segments::new(DEFAULT_SEGMENT_BYTES)) }
+    }
+
+    /// The same with room for so many bytes of segments; 0 keeps none.
+    #[must_use]
+    pub fn with_segments(self, bytes: u64) -> Self {
+        Self { segments: Arc::new(Segments::new(bytes)), ..self }
+    }
+
+    /// How the segments stand.
+    pub async fn segment_stats(&self) -> SegmentStats {
+        self.segments.stats().await
+    }
+
+    pub(crate) fn segments(&self) -> &Arc<Segments> {
+        &self.segments
     }
 
     /// The cache of this process (128 MiB), used unless the options name another one.

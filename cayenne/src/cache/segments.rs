@@ -1,0 +1,91 @@
+//! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, and decoded blocks of rows
+//! that were asked for by key. Data files never change, so nothing here is ever out of date.
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
+
+use arrow::array::RecordBatch;
+use moka::future::Cache;
+use moka::policy::EvictionPolicy;
+use uuid::Uuid;
+use vortex::buffer::ByteBuffer;
+
+use crate::schema::TableSchema;
+
+/// What an entry costs beside its content, in bytes.
+const OVERHEAD: usize = 256;
+
+/// Which piece.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Key {
+    /// Bytes of a file on disk. With its time, so that what was read of a damaged file does not outlive its repair.
+    Range { file: Uuid, modified: Option<SystemTime>, offset: u64, length: usize },
+    /// A whole file of the tail.
+    Tail(Uuid),
+    /// The block of a file that begins with this row.
+    Block(Uuid, u64),
+}
+
+/// Its content.
+#[derive(Clone)]
+pub(crate) enum Piece {
+    Bytes(ByteBuffer),
+    /// In the columns of this schema.
+    Rows(Arc<TableSchema>, Arc<RecordBatch>),
+}
+
+/// How the segment cache stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SegmentStats {
+    /// Bytes that it holds.
+    pub bytes: u64,
+    /// Bytes that it may hold.
+    pub limit_bytes: u64,
+    /// Reads that it answered.
+    pub hits: u64,
+    /// Reads that it did not.
+    pub misses: u64,
+}
+
+/// See the module. What was not used for the longest time goes first.
+pub(crate) struct Segments {
+    pieces: Cache<Key, Piece>,
+    hits: AtomicU64,
+    misses: AtomicU64,
+}
+
+impl Segments {
+    pub(super) fn new(bytes: u64) -> Self {
+        let weight = |_: &Key, piece: &Piece| {
+            let bytes = match piece {
+                Piece::Bytes(bytes) => bytes.len(),
+                Piece::Rows(_, rows) => rows.get_array_memory_size(),
+            };
+            u32::try_from(bytes + OVERHEAD).unwrap_or(u32::MAX)
+        };
+        let pieces =
+            Cache::builder().max_capacity(bytes).weigher(weight).eviction_policy(EvictionPolicy::lru()).build();
+        Self { pieces, hits: AtomicU64::new(0), misses: AtomicU64::new(0) }
+    }
+
+    pub(crate) async fn get(&self, key: Key) -> Option<Piece> {
+        let found = self.pieces.get(&key).await;
+        let count = if found.is_some() { &self.hits } else { &self.misses };
+        count.fetch_add(1, Ordering::Relaxed);
+        found
+    }
+
+    pub(crate) async fn put(&self, key: Key, piece: Piece) {
+        self.pieces.insert(key, piece).await;
+    }
+
+    pub(super) async fn stats(&self) -> SegmentStats {
+        self.pieces.run_pending_tasks().await;
+        SegmentStats {
+            bytes: self.pieces.weighted_size(),
+            limit_bytes: self.pieces.policy().max_capacity().unwrap_or_default(),
+            hits: self.hits.load(Ordering::Relaxed),
+            misses: self.misses.load(Ordering::Relaxed),
+        }
+    }
+}

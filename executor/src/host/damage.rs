@@ -1,0 +1,56 @@
+//! Damage that shows while a partition is open. Where another replica or a journal has its rows, the partition is reported as
+//! hindered, which gets it replaced, and whoever met the damage is told to try again.
+use std::time::{Duration, Instant};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::PartitionId,
+};
+use tracing::error;
+
+use super::{PartitionHost, slot::Slot};
+
+/// For so long after damage was seen, failures are put down to it: requests may outlast the partition's replacement.
+const AFTERMATH: Duration = Duration::from_secs(5);
+
+impl PartitionHost {
+    /// Whether what was just staged is on a disk that somebody will find it on: an open metastore takes writes also after it was
+    /// deleted.
+    pub(crate) fn check_whole(&self, id: PartitionId, epoch: u64) -> Result<()> {
+        self.check_held(id, epoch)?;
+        let slot = self.slot(id).ok_or_else(|| self.unknown(id))?;
+        damage(&slot).map_or(Ok(()), Err)
+    }
+
+    /// What a caller is told of a failure.
+    pub(crate) fn excuse(&self, error: Error) -> Error {
+        if !matches!(error.kind, ErrorKind::Corrupt | ErrorKind::Internal) {
+            return error;
+        }
+        self.report_damage();
+        match *self.damaged_at.lock() {
+            Some(at) if at.elapsed() < AFTERMATH => Error::unavailable(format!("{}; try again", error.message)),
+            _ => error,
+        }
+    }
+
+    /// Stops serving partitions that are damaged and can be had from elsewhere.
+    pub(crate) fn report_damage(&self) {
+        for slot in self.all_slots() {
+            let Some(damage) = damage(&slot) else { continue };
+            let Some(assignment) = slot.assignment().filter(|assignment| assignment.is_protected()) else { continue };
+            *self.damaged_at.lock() = Some(Instant::now());
+            if slot.hindrance().is_none() {
+                error!(%damage, "a damaged partition is to be replaced");
+                // Of this kind it is looked at again, which restores it if no other owner takes over.
+                slot.hinder(assignment.epoch, Some(Error::stale_route(damage.message)));
+                self.announce();
+            }
+        }
+    }
+}
+
+pub(super) fn damage(slot: &Slot) -> Option<Error> {
+    let reason = slot.partition().ok()?.damage()?;
+    Some(Error::corrupt(format!("{}: {reason}", slot.place())))
+}

@@ -1,0 +1,89 @@
+//! `durability: object_store`: what is acknowledged survives the loss of every executor.
+use std::{fs, time::Duration};
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    client::{first_column, single_integer},
+    object_store::S3Server,
+    run, turns,
+};
+use anyhow::ensure;
+
+use super::{cluster_of, ledger::Ledger, lose, spoil_files};
+
+#[test]
+fn every_acknowledged_write_comes_back_from_s3() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let builder =
+            server.environment().iter().fold(cluster_of(2), |builder, (name, value)| builder.env(name, value));
+        let mut cluster = builder.start().await?;
+        let clients = [cluster.client(0)?];
+        clients[0]
+            .apply(&format!("runtime:\n  state:\n    location: s3://{}/state\ndatasets: []\n", S3Server::BUCKET))
+            .await?;
+        let mut keyed = Ledger::start(&clients, "keyed", "PRIMARY KEY", "replicas = 1", false).await?;
+        let mut plain = Ledger::start(&clients, "plain", "", "replicas = 1", false).await?;
+        let promised = clients[0].query("SELECT DISTINCT durability FROM system.tables").await?;
+        ensure!(first_column(&promised)? == ["object_store"], "the default where there is a store");
+        keyed.advance(12).await?;
+
+        lose(&mut cluster, 0)?;
+        keyed.advance(6).await?;
+        plain.advance(2).await?;
+        clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
+        lose(&mut cluster, 1)?;
+        cluster.start_executor(0)?;
+        plain.advance(4).await?;
+        keyed.check().await?;
+        plain.check().await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn the_promise_covers_former_rows_and_is_not_made_without_the_store() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = cluster_of(1).partition_wait(Duration::from_secs(15)).start().await?;
+        let client = cluster.client(0)?;
+        let sum = async || anyhow::Ok(single_integer(&client.query("SELECT sum(k) FROM t").await?)?);
+        let refused = client.update("CREATE TABLE t (k BIGINT) WITH (durability = 'object_store')").await;
+        ensure!(refused.as_ref().is_err_and(|f| f.error.message.contains("needs an object store")), "{refused:?}");
+        client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        let dir = tempfile::tempdir()?;
+        let (store, away) = (dir.path().join("store"), dir.path().join("away"));
+        client
+            .update(&format!(
+                "ALTER TABLE t SET (durability = 'object_store', snapshots_location = 'file://{}')",
+                store.display()
+            ))
+            .await?;
+
+        // Damaged files are replaced from there.
+        spoil_files(&cluster, 0)?;
+        ensure!(sum().await? == 49_995_000);
+        // More writes than one checkpoint serves.
+        for _ in 0..40 {
+            client.update("INSERT INTO t VALUES (125)").await?;
+        }
+
+        fs::rename(&store, &away)?;
+        fs::write(&store, "no folder")?;
+        let refused = client.update("INSERT INTO t VALUES (1)").await;
+        ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Unavailable), "{refused:?}");
+        ensure!(sum().await? == 50_000_000);
+
+        // A store that does not answer is not an empty one.
+        lose(&mut cluster, 0)?;
+        cluster.start_executor(0)?;
+        let refused = client.with_server_deadline(Duration::from_secs(5)).query("SELECT sum(k) FROM t").await;
+        ensure!(refused.is_err(), "{refused:?}");
+        fs::remove_file(&store)?;
+        fs::rename(&away, &store)?;
+        ensure!(sum().await? == 50_000_000);
+        cluster.stop().await
+    });
+}

@@ -1,0 +1,98 @@
+//! `replicas: R`: the loss of a copy costs no row and no statement.
+use std::time::Duration;
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{client::single_integer, run, turns, wait_until};
+use anyhow::ensure;
+
+use super::{cluster_of, delete, ledger::Ledger, lose, spoil_files, wait_whole};
+
+#[test]
+fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = cluster_of(3).start().await?;
+        let clients = [cluster.client(0)?];
+        let mut keyed = Ledger::start(&clients, "keyed", "PRIMARY KEY", "replicas = 2", false).await?;
+        let mut plain = Ledger::start(&clients, "plain", "", "replicas = 2", false).await?;
+        keyed.advance(8).await?;
+
+        // Under the running process, which finds out and ends.
+        delete(cluster.executor_dir(0))?;
+        wait_until("the executor ends", Duration::from_secs(30), || {
+            std::future::ready(cluster.executor_ended(0).map(|ended| ended.then_some(())))
+        })
+        .await?;
+        keyed.advance(4).await?;
+        wait_whole(&clients[0]).await?;
+        clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
+
+        // In the end no copy is one of the first.
+        for executor in [1, 2] {
+            cluster.start_executor(executor - 1)?;
+            lose(&mut cluster, executor)?;
+            keyed.advance(4).await?;
+            plain.advance(2).await?;
+            wait_whole(&clients[0]).await?;
+        }
+        keyed.check().await?;
+        plain.check().await?;
+        ensure!(cluster.metric("ancho_executor_replicated_bytes_total").await? > 0.0);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = cluster_of(2).partition_wait(Duration::from_secs(3)).start().await?;
+        let client = cluster.client(0)?;
+        let sum = async || anyhow::Ok(single_integer(&client.query("SELECT sum(k) FROM t").await?)?);
+        client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        client.update("ALTER TABLE t SET (replicas = 2)").await?;
+        wait_whole(&client).await?;
+        let transaction = client.begin().await?;
+        transaction.update("INSERT INTO t VALUES (5000), (-1)").await?;
+        transaction.update("DELETE FROM t WHERE k < 1").await?;
+        transaction.commit().await?;
+
+        // A damaged copy is replaced by the other one.
+        spoil_files(&cluster, 0)?;
+        ensure!(sum().await? == 50_000_000);
+        wait_until("both copies are sound", Duration::from_secs(60), || async {
+            let report: serde_json::Value = serde_json::from_slice(&client.action("ancho.verify", "").await?)?;
+            let copies = report["partitions"].as_array().into_iter().flatten();
+            Ok((copies.filter(|copy| copy["problems"] == serde_json::json!([])).count() == 4).then_some(()))
+        })
+        .await?;
+        wait_whole(&client).await?;
+
+        // Sooner than the cluster knows of the death.
+        cluster.kill_executor(0)?;
+        ensure!(sum().await? == 50_000_000);
+        wait_until("a write is told why it is refused", Duration::from_secs(30), || async {
+            let refused = client.update("INSERT INTO t VALUES (1)").await.err();
+            Ok(refused
+                .filter(|f| f.kind() == ErrorKind::Unavailable && f.error.message.contains("on one executor only")))
+        })
+        .await?;
+
+        // The one that was left alone is the one that is lost. The other has missed nothing.
+        lose(&mut cluster, 1)?;
+        cluster.start_executor(0)?;
+        ensure!(
+            wait_until("it is served", Duration::from_secs(60), || async { sum().await.map(Some) }).await?
+                == 50_000_000
+        );
+        client.update("ALTER TABLE t SET (durability = 'local')").await?;
+        let once = client.clone().with_header("x-ancho-request-id", "alone")?;
+        wait_until("it takes writes", Duration::from_secs(60), || async {
+            Ok(Some(once.update("INSERT INTO t VALUES (1)").await?))
+        })
+        .await?;
+        ensure!(sum().await? == 50_000_001);
+        cluster.stop().await
+    });
+}
