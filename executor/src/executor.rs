@@ -154,7 +154,7 @@ impl Executor {
         let routes = routes(&running, &options, &resources)?;
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
         let lost = Arc::clone(&data_dir).lost();
-        let upkeep = [
+        let upkeep = [ tokio::spawn(Arc::clone(&running.host).replace_damaged()),
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(reconcile_loop(Arc::clone(&running.host), assignments_receiver)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
@@ -271,7 +271,7 @@ async fn supervise(
     session: tokio::sync::oneshot::Receiver<Result<()>>,
     serving: JoinHandle<Result<(), tonic::transport::Error>>,
     lost: impl Future<Output = Error>,
-    upkeep: [JoinHandle<()>; 4],
+    upkeep: [JoinHandle<()>; 5],
 ) {
     let mut serving = serving;
     // Without its directory it can keep no promise. It says goodbye, so that others take over at once.

@@ -575,3 +575,87 @@ SELECT id, max(x) FILTER (WHERE x < 2) OVER () FROM w_t
 
 -- @query win_filter_sliding rows=9
 SELECT id, sum(x) FILTER (WHERE id > 2) OVER (ORDER BY id ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM w_t
+
+-- That a column is constant, or equal to another, is not known beyond an exchange between processes. Rows by DuckDB.
+-- @query win_constant_partition ordered expect_only
+SELECT id, count(x) OVER (PARTITION BY c ORDER BY id) FROM (SELECT id, x, 1 AS c FROM w_t) ORDER BY id
+-- @expect
+1	1
+2	2
+3	3
+4	3
+5	4
+6	5
+7	6
+8	6
+9	7
+
+-- @query win_equal_partitions ordered expect_only
+SELECT a.id, b.id, rank() OVER (PARTITION BY a.x, b.x ORDER BY a.id, b.id) FROM w_t a JOIN w_t b ON a.x = b.x ORDER BY 1, 2
+-- @expect
+1	1	1
+2	2	1
+2	3	2
+3	2	3
+3	3	4
+5	5	1
+6	6	1
+7	7	1
+9	9	1
+
+-- @query win_limit_gives_tied_column ordered expect_only
+SELECT id, (SELECT b.g FROM w_t b WHERE b.g = a.g ORDER BY b.id LIMIT 1) FROM w_t a ORDER BY id
+-- @expect
+1	a
+2	a
+3	a
+4	b
+5	b
+6	c
+7	NULL
+8	NULL
+9	b
+
+-- @query win_limit_sorts_by_tied_column ordered expect_only
+SELECT id, (SELECT b.x FROM w_t b WHERE b.g = a.g ORDER BY b.g, b.id LIMIT 1) FROM w_t a ORDER BY id
+-- @expect
+1	10
+2	10
+3	10
+4	NULL
+5	NULL
+6	60
+7	NULL
+8	NULL
+9	NULL
+
+-- @query sorted_by_tied_value ordered expect_only
+SELECT id FROM w_t a ORDER BY (SELECT min(x) FROM w_t b WHERE b.g = a.g) NULLS FIRST, id LIMIT 6
+-- @expect
+7
+8
+4
+5
+9
+1
+
+-- @query sorted_by_two_subqueries ordered expect_only
+SELECT id FROM w_t a ORDER BY EXISTS (SELECT 1 FROM w_t b WHERE b.id = a.x), (SELECT count(*) FROM w_t b WHERE b.g = a.g), id
+-- @expect
+7
+8
+6
+1
+2
+3
+4
+5
+9
+
+-- @query sorted_by_subquery_of_group ordered expect_only
+SELECT count(*) FROM w_t a GROUP BY g ORDER BY (SELECT max(x) FROM w_t b WHERE b.g = a.g) DESC NULLS LAST
+-- @expect
+1
+3
+3
+2

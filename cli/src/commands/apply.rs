@@ -39,7 +39,7 @@ pub struct ApplyReply {
 pub struct Change {
     /// The table.
     pub table: String,
-    /// `created`, `refreshed`, `replaced`, `unchanged` or `failed`.
+    /// `created`, `refreshed`, `appended`, `adjusted`, `replaced`, `blocked`, `unchanged` or `failed`.
     pub action: String,
     /// Where its rows come from, or why it failed; may be empty.
     #[serde(default)]

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc, time::Duration};
 use object_store::{RetryConfig, path::Path};
 use serde::{Deserialize, Serialize};
 
-use super::store::SnapshotStore;
+use super::{cloud::Cloud, store::SnapshotStore};
 use crate::{
     error::{Error, Result},
     object_stores::bucket_builder,
@@ -19,14 +19,19 @@ const RETRIES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotLocation {
     /// Without a slash at its end.
-    place: Location,
-    #[serde(default)]
-    s3: S3Options,
+    place: Place, #[serde(default)] s3: S3Options, }
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Place {
+/// One that sources can have, too.
+Plain(Location),
+Cloud(Cloud),
 }
 
 impl fmt::Display for SnapshotLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.place.fmt(f)
+        match &self.place { Place::Plain(location) => location.fmt(f), Place::Cloud(cloud) => cloud.url.fmt(f) }
     }
 }
 
@@ -36,7 +41,8 @@ impl SnapshotLocation {
     /// # Errors
     /// Says what is wrong with the URL or which parameter is, and what to write.
     pub fn parse(url: &str, params: &BTreeMap<String, String>) -> Result<Self, String> {
-        let place = place(Location::parse(url.trim())?)?;
+        if Cloud::takes(url.trim()) { return Ok(Self { place: Place::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() }); }
+let place = place(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
             Location::File(_) => match params.keys().next() {
@@ -44,7 +50,7 @@ impl SnapshotLocation {
                 None => S3Options::default(),
             },
         };
-        Ok(Self { place, s3 })
+        Ok(Self { place: Place::Plain(place), s3 })
     }
 
     /// What a dataset names as its source.
@@ -52,20 +58,18 @@ impl SnapshotLocation {
     /// # Errors
     /// As [`parse`](Self::parse).
     pub fn of(source: &SourceSpec) -> Result<Self, String> {
-        Ok(Self { place: place(source.from.clone())?, s3: source.s3.clone().unwrap_or_default() })
+        Ok(Self { place: Place::Plain(place(source.from.clone())?), s3: source.s3.clone().unwrap_or_default() })
     }
 
     /// A folder in this place.
     #[must_use]
     pub fn below(&self, folder: &str) -> Self {
-        let place = match &self.place {
-            Location::File(path) => Location::File(format!("{path}/{folder}")),
-            Location::S3 { bucket, key } if key.is_empty() => {
-                Location::S3 { bucket: bucket.clone(), key: folder.to_owned() }
-            }
-            Location::S3 { bucket, key } => Location::S3 { bucket: bucket.clone(), key: format!("{key}/{folder}") },
-        };
-        Self { place, s3: self.s3.clone() }
+        let below = |path: &str| if path.is_empty() { folder.to_owned() } else { format!("{path}/{folder}") };
+let place = match &self.place {
+Place::Plain(Location::File(path)) => Place::Plain(Location::File(below(path))),
+Place::Plain(Location::S3 { bucket, key }) => Place::Plain(Location::S3 { bucket: bucket.clone(), key: below(key) }),
+Place::Cloud(cloud) => Place::Cloud(cloud.below(folder)),
+}; Self { place, s3: self.s3.clone() }
     }
 
     /// Opens it. Nothing is asked of the store yet.
@@ -73,10 +77,11 @@ impl SnapshotLocation {
     /// # Errors
     /// `Invalid` where a variable that it names is not set here, or the client cannot be made of it.
     pub fn open(&self) -> Result<SnapshotStore> {
-        match &self.place {
-            Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
-            Location::S3 { bucket, key } => {
-                let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
+        let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
+match &self.place {
+Place::Cloud(cloud) => cloud.open(retry),
+Place::Plain(Location::File(path)) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
+Place::Plain(Location::S3 { bucket, key }) => {
                 let client = bucket_builder(bucket, &self.s3)?.with_retry(retry).build();
                 let client =
                     client.map_err(|e| Error::invalid(format!("{self} cannot be reached as configured: {e}")))?;
@@ -143,7 +148,7 @@ mod tests {
             ("snapshots/", vec![], "is not a URL"),
             ("file:///", vec![], "root of the file system"),
             ("file:///a/*", vec![], "pattern"),
-            ("gs://bucket/a", vec![], "not offered"),
+            ("ftp://bucket/a", vec![], "not offered"),
             ("s3://fast--use1-az4--x-s3/a", vec![], "directory bucket"),
             ("file:///a", vec![("s3_region", "eu")], "s3_region"),
             ("s3://lake/a", vec![("s3_colour", "red")], "s3_colour"),

@@ -17,10 +17,11 @@
 //! * [`head`], [`set`] – the documents; pure
 //! * [`reader`] – which snapshot those take who serve what is published; pure
 //! * [`store`] – objects of a location, with conditional writes on S3 and in folders
-//! * `folder` – a folder as a store
+//! * `folder` – a folder as a store; `cloud`: Google Cloud Storage and Azure
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
 //! * [`probe`] – whether a store keeps the conditions of writes
 pub mod change;
+mod cloud;
 mod folder;
 pub mod head;
 pub mod location;

@@ -19,15 +19,22 @@ use crate::{
     partition::{PartitionSpec, hash::MAX_BUCKETS},
 };
 
-/// A checked `acceleration` section. The engine is always Cayenne, its mode `file`.
+/// A checked `acceleration` section. The engine is always Cayenne, and keeps its rows in files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccelerationSpec {
     /// Partition expressions in declared order; empty keeps the table whole.
     pub partition_by: Vec<String>,
     /// Columns of the primary key; empty without one.
     pub primary_key: Vec<String>,
-    /// `full`: each refresh replaces all rows. `snapshot`: the rows are always those of a snapshot that another cluster published.
+    /// `full`: each refresh replaces all rows. `append`: it adds those from the newest stored time on. `snapshot`: the rows are always
+/// those of a snapshot that another cluster published.
     pub refresh_mode: String,
+/// How far before the newest stored time an `append` refresh looks for late rows, as `1h`.
+#[serde(default, skip_serializing_if = "Option::is_none")]
+pub refresh_append_overlap: Option<String>,
+/// `mode: file_create`: what is stored is thrown away each time that this is applied. An order, and so no part of the definition.
+#[serde(skip)]
+pub recreate: bool,
     /// How often it is looked for a newer snapshot, as `30s`; the default is [`CHECK_INTERVAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh_check_interval: Option<String>,
@@ -40,6 +47,9 @@ pub struct AccelerationSpec {
 
 /// The refresh mode of datasets that mirror what another cluster publishes.
 pub const SNAPSHOT_MODE: &str = "snapshot";
+/// The refresh mode of datasets that grow.
+pub const APPEND_MODE: &str = "append";
+
 /// How often those look for a newer snapshot by default.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often they may look at most: each look asks the store.
@@ -51,7 +61,6 @@ const NOT_YET: &[&str] = &[
     "on_conflict",
     "on_zero_results",
     "ready_state",
-    "refresh_append_overlap",
     "refresh_check_interval",
     "refresh_cron",
     "refresh_data_window",
@@ -67,8 +76,7 @@ const NOT_YET: &[&str] = &[
     "retention_sql",
     "snapshots_bootstrap_on_failure_behavior",
     "snapshots_reset_expiry_on_load",
-    "write_mode",
-];
+    ];
 
 impl AccelerationSpec {
     /// The partitioning with the newest hash.
@@ -89,7 +97,7 @@ impl AccelerationSpec {
             partition_by: Vec::new(),
             primary_key: Vec::new(),
             refresh_mode: SNAPSHOT_MODE.to_owned(),
-            refresh_check_interval: None,
+            refresh_check_interval: None, refresh_append_overlap: None, recreate: false,
             params: BTreeMap::new(),
             snapshots: BTreeMap::new(),
         }
@@ -106,6 +114,11 @@ impl AccelerationSpec {
         let primary_key = read_primary_key(&mut fields, problems);
         check_mode(&mut fields, !partition_by.is_empty(), problems);
         check_refresh_mode(&mut fields, published, problems);
+check_write_mode(&mut fields, problems);
+let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
+let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
+if recreate && published { problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`"); }
+let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
         let refresh_check_interval = if published { read_check_interval(&mut fields, problems) } else { None };
         if published && fields.get("primary_key").is_some() {
             problems.add(&fields.path("primary_key"), "the key is that of the snapshot: remove it");
@@ -123,8 +136,8 @@ impl AccelerationSpec {
         let snapshots = snapshots::read_options(&mut fields, problems);
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
-        let refresh_mode = if published { SNAPSHOT_MODE } else { "full" }.to_owned();
-        Some(Self { partition_by, primary_key, refresh_mode, refresh_check_interval, params, snapshots })
+        let refresh_mode = if published { SNAPSHOT_MODE } else if appends { APPEND_MODE } else { "full" }.to_owned();
+        Some(Self { partition_by, primary_key, refresh_mode, refresh_append_overlap, recreate, refresh_check_interval, params, snapshots })
     }
 }
 
@@ -151,12 +164,12 @@ fn check_engine(fields: &mut Fields<'_>, problems: &mut Problems) {
 fn check_mode(fields: &mut Fields<'_>, partitioned: bool, problems: &mut Problems) {
     let Some((path, mode)) = fields.text("mode", problems) else { return };
     match mode {
-        "file" => {}
+        "file" | "file_create" | "file_update" => {}
         "memory" if partitioned => {
             problems
                 .add(&path, "`memory` cannot be combined with `partition_by`: write `file`, or remove `partition_by`");
         }
-        "memory" | "file_create" | "file_update" => {
+        "memory" => {
             problems.add(&path, format!("the mode `{mode}` is known but not offered by this version: write `file`"));
         }
         other => problems.add(&path, format!("`{other}` is not a mode: write `file`")),
@@ -167,7 +180,7 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
     let Some((path, mode)) = fields.text("refresh_mode", problems) else { return };
     match mode {
         SNAPSHOT_MODE if published => {}
-        "full" if !published => {}
+        "full" | APPEND_MODE if !published => {}
         "full" | "append" | "changes" | "caching" | "disabled" if published => {
             problems
                 .add(&path, "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key");
@@ -177,7 +190,7 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
             "`snapshot` serves what another cluster publishes: name the place of its snapshots in `from`, and write \
              `file_format: snapshot` in `params` of the dataset",
         ),
-        "append" | "changes" | "caching" | "disabled" => {
+        "changes" | "caching" | "disabled" => {
             problems.add(
                 &path,
                 format!("the refresh mode `{mode}` is known but not offered by this version: write `full`"),
@@ -185,6 +198,19 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
         }
         other => problems.add(&path, format!("`{other}` is not a refresh mode: write `full`")),
     }
+}
+
+fn check_write_mode(fields: &mut Fields<'_>, problems: &mut Problems) {
+if let Some((path, mode)) = fields.text("write_mode", problems) && mode != "acceleration" {
+problems.add(&path, format!("`{mode}` is not possible: statements never write to the files of a source; write `acceleration`"));
+}
+}
+
+fn read_overlap(fields: &mut Fields<'_>, appends: bool, problems: &mut Problems) -> Option<String> {
+let (path, text) = fields.scalar("refresh_append_overlap", problems)?;
+if !appends { problems.add(&path, "it is a setting of `refresh_mode: append`: remove it"); }
+else if duration::parse(&text).is_none() { problems.add(&path, format!("`{text}` is not a length of time: write for example 10m or 48h")); }
+Some(text)
 }
 
 fn read_check_interval(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<String> {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
 use super::{
-    acceleration::AccelerationSpec,
+    acceleration::{APPEND_MODE, AccelerationSpec},
     fields::{Fields, KeyPath, Problems},
     settings::TIME_COLUMN,
     source::SourceSpec,
@@ -24,6 +24,9 @@ pub struct DatasetSpec {
     /// The column that says which of several rows of a key is the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_column: Option<String>,
+/// `on_schema_change: block`: the stored rows are served on when the source's columns change, instead of being loaded anew.
+#[serde(skip)]
+pub keeps_columns: bool,
     /// How they are stored and spread.
     pub acceleration: AccelerationSpec,
 }
@@ -41,7 +44,7 @@ const NOT_YET: &[&str] = &[
     "has_metadata_table",
     "invalid_type_action",
     "metadata",
-    "on_schema_change",
+    
     "ready_state",
     "replication",
     "time_format",
@@ -72,11 +75,17 @@ impl DatasetSpec {
     pub fn table_params(&self) -> BTreeMap<String, String> {
         let mut params = self.acceleration.params.clone();
         params.extend(self.acceleration.snapshots.clone());
-        params.extend(self.time_column.iter().map(|column| (TIME_COLUMN.to_owned(), column.clone())));
+        // Without a key it only says where an append begins, which is nothing to the engine.
+let of_engine = !self.appends() || !self.acceleration.primary_key.is_empty();
+params.extend(self.time_column.iter().filter(|_| of_engine).map(|column| (TIME_COLUMN.to_owned(), column.clone())));
         params
     }
 
-    pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<Self> {
+    /// Whether a refresh adds rows and keeps those that are stored.
+#[must_use]
+pub fn appends(&self) -> bool { self.acceleration.refresh_mode == APPEND_MODE }
+
+pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<Self> {
         let mut fields = Fields::open(path.clone(), value, "a dataset", problems)?;
         let name = read_name(&mut fields, problems);
         let description = fields.text("description", problems).map(|(_, text)| text.to_owned());
@@ -99,8 +108,16 @@ impl DatasetSpec {
         if published && time_column.is_some() {
             problems.add(&fields.path("time_column"), "the source is a snapshot, which is served as it is: remove it");
         }
-        fields.finish(NOT_YET, problems);
-        Some(Self { time_column, name: name?, description, source: source?, acceleration: acceleration? })
+        if time_column.is_none() && acceleration.as_ref().is_some_and(|a| a.refresh_mode == APPEND_MODE) {
+problems.add(&fields.path("time_column"), "missing: `refresh_mode: append` tells new rows by their time; name that column");
+}
+let keeps_columns = match fields.text("on_schema_change", problems) {
+None | Some((_, "sync_all_columns")) => false,
+Some((_, "block")) if !published => true,
+Some((path, other)) => { problems.add(&path, format!("`{other}` is not possible here: write `sync_all_columns`, or for files `block`")); false }
+};
+fields.finish(NOT_YET, problems);
+        Some(Self { keeps_columns, time_column, name: name?, description, source: source?, acceleration: acceleration? })
     }
 }
 

@@ -104,7 +104,7 @@ datasets:
     acceleration:
       engine: duckdb
       mode: memory
-      refresh_mode: append
+      refresh_mode: changes
       partition_by: [ "bucket(0, k)", "k", "k" ]
       params: {cayenne_target_file_size_mb: 0}
 "#,
@@ -179,7 +179,6 @@ fn values_of_engine_parameters_are_checked() {
     // Understood, and not in effect yet: a wrong value is named first.
     for (key, wrong, right) in [
         ("cayenne_delta_encoding", "11", "10"),
-        ("cayenne_scan_concurrency", "many", "off"),
         ("cayenne_force_view_types", "yes", "true"),
     ] {
         assert!(!problem(key, wrong).contains("not offered"));

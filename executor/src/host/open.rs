@@ -79,7 +79,7 @@ impl PartitionHost {
             compaction: RwLock::new(Some(Arc::new(compaction))),
             slots: RwLock::new(slots),
             applied: Mutex::new(None),
-            damaged_at: Mutex::new(None),
+            damaged_at: Mutex::new(None), damage_reported: tokio::sync::Notify::new(),
             reconciling: tokio::sync::Mutex::new(()),
             loaded: watch::Sender::new(Arc::default()),
             hindered: watch::Sender::new(Arc::default()),

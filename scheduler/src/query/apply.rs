@@ -1,5 +1,5 @@
 //! Datasets: declared tables that mirror files. Applying a spec creates what is missing, loads what is new or changed,
-//! and leaves the rest alone; applying it again changes nothing.
+//! and leaves the rest alone; applying it again changes nothing, but for datasets that append, which get what is new in their source.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -15,7 +15,7 @@ use datafusion::{
 };
 use serde_json::{Value, json};
 
-use super::{alter, assigner::propose, attempt::Attempt, ddl, engine::QueryEngine, source, write::WriteKind};
+use super::{alter, appended, assigner::propose, attempt::Attempt, ddl, engine::QueryEngine, source, write::WriteKind};
 use crate::{
     frontend::caller::Caller,
     state::{ClusterState, Command, Dataset, NewTable, Table, TableName, fixed_difference},
@@ -38,7 +38,11 @@ enum Change {
     Adjusted,
     /// Its columns or partitions changed: it is made anew.
     Replaced,
-    /// Nothing is to be done.
+    /// It gets the rows that are new in its source.
+Appended,
+/// The columns of its source changed, and it is to stay as it is then.
+Blocked,
+/// Nothing is to be done.
     Unchanged,
 }
 
@@ -49,7 +53,7 @@ impl Change {
             Self::Refreshed => "refreshed",
             Self::Adjusted => "adjusted",
             Self::Replaced => "replaced",
-            Self::Unchanged => "unchanged",
+            Self::Unchanged => "unchanged", Self::Appended => "appended", Self::Blocked => "blocked",
         }
     }
 }
@@ -97,10 +101,19 @@ impl<'a> Applier<'a> {
             self.engine.attempts(|_, attempt| async move { Ok(listing(&attempt, spec).await?.schema()) }).await?;
         let schema = ddl::dataset_schema(&source_schema, &spec.acceleration.params)?;
         let state = self.engine.node().linearizable().await?;
-        let former = state.table(&name);
+        if spec.appends() { appended::check(spec, &schema)?; }
+let former = state.table(&name);
         let change = decide(former, spec, &schema)?;
         let rows = match (change, former) {
             (Change::Unchanged, Some(table)) => table.rows(),
+(Change::Blocked, Some(table)) => {
+tracing::warn!(dataset = spec.name, "the columns of the source changed; the stored rows are served on");
+table.rows()
+}
+(Change::Appended, Some(table)) => {
+self.adjust(table, spec, Some(spec.definition())).await?;
+self.load(spec, table.id).await?
+}
             (Change::Adjusted, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
                 table.rows()
@@ -148,7 +161,7 @@ impl<'a> Applier<'a> {
         load.run(load_rows(id)).await
     }
 
-    /// Replaces the rows of the table by those of its source, in one commit.
+    /// Replaces the rows of the table by those of its source, or adds the new ones, in one commit.
     async fn load(&self, spec: &DatasetSpec, table: TableId) -> Result<u64> {
         if let Some(rule) = keep_rule(&spec.acceleration.primary_key, spec.table_params().get(TIME_COLUMN)) {
             tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
@@ -160,10 +173,14 @@ impl<'a> Applier<'a> {
                 let attempt = attempt_for(attempt, spec)?;
                 let table = loadable(&state, table)?;
                 let source = listing(&attempt, spec).await?;
-                let plan = matched(source, &table)?;
+                let (mut plan, mut kind) = (matched(source, &table)?, WriteKind::Refresh(dataset));
+if spec.appends() && table.load.is_none() {
+plan = Box::pin(appended::new_rows(&attempt, spec, &table, plan)).await?;
+kind = WriteKind::Extend(dataset);
+}
                 let place = &spec.source.from;
                 let (writer, caller) = (self.engine.writer(), Caller::default());
-                let loaded = writer.write(&attempt, &state, &table, plan, WriteKind::Refresh(dataset), &caller).await;
+                let loaded = writer.write(&attempt, &state, &table, plan, kind, &caller).await;
                 loaded.map_err(|e| e.context(&format!("loading {place}")))
             })
             .await
@@ -235,7 +252,15 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
         // Its load may be broken off, and is not ours to end: it is made anew beside it.
         return Ok(Change::Created);
     }
-    let alike = is_made_for(table, spec, schema);
+    if spec.acceleration.recreate { return Ok(Change::Replaced); }
+if spec.keeps_columns && !takes(&table.schema.0, schema) { return Ok(Change::Blocked); }
+let alike = is_made_for(table, spec, schema);
+if spec.appends() {
+// It may hold rows that its source has no more.
+return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(format!(
+"dataset {} appends, and its columns, key, partitions or fixed parameters changed; put them back, or apply it once \
+             with `mode: file_create`, which loses rows that the source does not have any more", spec.name)));
+}
     Ok(match (dataset.definition == spec.definition(), alike) {
         // A source whose columns changed is loaded anew even if its declaration did not change.
         (true, true) if dataset.refreshed_at_ms.is_some() => Change::Unchanged,
@@ -258,7 +283,7 @@ fn only_params_differ(dataset: &Dataset, spec: &DatasetSpec) -> bool {
     DatasetSpec::from_definition(&dataset.definition).is_ok_and(|mut former| {
         former.acceleration.params.clone_from(&spec.acceleration.params);
         former.acceleration.snapshots.clone_from(&spec.acceleration.snapshots);
-        former == *spec
+        former.definition() == spec.definition()
     })
 }
 

@@ -454,12 +454,23 @@ pub(super) fn single(batch: RecordBatch) -> QueryStream {
     QueryStream { schema: Arc::clone(&schema), stream: Box::pin(RecordBatchStreamAdapter::new(schema, rows)) }
 }
 
-/// Waits for the first batch: until it is here, a failed query can be planned again.
-async fn started(mut rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
+/// After the first batch, rows are held back for so long and up to so many bytes: a short answer goes out whole or not at all.
+const HOLD_BACK: (Duration, usize) = (Duration::from_millis(200), 1 << 20);
+
+/// Waits for the first rows: until they go out, a failed query can be planned again.
+async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
     let schema = rows.schema();
-    let first = rows.next().await.transpose()?;
+    let mut rows = rows.fuse();
+let mut first = Vec::from_iter(rows.next().await.transpose()?);
+let until = tokio::time::Instant::now() + HOLD_BACK.0;
+let mut bytes: usize = first.iter().map(RecordBatch::get_array_memory_size).sum();
+while bytes < HOLD_BACK.1 && tokio::time::Instant::now() < until && let Ok(Some(batch)) = tokio::time::timeout_at(until, rows.next()).await {
+let batch = batch?;
+bytes += batch.get_array_memory_size();
+first.push(batch);
+}
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
-    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first.map(Ok)).chain(rest))))
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
 }
 
 fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {

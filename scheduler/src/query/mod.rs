@@ -32,6 +32,7 @@
 pub mod alter;
 pub mod apply;
 mod as_of;
+mod appended;
 pub mod assigner;
 pub mod attempt;
 mod calls;

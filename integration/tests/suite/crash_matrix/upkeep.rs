@@ -69,9 +69,9 @@ async fn at_every_step(action: &str) -> anyhow::Result<()> {
             small.make_room()?;
         }
         start_unarmed(&mut cluster)?;
-        apply(&client, &format!("{step} again"), sql).await?;
+        apply(&client, &format!("{step}-again"), sql).await?;
         // Nothing is left for the next start to meet its step too early.
-        apply(&client, &format!("{step} settled"), OPTIMIZE).await?;
+        apply(&client, &format!("{step}-settled"), OPTIMIZE).await?;
         let changed = format!("(SELECT count(*) FROM t WHERE v = {round})");
         let found = client.query(&format!("SELECT concat_ws(' ', count(*), sum(v), {changed}) FROM t")).await?;
         ensure!(first_column(&found)? == [format!("6000 {} 100", round * 100)], "{step}: {:?}", first_column(&found));

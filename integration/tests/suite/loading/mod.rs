@@ -1,4 +1,5 @@
 //! Datasets: tables that mirror files, local ones and those of an S3 server.
+mod appending;
 mod local;
 mod s3;
 

@@ -5,6 +5,7 @@
 //!   target ─► rows to the primaries ─► seal ─► protect: followers, object store ─► commit ─► publish
 //! ```
 mod commit;
+mod literal;
 mod owners;
 mod protect;
 mod staged;
@@ -23,7 +24,7 @@ use ancho_common::{
     },
 };
 use ancho_proto::v1::TransactionPart;
-use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
+use datafusion::{ physical_plan::stream::RecordBatchStreamAdapter,execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
 use futures::TryStreamExt;
 
 pub(super) use self::target::planned;
@@ -52,6 +53,8 @@ pub enum WriteKind<'a> {
     Overwrite,
     /// As `Overwrite`, and ends a load of a dataset under this definition.
     Refresh(&'a Dataset),
+/// Adds what is new in the source of a dataset, which was found by comparing it with the table.
+Extend(&'a Dataset),
     /// Rows go, and others may take their place.
     Change(WriteForm),
 }
@@ -73,7 +76,7 @@ impl WriteKind<'_> {
     fn key_rule(self) -> KeyRule {
         match self {
             Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
-            Self::Refresh(_) => KeyRule::Newest,
+            Self::Refresh(_) | Self::Extend(_) => KeyRule::Newest,
             Self::Change(_) => KeyRule::Unique,
         }
     }
@@ -181,7 +184,11 @@ impl Writer {
         target: &Arc<WriteTarget>,
         caller: &Caller,
     ) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
-        let plan = staging(input, target)?;
+        if let Some(rows) = literal::rows(attempt.session(), &input, target) {
+let rows = RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)]));
+return Ok(self.route(Box::pin(rows), target, caller).await?);
+}
+let plan = staging(input, target)?;
         let results = caller.unless_gone(attempt.collect(plan)).await?;
         Ok(merge(results.iter().map(decode_sent).collect::<Result<Vec<_>>>()?)?)
     }

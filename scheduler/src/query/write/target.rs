@@ -76,7 +76,11 @@ pub(super) fn based_on(
         // Of two who bring snapshots, the one that comes later must not put an older one in the place of a newer one.
         return Ok(Some((table.id, table.version)));
     }
-    let ended = match table.load {
+    if matches!(kind, WriteKind::Extend(_)) {
+// Of two who find the same new rows, one adds them.
+return Ok(Some((table.id, table.version)));
+}
+let ended = match table.load {
         Some(load) => load.replaces,
         None => kind.overwrites().then_some(table.id),
     };
@@ -112,7 +116,7 @@ pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>) -> Result<L
 }
 
 /// The input with exactly the column types of the write's form, in its order.
-fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<LogicalPlan> {
+pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<LogicalPlan> {
     let input = with_nullable_values(input)?;
     let wanted = target.form.input(&target.schema);
     let schema = Arc::clone(input.schema());

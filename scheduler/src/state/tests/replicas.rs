@@ -16,7 +16,7 @@ impl Cluster {
     fn table_with(&mut self, name: &str, buckets: u32, (option, value): (&str, &str)) -> TableId {
         let mut table = new_table(name, buckets, &["a"]);
         table.partitions.iter_mut().for_each(|partition| partition.owners.clear());
-        table.params.insert(option.to_owned(), value.to_owned());
+        table.params = BTreeMap::from([(option.to_owned(), value.to_owned())]);
         let mut request = Request { id: RequestId::new(), now_ms: 0, command: Command::CreateTable(Box::new(table)) };
         placement::stamp(&self.0, &mut request);
         self.ok(request.command);
