@@ -154,7 +154,8 @@ impl Executor {
         let routes = routes(&running, &options, &resources)?;
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
         let lost = Arc::clone(&data_dir).lost();
-        let upkeep = [ tokio::spawn(Arc::clone(&running.host).replace_damaged()),
+        let upkeep = [
+            tokio::spawn(Arc::clone(&running.host).replace_damaged()),
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(reconcile_loop(Arc::clone(&running.host), assignments_receiver)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),

@@ -393,7 +393,10 @@ impl CayenneScanExec {
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
-const READING: [&str; 13] = [
+const READING: [&str; 16] = [
+    "zones_total",
+    "zones_pruned",
+    "zone_rows_pruned",
     "candidate_files",
     "candidate_rows",
     "uncovered_files",

@@ -92,8 +92,12 @@ mod tests {
 
     #[test]
     fn locations_in_other_clouds_are_read_kept_and_opened() {
-        for (url, name) in [("gs://b/x", "gcs_skip_signature"), ("abfss://c@a.dfs.core.windows.net/x", "azure_skip_signature")] {
-            let with = |name: &str| SnapshotLocation::parse(&format!("{url}/"), &[(name.to_owned(), "true".to_owned())].into());
+        for (url, name) in
+            [("gs://b/x", "gcs_skip_signature"), ("abfss://c@a.dfs.core.windows.net/x", "azure_skip_signature")]
+        {
+            let with = |name: &str| {
+                SnapshotLocation::parse(&format!("{url}/"), &[(name.to_owned(), "true".to_owned())].into())
+            };
             let location = with(name).unwrap().below("y");
             assert_eq!(location.open().unwrap().place(), format!("{url}/y"));
             let kept: SnapshotLocation = serde_json::from_str(&serde_json::to_string(&location).unwrap()).unwrap();

@@ -19,19 +19,25 @@ const RETRIES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotLocation {
     /// Without a slash at its end.
-    place: Place, #[serde(default)] s3: S3Options, }
+    place: Place,
+    #[serde(default)]
+    s3: S3Options,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Place {
-/// One that sources can have, too.
-Plain(Location),
-Cloud(Cloud),
+    /// One that sources can have, too.
+    Plain(Location),
+    Cloud(Cloud),
 }
 
 impl fmt::Display for SnapshotLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.place { Place::Plain(location) => location.fmt(f), Place::Cloud(cloud) => cloud.url.fmt(f) }
+        match &self.place {
+            Place::Plain(location) => location.fmt(f),
+            Place::Cloud(cloud) => cloud.url.fmt(f),
+        }
     }
 }
 
@@ -41,8 +47,10 @@ impl SnapshotLocation {
     /// # Errors
     /// Says what is wrong with the URL or which parameter is, and what to write.
     pub fn parse(url: &str, params: &BTreeMap<String, String>) -> Result<Self, String> {
-        if Cloud::takes(url.trim()) { return Ok(Self { place: Place::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() }); }
-let place = place(Location::parse(url.trim())?)?;
+        if Cloud::takes(url.trim()) {
+            return Ok(Self { place: Place::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() });
+        }
+        let place = place(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
             Location::File(_) => match params.keys().next() {
@@ -65,11 +73,14 @@ let place = place(Location::parse(url.trim())?)?;
     #[must_use]
     pub fn below(&self, folder: &str) -> Self {
         let below = |path: &str| if path.is_empty() { folder.to_owned() } else { format!("{path}/{folder}") };
-let place = match &self.place {
-Place::Plain(Location::File(path)) => Place::Plain(Location::File(below(path))),
-Place::Plain(Location::S3 { bucket, key }) => Place::Plain(Location::S3 { bucket: bucket.clone(), key: below(key) }),
-Place::Cloud(cloud) => Place::Cloud(cloud.below(folder)),
-}; Self { place, s3: self.s3.clone() }
+        let place = match &self.place {
+            Place::Plain(Location::File(path)) => Place::Plain(Location::File(below(path))),
+            Place::Plain(Location::S3 { bucket, key }) => {
+                Place::Plain(Location::S3 { bucket: bucket.clone(), key: below(key) })
+            }
+            Place::Cloud(cloud) => Place::Cloud(cloud.below(folder)),
+        };
+        Self { place, s3: self.s3.clone() }
     }
 
     /// Opens it. Nothing is asked of the store yet.
@@ -78,10 +89,10 @@ Place::Cloud(cloud) => Place::Cloud(cloud.below(folder)),
     /// `Invalid` where a variable that it names is not set here, or the client cannot be made of it.
     pub fn open(&self) -> Result<SnapshotStore> {
         let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
-match &self.place {
-Place::Cloud(cloud) => cloud.open(retry),
-Place::Plain(Location::File(path)) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
-Place::Plain(Location::S3 { bucket, key }) => {
+        match &self.place {
+            Place::Cloud(cloud) => cloud.open(retry),
+            Place::Plain(Location::File(path)) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
+            Place::Plain(Location::S3 { bucket, key }) => {
                 let client = bucket_builder(bucket, &self.s3)?.with_retry(retry).build();
                 let client =
                     client.map_err(|e| Error::invalid(format!("{self} cannot be reached as configured: {e}")))?;

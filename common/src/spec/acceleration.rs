@@ -27,14 +27,14 @@ pub struct AccelerationSpec {
     /// Columns of the primary key; empty without one.
     pub primary_key: Vec<String>,
     /// `full`: each refresh replaces all rows. `append`: it adds those from the newest stored time on. `snapshot`: the rows are always
-/// those of a snapshot that another cluster published.
+    /// those of a snapshot that another cluster published.
     pub refresh_mode: String,
-/// How far before the newest stored time an `append` refresh looks for late rows, as `1h`.
-#[serde(default, skip_serializing_if = "Option::is_none")]
-pub refresh_append_overlap: Option<String>,
-/// `mode: file_create`: what is stored is thrown away each time that this is applied. An order, and so no part of the definition.
-#[serde(skip)]
-pub recreate: bool,
+    /// How far before the newest stored time an `append` refresh looks for late rows, as `1h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refresh_append_overlap: Option<String>,
+    /// `mode: file_create`: what is stored is thrown away each time that this is applied. An order, and so no part of the definition.
+    #[serde(skip)]
+    pub recreate: bool,
     /// How often it is looked for a newer snapshot, as `30s`; the default is [`CHECK_INTERVAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh_check_interval: Option<String>,
@@ -76,7 +76,7 @@ const NOT_YET: &[&str] = &[
     "retention_sql",
     "snapshots_bootstrap_on_failure_behavior",
     "snapshots_reset_expiry_on_load",
-    ];
+];
 
 impl AccelerationSpec {
     /// The partitioning with the newest hash.
@@ -97,7 +97,9 @@ impl AccelerationSpec {
             partition_by: Vec::new(),
             primary_key: Vec::new(),
             refresh_mode: SNAPSHOT_MODE.to_owned(),
-            refresh_check_interval: None, refresh_append_overlap: None, recreate: false,
+            refresh_check_interval: None,
+            refresh_append_overlap: None,
+            recreate: false,
             params: BTreeMap::new(),
             snapshots: BTreeMap::new(),
         }
@@ -114,11 +116,13 @@ impl AccelerationSpec {
         let primary_key = read_primary_key(&mut fields, problems);
         check_mode(&mut fields, !partition_by.is_empty(), problems);
         check_refresh_mode(&mut fields, published, problems);
-check_write_mode(&mut fields, problems);
-let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
-let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
-if recreate && published { problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`"); }
-let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
+        check_write_mode(&mut fields, problems);
+        let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
+        let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
+        if recreate && published {
+            problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`");
+        }
+        let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
         let refresh_check_interval = if published { read_check_interval(&mut fields, problems) } else { None };
         if published && fields.get("primary_key").is_some() {
             problems.add(&fields.path("primary_key"), "the key is that of the snapshot: remove it");
@@ -136,8 +140,24 @@ let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
         let snapshots = snapshots::read_options(&mut fields, problems);
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
-        let refresh_mode = if published { SNAPSHOT_MODE } else if appends { APPEND_MODE } else { "full" }.to_owned();
-        Some(Self { partition_by, primary_key, refresh_mode, refresh_append_overlap, recreate, refresh_check_interval, params, snapshots })
+        let refresh_mode = if published {
+            SNAPSHOT_MODE
+        } else if appends {
+            APPEND_MODE
+        } else {
+            "full"
+        }
+        .to_owned();
+        Some(Self {
+            partition_by,
+            primary_key,
+            refresh_mode,
+            refresh_append_overlap,
+            recreate,
+            refresh_check_interval,
+            params,
+            snapshots,
+        })
     }
 }
 
@@ -201,16 +221,24 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
 }
 
 fn check_write_mode(fields: &mut Fields<'_>, problems: &mut Problems) {
-if let Some((path, mode)) = fields.text("write_mode", problems) && mode != "acceleration" {
-problems.add(&path, format!("`{mode}` is not possible: statements never write to the files of a source; write `acceleration`"));
-}
+    if let Some((path, mode)) = fields.text("write_mode", problems)
+        && mode != "acceleration"
+    {
+        problems.add(
+            &path,
+            format!("`{mode}` is not possible: statements never write to the files of a source; write `acceleration`"),
+        );
+    }
 }
 
 fn read_overlap(fields: &mut Fields<'_>, appends: bool, problems: &mut Problems) -> Option<String> {
-let (path, text) = fields.scalar("refresh_append_overlap", problems)?;
-if !appends { problems.add(&path, "it is a setting of `refresh_mode: append`: remove it"); }
-else if duration::parse(&text).is_none() { problems.add(&path, format!("`{text}` is not a length of time: write for example 10m or 48h")); }
-Some(text)
+    let (path, text) = fields.scalar("refresh_append_overlap", problems)?;
+    if !appends {
+        problems.add(&path, "it is a setting of `refresh_mode: append`: remove it");
+    } else if duration::parse(&text).is_none() {
+        problems.add(&path, format!("`{text}` is not a length of time: write for example 10m or 48h"));
+    }
+    Some(text)
 }
 
 fn read_check_interval(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<String> {

@@ -24,9 +24,9 @@ pub struct DatasetSpec {
     /// The column that says which of several rows of a key is the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_column: Option<String>,
-/// `on_schema_change: block`: the stored rows are served on when the source's columns change, instead of being loaded anew.
-#[serde(skip)]
-pub keeps_columns: bool,
+    /// `on_schema_change: block`: the stored rows are served on when the source's columns change, instead of being loaded anew.
+    #[serde(skip)]
+    pub keeps_columns: bool,
     /// How they are stored and spread.
     pub acceleration: AccelerationSpec,
 }
@@ -44,7 +44,6 @@ const NOT_YET: &[&str] = &[
     "has_metadata_table",
     "invalid_type_action",
     "metadata",
-    
     "ready_state",
     "replication",
     "time_format",
@@ -76,16 +75,20 @@ impl DatasetSpec {
         let mut params = self.acceleration.params.clone();
         params.extend(self.acceleration.snapshots.clone());
         // Without a key it only says where an append begins, which is nothing to the engine.
-let of_engine = !self.appends() || !self.acceleration.primary_key.is_empty();
-params.extend(self.time_column.iter().filter(|_| of_engine).map(|column| (TIME_COLUMN.to_owned(), column.clone())));
+        let of_engine = !self.appends() || !self.acceleration.primary_key.is_empty();
+        params.extend(
+            self.time_column.iter().filter(|_| of_engine).map(|column| (TIME_COLUMN.to_owned(), column.clone())),
+        );
         params
     }
 
     /// Whether a refresh adds rows and keeps those that are stored.
-#[must_use]
-pub fn appends(&self) -> bool { self.acceleration.refresh_mode == APPEND_MODE }
+    #[must_use]
+    pub fn appends(&self) -> bool {
+        self.acceleration.refresh_mode == APPEND_MODE
+    }
 
-pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<Self> {
+    pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<Self> {
         let mut fields = Fields::open(path.clone(), value, "a dataset", problems)?;
         let name = read_name(&mut fields, problems);
         let description = fields.text("description", problems).map(|(_, text)| text.to_owned());
@@ -109,15 +112,31 @@ pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Op
             problems.add(&fields.path("time_column"), "the source is a snapshot, which is served as it is: remove it");
         }
         if time_column.is_none() && acceleration.as_ref().is_some_and(|a| a.refresh_mode == APPEND_MODE) {
-problems.add(&fields.path("time_column"), "missing: `refresh_mode: append` tells new rows by their time; name that column");
-}
-let keeps_columns = match fields.text("on_schema_change", problems) {
-None | Some((_, "sync_all_columns")) => false,
-Some((_, "block")) if !published => true,
-Some((path, other)) => { problems.add(&path, format!("`{other}` is not possible here: write `sync_all_columns`, or for files `block`")); false }
-};
-fields.finish(NOT_YET, problems);
-        Some(Self { keeps_columns, time_column, name: name?, description, source: source?, acceleration: acceleration? })
+            problems.add(
+                &fields.path("time_column"),
+                "missing: `refresh_mode: append` tells new rows by their time; name that column",
+            );
+        }
+        let keeps_columns = match fields.text("on_schema_change", problems) {
+            None | Some((_, "sync_all_columns")) => false,
+            Some((_, "block")) if !published => true,
+            Some((path, other)) => {
+                problems.add(
+                    &path,
+                    format!("`{other}` is not possible here: write `sync_all_columns`, or for files `block`"),
+                );
+                false
+            }
+        };
+        fields.finish(NOT_YET, problems);
+        Some(Self {
+            keeps_columns,
+            time_column,
+            name: name?,
+            description,
+            source: source?,
+            acceleration: acceleration?,
+        })
     }
 }
 

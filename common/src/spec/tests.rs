@@ -177,10 +177,7 @@ fn values_of_engine_parameters_are_checked() {
         assert_eq!(problems(&with("description: x", &format!("params: {{{key}: {right}}}"))), [""; 0], "{key}");
     }
     // Understood, and not in effect yet: a wrong value is named first.
-    for (key, wrong, right) in [
-        ("cayenne_delta_encoding", "11", "10"),
-        ("cayenne_force_view_types", "yes", "true"),
-    ] {
+    for (key, wrong, right) in [("cayenne_delta_encoding", "11", "10"), ("cayenne_force_view_types", "yes", "true")] {
         assert!(!problem(key, wrong).contains("not offered"));
         assert!(problem(key, right).contains("not offered by this version"));
     }

@@ -248,7 +248,8 @@ mod tests {
             outcome(1).unwrap().write_options,
             WriteOptions {
                 target_file_bytes: Some(64 << 20),
-                compression: Compression::Zstd, tail_bytes: 8 << 10,
+                compression: Compression::Zstd,
+                tail_bytes: 8 << 10,
                 ..WriteOptions::default()
             }
         );

@@ -35,16 +35,18 @@ impl PartitionHost {
     }
 
     /// Looks at partitions again as soon as they are reported, for as long as it is polled.
-pub(crate) async fn replace_damaged(self: std::sync::Arc<Self>) {
-loop {
-self.damage_reported.notified().await;
-for slot in self.all_slots() {
-if damage(&slot).is_some() { self.try_again(&slot).await; }
-}
-}
-}
+    pub(crate) async fn replace_damaged(self: std::sync::Arc<Self>) {
+        loop {
+            self.damage_reported.notified().await;
+            for slot in self.all_slots() {
+                if damage(&slot).is_some() {
+                    self.try_again(&slot).await;
+                }
+            }
+        }
+    }
 
-/// Stops serving partitions that are damaged and can be had from elsewhere.
+    /// Stops serving partitions that are damaged and can be had from elsewhere.
     pub(crate) fn report_damage(&self) {
         for slot in self.all_slots() {
             let Some(damage) = damage(&slot) else { continue };
@@ -54,7 +56,8 @@ if damage(&slot).is_some() { self.try_again(&slot).await; }
                 error!(%damage, "a damaged partition is to be replaced");
                 // Readers try again until it is known whether it can be replaced.
                 slot.hinder(assignment.epoch, Some(Error::stale_route(damage.message)));
-                self.announce(); self.damage_reported.notify_one();
+                self.announce();
+                self.damage_reported.notify_one();
             }
         }
     }

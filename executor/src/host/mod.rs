@@ -171,7 +171,8 @@ pub struct PartitionHost {
     applied: Mutex<Option<u64>>,
     reconciling: tokio::sync::Mutex<()>,
     /// When a partition that can be replaced was last seen damaged.
-    damaged_at: Mutex<Option<Instant>>, damage_reported: tokio::sync::Notify,
+    damaged_at: Mutex<Option<Instant>>,
+    damage_reported: tokio::sync::Notify,
     loaded: watch::Sender<Arc<Vec<LoadedPartition>>>,
     hindered: watch::Sender<Arc<Vec<HinderedPartition>>>,
     /// Grows with every change that a waiting request may be waiting for.

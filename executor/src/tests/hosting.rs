@@ -90,7 +90,10 @@ async fn lost_and_damaged_partitions_are_not_served_and_not_replaced() {
     let node = Node::start(dir.path()).await;
     node.assign(1, vec![assignment(1, 1, 0, &[]), assignment(2, 1, 0, &[])]).await;
     let write = WriteId::new();
-    node.stage(write, "a", false, &[(1, 1, rows(0..2000)), (2, 1, rows(0..5))]).await.unwrap(); node.seal(write, false, &[(1, 1, 2000), (2, 1, 5)]).await.unwrap(); node.publish(write, &[(1, 1, 1), (2, 1, 1)]).await.unwrap(); let files = dir.path().join("partitions/1/files");
+    node.stage(write, "a", false, &[(1, 1, rows(0..2000)), (2, 1, rows(0..5))]).await.unwrap();
+    node.seal(write, false, &[(1, 1, 2000), (2, 1, 5)]).await.unwrap();
+    node.publish(write, &[(1, 1, 1), (2, 1, 1)]).await.unwrap();
+    let files = dir.path().join("partitions/1/files");
     let file = std::fs::read_dir(&files).unwrap().next().unwrap().unwrap().path();
     std::fs::write(&file, b"short").unwrap();
     let node = node.restart(dir.path()).await;

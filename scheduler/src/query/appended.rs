@@ -42,10 +42,16 @@ pub(super) fn check(spec: &DatasetSpec, schema: &Schema) -> Result<()> {
 }
 
 /// The new ones among the rows of `source`, which has the table's columns.
-pub(super) async fn new_rows(attempt: &Attempt, spec: &DatasetSpec, table: &Arc<Table>, source: LogicalPlan) -> PlanResult<LogicalPlan> {
+pub(super) async fn new_rows(
+    attempt: &Attempt,
+    spec: &DatasetSpec,
+    table: &Arc<Table>,
+    source: LogicalPlan,
+) -> PlanResult<LogicalPlan> {
     let newest = stored(table)?.aggregate(Vec::<Expr>::new(), [max(time(spec))])?.build()?;
     let found = attempt.collect(newest).await?;
-    let row = found.iter().find(|batch| batch.num_rows() > 0).ok_or_else(|| Error::internal("an aggregate has no row"))?;
+    let row =
+        found.iter().find(|batch| batch.num_rows() > 0).ok_or_else(|| Error::internal("an aggregate has no row"))?;
     let window = window(spec, ScalarValue::try_from_array(row.column(0), 0)?);
     let columns = table.schema.0.fields().iter().map(|f| cast(ident(f.name()), f.data_type().clone()).alias(f.name()));
     let read = LogicalPlanBuilder::from(source).project(columns)?.alias("read")?.filter(window.clone())?.build()?;
@@ -71,7 +77,10 @@ fn window(spec: &DatasetSpec, newest: ScalarValue) -> Expr {
             let days = i32::try_from(overlap.as_secs().div_ceil(86_400)).unwrap_or(i32::MAX);
             lit(newest) - lit(ScalarValue::new_interval_mdn(0, days, 0))
         }
-        Some(overlap) => lit(newest) - lit(ScalarValue::new_interval_mdn(0, 0, i64::try_from(overlap.as_nanos()).unwrap_or(i64::MAX))),
+        Some(overlap) => {
+            lit(newest)
+                - lit(ScalarValue::new_interval_mdn(0, 0, i64::try_from(overlap.as_nanos()).unwrap_or(i64::MAX)))
+        }
     };
     time(spec).gt_eq(from).or(time(spec).is_null())
 }

@@ -39,10 +39,10 @@ enum Change {
     /// Its columns or partitions changed: it is made anew.
     Replaced,
     /// It gets the rows that are new in its source.
-Appended,
-/// The columns of its source changed, and it is to stay as it is then.
-Blocked,
-/// Nothing is to be done.
+    Appended,
+    /// The columns of its source changed, and it is to stay as it is then.
+    Blocked,
+    /// Nothing is to be done.
     Unchanged,
 }
 
@@ -53,7 +53,9 @@ impl Change {
             Self::Refreshed => "refreshed",
             Self::Adjusted => "adjusted",
             Self::Replaced => "replaced",
-            Self::Unchanged => "unchanged", Self::Appended => "appended", Self::Blocked => "blocked",
+            Self::Unchanged => "unchanged",
+            Self::Appended => "appended",
+            Self::Blocked => "blocked",
         }
     }
 }
@@ -101,19 +103,21 @@ impl<'a> Applier<'a> {
             self.engine.attempts(|_, attempt| async move { Ok(listing(&attempt, spec).await?.schema()) }).await?;
         let schema = ddl::dataset_schema(&source_schema, &spec.acceleration.params)?;
         let state = self.engine.node().linearizable().await?;
-        if spec.appends() { appended::check(spec, &schema)?; }
-let former = state.table(&name);
+        if spec.appends() {
+            appended::check(spec, &schema)?;
+        }
+        let former = state.table(&name);
         let change = decide(former, spec, &schema)?;
         let rows = match (change, former) {
             (Change::Unchanged, Some(table)) => table.rows(),
-(Change::Blocked, Some(table)) => {
-tracing::warn!(dataset = spec.name, "the columns of the source changed; the stored rows are served on");
-table.rows()
-}
-(Change::Appended, Some(table)) => {
-self.adjust(table, spec, Some(spec.definition())).await?;
-self.load(spec, table.id).await?
-}
+            (Change::Blocked, Some(table)) => {
+                tracing::warn!(dataset = spec.name, "the columns of the source changed; the stored rows are served on");
+                table.rows()
+            }
+            (Change::Appended, Some(table)) => {
+                self.adjust(table, spec, Some(spec.definition())).await?;
+                self.load(spec, table.id).await?
+            }
             (Change::Adjusted, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
                 table.rows()
@@ -174,10 +178,10 @@ self.load(spec, table.id).await?
                 let table = loadable(&state, table)?;
                 let source = listing(&attempt, spec).await?;
                 let (mut plan, mut kind) = (matched(source, &table)?, WriteKind::Refresh(dataset));
-if spec.appends() && table.load.is_none() {
-plan = Box::pin(appended::new_rows(&attempt, spec, &table, plan)).await?;
-kind = WriteKind::Extend(dataset);
-}
+                if spec.appends() && table.load.is_none() {
+                    plan = Box::pin(appended::new_rows(&attempt, spec, &table, plan)).await?;
+                    kind = WriteKind::Extend(dataset);
+                }
                 let place = &spec.source.from;
                 let (writer, caller) = (self.engine.writer(), Caller::default());
                 let loaded = writer.write(&attempt, &state, &table, plan, kind, &caller).await;
@@ -252,15 +256,19 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
         // Its load may be broken off, and is not ours to end: it is made anew beside it.
         return Ok(Change::Created);
     }
-    if spec.acceleration.recreate { return Ok(Change::Replaced); }
-if spec.keeps_columns && !takes(&table.schema.0, schema) { return Ok(Change::Blocked); }
-let alike = is_made_for(table, spec, schema);
-if spec.appends() {
-// It may hold rows that its source has no more.
-return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(format!(
+    if spec.acceleration.recreate {
+        return Ok(Change::Replaced);
+    }
+    if spec.keeps_columns && !takes(&table.schema.0, schema) {
+        return Ok(Change::Blocked);
+    }
+    let alike = is_made_for(table, spec, schema);
+    if spec.appends() {
+        // It may hold rows that its source has no more.
+        return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(format!(
 "dataset {} appends, and its columns, key, partitions or fixed parameters changed; put them back, or apply it once \
              with `mode: file_create`, which loses rows that the source does not have any more", spec.name)));
-}
+    }
     Ok(match (dataset.definition == spec.definition(), alike) {
         // A source whose columns changed is loaded anew even if its declaration did not change.
         (true, true) if dataset.refreshed_at_ms.is_some() => Change::Unchanged,

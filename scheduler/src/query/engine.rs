@@ -461,14 +461,17 @@ const HOLD_BACK: (Duration, usize) = (Duration::from_millis(200), 1 << 20);
 async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
     let schema = rows.schema();
     let mut rows = rows.fuse();
-let mut first = Vec::from_iter(rows.next().await.transpose()?);
-let until = tokio::time::Instant::now() + HOLD_BACK.0;
-let mut bytes: usize = first.iter().map(RecordBatch::get_array_memory_size).sum();
-while bytes < HOLD_BACK.1 && tokio::time::Instant::now() < until && let Ok(Some(batch)) = tokio::time::timeout_at(until, rows.next()).await {
-let batch = batch?;
-bytes += batch.get_array_memory_size();
-first.push(batch);
-}
+    let mut first = Vec::from_iter(rows.next().await.transpose()?);
+    let until = tokio::time::Instant::now() + HOLD_BACK.0;
+    let mut bytes: usize = first.iter().map(RecordBatch::get_array_memory_size).sum();
+    while bytes < HOLD_BACK.1
+        && tokio::time::Instant::now() < until
+        && let Ok(Some(batch)) = tokio::time::timeout_at(until, rows.next()).await
+    {
+        let batch = batch?;
+        bytes += batch.get_array_memory_size();
+        first.push(batch);
+    }
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
 }

@@ -30,9 +30,9 @@
 //! * `verify` – what executors hold is read again
 //! * [`status`] – the cluster at a glance
 pub mod alter;
+mod appended;
 pub mod apply;
 mod as_of;
-mod appended;
 pub mod assigner;
 pub mod attempt;
 mod calls;

@@ -29,7 +29,10 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         ensure!(integer(&client, "SELECT max(version) FROM system.tables").await? == 1, "nothing is written again");
 
         // Of the latest day; late; older than what is stored of its key; too late; newer.
-        file("b.csv", &[row(3, 20, 100), row(4, 19, 1_000), row(2, 19, 10_000), row(5, 11, 100_000), row(1, 21, 2)].concat())?;
+        file(
+            "b.csv",
+            &[row(3, 20, 100), row(4, 19, 1_000), row(2, 19, 10_000), row(5, 11, 100_000), row(1, 21, 2)].concat(),
+        )?;
         fs::remove_file(dir.path().join("a.csv"))?;
         for spec in [&plain, &keyed, &plain, &keyed] {
             apply(&client, spec, "appended").await?;
@@ -39,9 +42,15 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
 
         fs::write(dir.path().join("b.csv"), "k,day,v\n7,2026-02-01,7\n")?;
         ensure!(client.try_apply(&plain.0).await?[0].detail.as_ref().is_some_and(|why| why.contains("file_create")));
-        apply(&client, &spec("name: plain, time_column: day, on_schema_change: block", "mode: file_update"), "blocked").await?;
+        apply(&client, &spec("name: plain, time_column: day, on_schema_change: block", "mode: file_update"), "blocked")
+            .await?;
         ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 113);
-        apply(&client, &spec("name: plain, time_column: day", "mode: file_create, write_mode: acceleration"), "replaced").await?;
+        apply(
+            &client,
+            &spec("name: plain, time_column: day", "mode: file_create, write_mode: acceleration"),
+            "replaced",
+        )
+        .await?;
         ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 7);
         cluster.stop().await
     });

@@ -24,7 +24,9 @@ use ancho_common::{
     },
 };
 use ancho_proto::v1::TransactionPart;
-use datafusion::{ physical_plan::stream::RecordBatchStreamAdapter,execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
+use datafusion::{
+    execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
+};
 use futures::TryStreamExt;
 
 pub(super) use self::target::planned;
@@ -53,8 +55,8 @@ pub enum WriteKind<'a> {
     Overwrite,
     /// As `Overwrite`, and ends a load of a dataset under this definition.
     Refresh(&'a Dataset),
-/// Adds what is new in the source of a dataset, which was found by comparing it with the table.
-Extend(&'a Dataset),
+    /// Adds what is new in the source of a dataset, which was found by comparing it with the table.
+    Extend(&'a Dataset),
     /// Rows go, and others may take their place.
     Change(WriteForm),
 }
@@ -185,10 +187,10 @@ impl Writer {
         caller: &Caller,
     ) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
         if let Some(rows) = literal::rows(attempt.session(), &input, target) {
-let rows = RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)]));
-return Ok(self.route(Box::pin(rows), target, caller).await?);
-}
-let plan = staging(input, target)?;
+            let rows = RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)]));
+            return Ok(self.route(Box::pin(rows), target, caller).await?);
+        }
+        let plan = staging(input, target)?;
         let results = caller.unless_gone(attempt.collect(plan)).await?;
         Ok(merge(results.iter().map(decode_sent).collect::<Result<Vec<_>>>()?)?)
     }

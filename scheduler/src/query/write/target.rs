@@ -77,10 +77,10 @@ pub(super) fn based_on(
         return Ok(Some((table.id, table.version)));
     }
     if matches!(kind, WriteKind::Extend(_)) {
-// Of two who find the same new rows, one adds them.
-return Ok(Some((table.id, table.version)));
-}
-let ended = match table.load {
+        // Of two who find the same new rows, one adds them.
+        return Ok(Some((table.id, table.version)));
+    }
+    let ended = match table.load {
         Some(load) => load.replaces,
         None => kind.overwrites().then_some(table.id),
     };
