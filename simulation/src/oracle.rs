@@ -256,7 +256,7 @@ impl Oracle {
         let whole = copy.is_some_and(|copy| copy.version() >= version);
         let upto = usize::try_from(version).unwrap_or(usize::MAX);
         let same = copy.is_some_and(|copy| copy.rows(version) == self.rows_of(id, upto));
-        if !(whole && same) && !self.lost.contains(&id) {
+        if !(self.lost.contains(&id) || whole && same) {
             self.fail(
                 "MOVE",
                 format!("partition {id} is handed over to {owner:?} without the rows of version {version}"),

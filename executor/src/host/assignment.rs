@@ -105,7 +105,7 @@ impl Assignment {
     /// Whether every committed write is somewhere else too: on another owner, or in a journal.
     #[must_use]
     pub fn is_protected(&self) -> bool {
-        self.replicated || self.snapshot.as_ref().is_some_and(|stored| !stored.journal.is_empty())
+        self.replicated || self.snapshot.as_ref().is_some_and(|stored| stored.journaled)
     }
 
     /// The partition as errors name it.

@@ -40,7 +40,10 @@ impl PartitionHost {
         assignment: &Assignment,
         reason: Error,
     ) -> Error {
-        let complete = assignment.snapshot.as_ref().is_some_and(|stored| slot.is_reached_from(newest_version(stored)));
+        let complete = assignment
+            .snapshot
+            .as_ref()
+            .is_some_and(|stored| stored.journaled || slot.is_reached_from(newest_version(stored)));
         if !complete || assignment.replicated {
             return reason;
         }
@@ -61,7 +64,7 @@ impl PartitionHost {
         let snapshot = match &assignment.snapshot {
             Some(snapshot) if slot.is_reached_from(newest_version(snapshot)) => snapshot,
             // The assignment that names the latest commits is on its way.
-            Some(snapshot) if !snapshot.journal.is_empty() => {
+            Some(snapshot) if snapshot.journaled => {
                 return Error::unavailable(format!("{place} is about to be restored"));
             }
             other => {

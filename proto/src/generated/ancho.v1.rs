@@ -363,7 +363,10 @@ pub struct PartitionSnapshot {
     pub version: u64,
     #[prost(message, optional, tag = "4")]
     pub manifest: ::core::option::Option<StoredObject>,
-    /// What made each version after that one, where the manifest is the checkpoint of a journal.
+    /// The manifest is the checkpoint of a journal.
+    #[prost(bool, tag = "6")]
+    pub journaled: bool,
+    /// What made each version after that one. Left out for an executor that serves the partition.
     #[prost(message, repeated, tag = "5")]
     pub journal: ::prost::alloc::vec::Vec<JournalEntry>,
 }

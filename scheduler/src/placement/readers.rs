@@ -11,6 +11,8 @@ use crate::state::{ClusterState, Executor, Table};
 pub struct ReadPreference {
     /// Decides among replicas that are equally good; another one for each query.
     pub turn: usize,
+    /// Primaries are read wherever they answer.
+    pub primaries: bool,
     /// URLs of executors that did not answer lately, although the state has them up.
     pub avoid: BTreeSet<String>,
 }
@@ -25,6 +27,7 @@ pub fn readers<'a>(
 ) -> BTreeMap<PartitionId, &'a Executor> {
     // Further replicas have no partner in the table with the fewest.
     let shared = Shape::tables_like(state, &table.partition_spec).map(Table::replicas).min().unwrap_or(usize::MAX);
+    let shared = if preference.primaries { 1 } else { shared };
     let mut given: BTreeMap<&ExecutorId, usize> = BTreeMap::new();
     let mut readers = BTreeMap::new();
     for partition in in_key_order(table) {

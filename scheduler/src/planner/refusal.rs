@@ -119,7 +119,7 @@ mod tests {
             assert_eq!(replan.next(next), None);
         }
         let both = Replan::InOnePiece.next(PlanOptions::default()).and_then(|o| Replan::WithoutColocation.next(o));
-        assert_eq!(both, Some(PlanOptions { colocate: false, gather: true, bounds: true }));
+        assert_eq!(both, Some(PlanOptions { colocate: false, gather: true, bounds: true, any_replica: true }));
         assert_eq!(PlanError::from(DataFusionError::Plan("no such column".into())).replan, None);
     }
 }

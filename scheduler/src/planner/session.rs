@@ -61,11 +61,13 @@ pub struct PlanOptions {
     pub gather: bool,
     /// The planner is told the least and the greatest value of columns.
     pub bounds: bool,
+    /// Reads are spread over all replicas, and do not prefer primaries.
+    pub any_replica: bool,
 }
 
 impl Default for PlanOptions {
     fn default() -> Self {
-        Self { colocate: true, gather: false, bounds: true }
+        Self { colocate: true, gather: false, bounds: true, any_replica: true }
     }
 }
 
@@ -181,7 +183,7 @@ impl Sessions {
             partitioners: self.partitioners.clone(),
             gather: options.gather,
             bounds: options.bounds,
-            preference: self.suspects.preference(),
+            preference: self.suspects.preference(!options.any_replica),
             staged,
         }));
         config.set_distributed_max_tasks_per_stage(urls.len().max(2))?;

@@ -27,11 +27,11 @@ impl Suspects {
     }
 
     /// For the next query.
-    pub(super) fn preference(&self) -> ReadPreference {
+    pub(super) fn preference(&self, primaries: bool) -> ReadPreference {
         let mut since = self.since.lock();
         since.retain(|_, at| at.elapsed() < AVOIDED_FOR);
         // Scattered, since a client that takes two sessions for each statement would otherwise always get an even turn.
         let turn = self.turns.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9E37_79B9) >> 16;
-        ReadPreference { turn, avoid: since.keys().cloned().collect() }
+        ReadPreference { turn, primaries, avoid: since.keys().cloned().collect() }
     }
 }

@@ -43,6 +43,8 @@ where
             return Err(surface(error));
         }
         tracing::debug!(%error, "trying a statement again");
+        // A replica has no version from before it was copied; the primary is mostly the oldest.
+        options.any_replica &= error.kind != ErrorKind::StaleRoute;
         // A changed state is tried at once, but not in a hot loop.
         tokio::time::sleep(Duration::from_millis(20)).await;
         let _ = tokio::time::timeout(PAUSE, changes.changed()).await;

@@ -20,8 +20,8 @@ const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
 pub struct Digest {
     /// Table, with how often its columns and its parameters have changed; partition, epoch, and what is to be done.
     held: Vec<([u64; 3], u64, u64, Duty)>,
-    /// Committed version of each, and its version in the newest snapshot.
-    versions: Vec<(u64, Option<u64>)>,
+    /// Committed version of each, its version in the newest snapshot, and whether its journal is needed.
+    versions: Vec<(u64, Option<u64>, bool)>,
 }
 
 impl Digest {
@@ -33,7 +33,11 @@ impl Digest {
             let definition = [table.id.0, table.schema_version, table.params_version];
             let snapshot = state.snapshots.part_of(table, partition.id).map(|(_, part)| part.version);
             // What is left does not change any more.
-            digest.versions.push(if duty.is_leaving() { (0, None) } else { (partition.version, snapshot) });
+            digest.versions.push(if duty.is_leaving() {
+                (0, None, false)
+            } else {
+                (partition.version, snapshot, replays(state, executor, partition))
+            });
             digest.held.push((definition, partition.id.0, partition.epoch, duty));
         }
         digest
@@ -69,7 +73,7 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
                 commits: partition.commits.iter().filter(|c| c.version <= version).map(|c| commit(table, c)).collect(),
                 params,
                 primary_key: table.primary_key.clone(),
-                snapshot: snapshot(state, table, partition),
+                snapshot: snapshot(state, table, partition, replays(state, executor, partition)),
                 schema_version: table.schema_version,
                 duty: duty.to_proto().into(),
                 source: duty.source(),
@@ -84,9 +88,19 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
     v1::Assignments { state_index: state.revision, partitions }
 }
 
-fn snapshot(state: &ClusterState, table: &Table, partition: &Partition) -> Option<v1::PartitionSnapshot> {
+/// Whether an executor may have to replay the journal of a partition.
+fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
+    partition.journal.is_some() && state.serving(executor, partition).is_none()
+}
+
+fn snapshot(
+    state: &ClusterState,
+    table: &Table,
+    partition: &Partition,
+    replays: bool,
+) -> Option<v1::PartitionSnapshot> {
     if let Some(kept) = &partition.journal {
-        return Some(journal(kept, names::journal(&state.cluster_id, partition.id)));
+        return Some(journal(kept, names::journal(&state.cluster_id, partition.id), replays));
     }
     let (snapshot, part) = state.snapshots.part_of(table, partition.id)?;
     Some(v1::PartitionSnapshot {
@@ -96,10 +110,11 @@ fn snapshot(state: &ClusterState, table: &Table, partition: &Partition) -> Optio
         version: part.version,
         manifest: Some(stored_object(&part.manifest)),
         journal: Vec::new(),
+        journaled: false,
     })
 }
 
-fn journal(journal: &Journal, folder: String) -> v1::PartitionSnapshot {
+fn journal(journal: &Journal, folder: String, replays: bool) -> v1::PartitionSnapshot {
     let entry = |entry: &JournalEntry| match entry {
         JournalEntry::Write(id, manifest) => v1::JournalEntry {
             write_id: id.to_string(),
@@ -117,7 +132,8 @@ fn journal(journal: &Journal, folder: String) -> v1::PartitionSnapshot {
         folder,
         version: journal.checkpoint.version,
         manifest: Some(stored_object(&journal.checkpoint.manifest)),
-        journal: journal.entries.iter().map(entry).collect(),
+        journaled: true,
+        journal: journal.entries.iter().filter(|_| replays).map(entry).collect(),
     }
 }
 

@@ -51,8 +51,13 @@ fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
         let sum = async || anyhow::Ok(single_integer(&client.query("SELECT sum(k) FROM t").await?)?);
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        client.update("UPDATE t SET k = k WHERE k < 20").await?;
         client.update("ALTER TABLE t SET (replicas = 2)").await?;
         wait_whole(&client).await?;
+        for _ in 0..4 {
+            let former = client.query("SELECT count(*) FROM t FOR VERSION AS OF 1").await?;
+            ensure!(single_integer(&former)? == 10_000, "a version that only the first replicas have");
+        }
         let transaction = client.begin().await?;
         transaction.update("INSERT INTO t VALUES (5000), (-1)").await?;
         transaction.update("DELETE FROM t WHERE k < 1").await?;
