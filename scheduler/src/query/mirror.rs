@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    durability::{DURABILITY, REPLICAS},
     error::{Error, ErrorKind, Result},
     ids::TableId,
     snapshot::{
@@ -166,7 +167,9 @@ fn completed(spec: &DatasetSpec, set: &SnapshotSet) -> DatasetSpec {
     }
     acceleration.primary_key.clone_from(&set.primary_key);
     let own = std::mem::take(&mut acceleration.params);
-    acceleration.params = set.params.clone().into_iter().chain(own).collect();
+    // How many copies it keeps, and where, is each cluster's own business.
+    let published = set.params.clone().into_iter().filter(|(name, _)| name != REPLICAS && name != DURABILITY);
+    acceleration.params = published.chain(own).collect();
     completed
 }
 
