@@ -26,6 +26,8 @@ pub struct Replacement {
     read: PinnedVersion,
     out: HashSet<Uuid>,
     files: FileSet,
+    /// Rows come file after file as the pinned version lists them, each file's in their order.
+    pub(crate) keeps_order: bool,
 }
 
 /// What a replacement did.
@@ -61,6 +63,7 @@ impl Partition {
             partition: self.clone(),
             read: read.clone(),
             out: files.iter().copied().collect(),
+            keeps_order: false,
             files: FileSet::new(&self.inner, Arc::clone(&read.view().schema), Uuid::now_v7(), options),
         })
     }
@@ -105,10 +108,12 @@ impl Replacement {
     /// when a staged write deletes rows of them; [`Error::ReplacementRows`] when the number of rows is not that of the old
     /// files; of the disk and the encoder. Then nothing has changed.
     pub async fn commit(self) -> Result<Replaced> {
-        let Self { partition, read, out, files } = self;
+        let Self { partition, read, out, files, keeps_order } = self;
         let files = files.finish().await?;
         let Some(keyed) = partition.inner.keyed.clone() else {
-            return partition.blocking("replacing files", move |inner| replace(inner, &read, &out, files, None)).await;
+            return partition
+                .blocking("replacing files", move |inner| replace(inner, &read, &out, files, keeps_order, None))
+                .await;
         };
         let guard = keyed.begin_commit().await;
         let carried = if partition.carries_deletes() {
@@ -121,7 +126,7 @@ impl Replacement {
         };
         let (replaced, guard) = partition
             .blocking("replacing files", move |inner| {
-                replace(inner, &read, &out, files, carried.as_ref()).map(|replaced| (replaced, guard))
+                replace(inner, &read, &out, files, keeps_order, carried.as_ref()).map(|replaced| (replaced, guard))
             })
             .await?;
         // Not needed for what was asked: who needs the index takes in what it does not know.
@@ -141,6 +146,7 @@ fn replace(
     read: &PinnedVersion,
     out: &HashSet<Uuid>,
     mut files: FinishedFiles,
+    keeps_order: bool,
     carried: Option<&Deletes>,
 ) -> Result<Replaced> {
     let place = || Arc::clone(&inner.place);
@@ -173,7 +179,12 @@ fn replace(
         bytes_out: change.removed.iter().map(|file| file.summary.bytes).sum(),
         new: files.summary.clone(),
     };
-    inner.state.lock().replace(change);
+    let mut state = inner.state.lock();
+    if keeps_order {
+        state.moved.note(read.files().iter().filter(|entry| out.contains(&entry.file.id)), &change.added);
+    }
+    state.replace(change);
+    drop(state);
     inner.take_over_runs(&files.records);
     inner.step(Step::Replaced)?;
     Ok(replaced)

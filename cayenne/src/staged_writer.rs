@@ -322,6 +322,15 @@ impl StagedWriter {
 }
 
 impl Partition {
+    /// Gives the rows that a write deletes their present names, before its keys are looked up: else it would meet the very rows
+    /// that it replaces, moved by a rewriting, and take them for others.
+    pub(crate) fn follow_deletes(&self, write_id: Uuid, staged: &mut Staged) -> Result<()> {
+        let state = self.inner.state.lock();
+        state.moved.follow(&mut staged.deletes);
+        let checked = state.check_deletes(&staged.deletes, &staged.files);
+        checked.map_err(|detail| self.inner.conflict(write_id, staged.base_version, detail))
+    }
+
     /// Hides the repeats of a write, and counts what it does to the newest version.
     async fn settle_keys(
         &self,
@@ -350,12 +359,10 @@ impl Partition {
             staged.deletes.insert(staged.files[file as usize].id, DeletionVector::new(positions));
         }
         staged.by_key = Some(StagedKeys { rule, deleted: deletes.keys, keys });
+        self.follow_deletes(write_id, staged)?;
         if let Some(mut write) = KeyedWrite::of(staged) {
             let effects = resolve(keyed, &pin, &mut write, &guard).await?;
             if let Some(key) = effects.refused {
-                // The row with the key may be the one that is updated, moved to another file by a rewriting, which makes no version.
-                let lost = self.inner.state.lock().check_deletes(&staged.deletes, &staged.files);
-                lost.map_err(|detail| self.inner.conflict(write_id, staged.base_version, detail))?;
                 // It may have been added since the version that the write was made from: then nobody is at fault.
                 return Err(if staged.base_version < pin.version() {
                     self.inner.conflict(write_id, staged.base_version, key_is_there(&key))
@@ -401,6 +408,7 @@ pub(crate) fn seal(
     }
     let checked = {
         let state = inner.state.lock();
+        state.moved.follow(&mut write.deletes);
         let there = over.is_none_or(|over| state.staged().contains_key(&over));
         let there = if there { Ok(()) } else { Err(EARLIER_GONE.to_owned()) };
         let deletes = there.and_then(|()| state.check_deletes(&write.deletes, &write.files));

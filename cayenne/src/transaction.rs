@@ -100,6 +100,7 @@ impl Partition {
             let detail = "a transaction deletes rows by their names".to_owned();
             return Err(Error::InvalidDelete { place: std::sync::Arc::clone(&self.inner.place), detail });
         }
+        self.follow_deletes(write_id, staged)?;
         let late = pin.version() > part.snapshot;
         let adds = collected.as_ref().is_none_or(|collected| collected.keys.len() > 0);
         let none = || OrderedDeletes { keys: KeyStore::new(keyed.encoder.encoding()), after: Vec::new() };

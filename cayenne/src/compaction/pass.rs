@@ -163,21 +163,28 @@ impl Partition {
         let mut replacement = self.replace_files(pin, &ids, writing)?;
         replacement.charge_nothing();
 
-        let request = ScanRequest {
-            files: Some(Arc::new(ids.into_iter().collect::<HashSet<_>>())),
-            // Sorting does not care.
-            in_order: !options.row_order.is_sorting(),
-            ..ScanRequest::default()
+        let ids: HashSet<Uuid> = ids.into_iter().collect();
+        let read = |files: HashSet<Uuid>, in_order| {
+            scan(
+                std::slice::from_ref(pin),
+                &ScanRequest { files: Some(Arc::new(files)), in_order, ..ScanRequest::default() },
+            )
         };
-        let mut plan = scan(std::slice::from_ref(pin), &request)?;
-        if let Some(ordering) = options.row_order.ordering(&schema.logical, &stored)? {
-            plan = Arc::new(SortExec::new(ordering, plan)) as Arc<dyn ExecutionPlan>;
+        let plans = if let Some(ordering) = options.row_order.ordering(&schema.logical, &stored)? {
+            vec![Arc::new(SortExec::new(ordering, read(ids, false)?)) as Arc<dyn ExecutionPlan>]
+        } else {
+            // One after the other, so that it is known where each row goes.
+            replacement.keeps_order = true;
+            let files = pin.files().iter().map(|entry| entry.file.id).filter(|id| ids.contains(id));
+            files.map(|id| read(HashSet::from([id]), true)).collect::<Result<_>>()?
+        };
+        let context = resources.batches_of(batch_rows);
+        for plan in plans {
+            let mut rows = execute_stream(plan, Arc::clone(&context))?;
+            while let Some(batch) = rows.next().await {
+                replacement.write(batch?).await?;
+            }
         }
-        let mut rows = execute_stream(plan, resources.batches_of(batch_rows))?;
-        while let Some(batch) = rows.next().await {
-            replacement.write(batch?).await?;
-        }
-        drop(rows);
         let replaced = replacement.commit().await?;
         Ok(CompactionReport {
             passes: 1,

@@ -254,6 +254,7 @@ impl State {
 
     /// Follows the commit of a replacement.
     pub(crate) fn replace(&mut self, change: Change) {
+        change.added.iter().for_each(|file| self.moved.forget(file.id));
         self.advance(change);
         if let Some(version) = self.versions.get_mut(&self.current.version) {
             version.generation = self.current.generation;

@@ -1,6 +1,7 @@
 //! The in-memory picture of the metastore: what a reader or a publisher needs without touching SQLite.
 
 mod change;
+mod moved;
 mod transaction;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -226,6 +227,7 @@ pub(crate) struct State {
     staged: HashMap<Uuid, Staged>,
     /// Writes that have a writer in this process.
     pub(crate) writing: HashSet<Uuid>,
+    pub(crate) moved: moved::MovedRows,
     current: VersionView,
 }
 
@@ -301,7 +303,15 @@ impl State {
         }
         let (newest, entry) = versions.last_key_value().ok_or_else(|| damaged("there is no version".to_owned()))?;
         let current = view(&files, *newest, entry);
-        Ok(Self { versions, files, pins: HashMap::new(), staged, writing: HashSet::new(), current })
+        Ok(Self {
+            versions,
+            files,
+            pins: HashMap::new(),
+            staged,
+            writing: HashSet::new(),
+            moved: moved::MovedRows::default(),
+            current,
+        })
     }
 
     pub(crate) fn current(&self) -> &VersionView {
@@ -439,6 +449,7 @@ impl State {
             });
             true
         });
+        self.moved.keep_from(self.files.iter().map(|entry| entry.file.id).collect());
         expendable
     }
 }

@@ -1,6 +1,5 @@
 //! What statements of a transaction do together, and how it sees a version meanwhile.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -65,18 +64,18 @@ impl Staged {
 impl State {
     /// A version as a transaction sees it that has staged this write on it.
     pub(crate) fn with_staged(&self, base: &VersionView, write: &Staged) -> Result<VersionView, Refusal> {
-        let mut hidden: HashMap<Uuid, &DeletionVector> = write.deletes.iter().map(|(id, rows)| (*id, rows)).collect();
-        let own = write.visible_files(base.generation, &base.schema);
-        for entry in &own {
-            hidden.remove(&entry.file.id);
+        let mut hidden = self.moved.trace_back(&write.deletes, &base.files);
+        if hidden.values().map(roaring::RoaringTreemap::len).sum::<u64>() != write.summary.deleted_rows {
+            return Err("rows that it deletes have been replaced or deleted".to_owned());
         }
+        let own = write.visible_files(base.generation, &base.schema);
         let mut files = Vec::with_capacity(base.files.len() + own.len());
         for entry in base.files.iter() {
-            let Some(more) = hidden.remove(&entry.file.id) else {
+            let Some(mut positions) = hidden.remove(&entry.file.id).filter(|rows| !rows.is_empty()) else {
                 files.push(entry.clone());
                 continue;
             };
-            let mut positions = more.positions().clone();
+
             if let Some(deleted) = &entry.deleted {
                 positions |= deleted.positions();
             }
@@ -84,9 +83,7 @@ impl State {
                 files.push(entry.clone().without(Some(Arc::new(DeletionVector::new(positions)))));
             }
         }
-        if let Some(id) = hidden.keys().next() {
-            return Err(format!("rows of data file '{}' have been replaced or deleted", layout::file_name(*id)));
-        }
+
         files.extend(own.into_iter().filter(|entry| entry.rows() > 0));
         let summary = Arc::new(summarize(&files, base.schema.columns()));
         Ok(VersionView { files: files.into(), summary, private: true, ..base.clone() })

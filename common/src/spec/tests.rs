@@ -190,7 +190,7 @@ fn values_of_engine_parameters_are_checked() {
     for (key, value, part) in [
         ("cayenne_file_path", "/tmp", "data directory"),
         ("cayenne_footer_cache_mb", "64", "--footer-cache"),
-        ("cayenne_segment_cache_mb", "64", "page cache"),
+        ("cayenne_segment_cache_mb", "64", "--segment-cache"),
         ("cayenne_compaction_memory_fraction", "0.2", "--compaction-memory-fraction"),
         ("cayenne_datalake_clustering_columns", "a", "`cayenne_cluster_by`"),
         ("time_column", "at", "beside `name`"),

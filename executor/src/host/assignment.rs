@@ -266,6 +266,6 @@ mod tests {
         assert!(error.contains("table orders, partition 3 (id 2)"), "{error}");
         assert!(outcome(3).is_err());
         assert!(outcome(4).unwrap_err().message.contains("cayenne_compression_strategy has the value \"gzip\""));
-        assert_eq!(outcome(5).unwrap().write_options, WriteOptions::default());
+        assert_eq!(outcome(5).unwrap().write_options, WriteOptions { tail_bytes: 8 << 10, ..WriteOptions::default() });
     }
 }

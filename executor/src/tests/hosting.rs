@@ -90,8 +90,8 @@ async fn lost_and_damaged_partitions_are_not_served_and_not_replaced() {
     let node = Node::start(dir.path()).await;
     node.assign(1, vec![assignment(1, 1, 0, &[]), assignment(2, 1, 0, &[])]).await;
     let write = WriteId::new();
-    node.stage(write, "a", false, &[(1, 1, rows(0..2000)), (2, 1, rows(0..5))]).await.unwrap();
-    node.seal(write, false, &[(1, 1, 2000), (2, 1, 5)]).await.unwrap();
+    node.stage(write, "a", false, &[(1, 1, rows(0..2000)), (2, 1, rows(0..2000))]).await.unwrap();
+    node.seal(write, false, &[(1, 1, 2000), (2, 1, 2000)]).await.unwrap();
     node.publish(write, &[(1, 1, 1), (2, 1, 1)]).await.unwrap();
     let files = dir.path().join("partitions/1/files");
     let file = std::fs::read_dir(&files).unwrap().next().unwrap().unwrap().path();
@@ -101,7 +101,7 @@ async fn lost_and_damaged_partitions_are_not_served_and_not_replaced() {
     let set = vec![assignment(1, 1, 1, &commits), assignment(2, 1, 1, &commits), assignment(3, 1, 4, &[])];
     node.assign(2, set.clone()).await;
     assert_eq!(node.loaded(), [(2, 1, 1)]);
-    assert_eq!(node.keys(&[(2, 1, 1, None)]).await.unwrap().len(), 5);
+    assert_eq!(node.keys(&[(2, 1, 1, None)]).await.unwrap().len(), 2000);
     let damaged = node.keys(&[(1, 1, 1, None)]).await.unwrap_err();
     assert!(
         damaged.kind == ErrorKind::Corrupt && damaged.message.contains("table orders, partition bucket 1"),

@@ -1,5 +1,5 @@
 //! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, its rows are read again;
-//! those that are stored just so are left out. Of the others, a table with a key keeps the newest row of each.
+//! those that are stored just so are left out, and in a table with a key all that are not newer than the stored row of theirs.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -10,7 +10,7 @@ use ancho_common::{
 };
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
-    common::ScalarValue,
+    common::{Column, JoinType, ScalarValue},
     datasource::provider_as_source,
     functions_aggregate::expr_fn::max,
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
@@ -28,7 +28,7 @@ use crate::{
 /// `Invalid`, naming the column.
 pub(super) fn check(spec: &DatasetSpec, schema: &Schema) -> Result<()> {
     let column = spec.time_column.as_deref().unwrap_or_default();
-    let wrong = |why: &str| Err(Error::invalid(format!("dataset {}: time_column {column:?} {why}", spec.name)));
+    let wrong = |why: &str| Err(Error::invalid(format!("time_column {column:?} {why}")));
     let Ok(field) = schema.field_with_name(column) else { return wrong("is no column of the source") };
     let late = match (field.data_type(), &spec.acceleration.refresh_append_overlap) {
         (other, _) if !is_time_type(other) => return wrong("is no timestamp, date or integer"),
@@ -55,7 +55,16 @@ pub(super) async fn new_rows(
     let window = window(spec, ScalarValue::try_from_array(row.column(0), 0)?);
     let columns = table.schema.0.fields().iter().map(|f| cast(ident(f.name()), f.data_type().clone()).alias(f.name()));
     let read = LogicalPlanBuilder::from(source).project(columns)?.alias("read")?.filter(window.clone())?.build()?;
-    Ok(LogicalPlanBuilder::except(read, stored(table)?.filter(window)?.build()?, true)?)
+    let there = stored(table)?.filter(window)?.build()?;
+    if table.primary_key.is_empty() {
+        return Ok(LogicalPlanBuilder::except(read, there, true)?);
+    }
+    // Not by all columns: two rows of one key and one time would take each other's place for ever.
+    let sides = |column: &str| ["read", "stored"].map(|side| Expr::Column(Column::new(Some(side), column)));
+    let same_key = table.primary_key.iter().map(|column| sides(column)).map(|[new, old]| new.eq(old));
+    let [new, old] = sides(spec.time_column.as_deref().unwrap_or_default());
+    let known = same_key.chain([new.clone().lt_eq(old).or(new.is_null())]);
+    Ok(LogicalPlanBuilder::from(read).join_on(there, JoinType::LeftAnti, known)?.build()?)
 }
 
 fn stored(table: &Arc<Table>) -> Result<LogicalPlanBuilder> {

@@ -60,7 +60,7 @@ impl Load {
         Ok(load)
     }
 
-    /// Begins a round: appends, upserts with deletes by key, an update beside an insert, two updates of the same rows, and a
+    /// Begins a round: appends, upserts with deletes by key, updates of other rows beside an insert, two updates of the same rows, and a
     /// replacement of all rows.
     fn scripts(round: i64) -> [Script; 5] {
         let series = |table: &str, from: i64, to: i64| {
@@ -71,7 +71,8 @@ impl Load {
             vec![vec![series("a", round * 100, round * 100 + 99)]],
             vec![vec![series("b", 1, KEYS)], vec![format!("DELETE FROM b WHERE k % 10 = {}", round % 10)]],
             vec![vec![
-                format!("UPDATE c SET v = v + 1 WHERE k <= {ROWS}"),
+                format!("UPDATE c SET v = v + 1 WHERE k <= {ROWS} AND k % 2 = 0"),
+                format!("UPDATE c SET v = v + 1 WHERE k <= {ROWS} AND k % 2 = 1"),
                 format!("INSERT INTO c VALUES ({}, {round})", 1_000 + round),
             ]],
             vec![vec![update.clone(), update]],

@@ -40,6 +40,12 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 113);
         ensure!(integer(&client, "SELECT sum(v) FROM keyed").await? == 1_112);
 
+        // As new as the stored row of its key, and so no newer.
+        file("c.csv", &row(1, 21, 3))?;
+        apply(&client, &keyed, "appended").await?;
+        ensure!(integer(&client, "SELECT version FROM system.tables WHERE table_name = 'keyed'").await? == 2);
+        fs::remove_file(dir.path().join("c.csv"))?;
+
         fs::write(dir.path().join("b.csv"), "k,day,v\n7,2026-02-01,7\n")?;
         ensure!(client.try_apply(&plain.0).await?[0].detail.as_ref().is_some_and(|why| why.contains("file_create")));
         apply(&client, &spec("name: plain, time_column: day, on_schema_change: block", "mode: file_update"), "blocked")

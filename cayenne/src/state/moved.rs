@@ -1,0 +1,142 @@
+//! Where rows went that a rewriting has moved without changing their order. A write that read the former files, and deletes
+//! rows by their positions there, follows them instead of conflicting with a rewriting that changed nothing.
+//!
+//! Kept in memory only: no write that is not sealed outlives the process, and the files of a sealed one are not rewritten.
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use roaring::RoaringTreemap;
+use uuid::Uuid;
+
+use super::{DataFile, Deletes, VisibleFile};
+use crate::deletion_vector::DeletionVector;
+
+/// Rows are traced back through so many rewritings; beyond, a transaction conflicts.
+const MOST_STEPS: usize = 128;
+
+/// By the file that was rewritten.
+#[derive(Debug, Default)]
+pub(crate) struct MovedRows(HashMap<Uuid, Moved>);
+
+#[derive(Debug)]
+struct Moved {
+    /// Rows of the file, and those that were deleted and left behind.
+    rows: u64,
+    left: Option<Arc<DeletionVector>>,
+    /// How many rows of other files were written before its own.
+    offset: u64,
+    /// The new files in order, with their rows.
+    into: Arc<[(Uuid, u64)]>,
+}
+
+impl Moved {
+    /// How many of the rows before a position were written.
+    fn written_before(&self, position: u64) -> u64 {
+        position - self.left.as_ref().zip(position.checked_sub(1)).map_or(0, |(left, last)| left.positions().rank(last))
+    }
+
+    fn forward(&self, position: u64) -> Option<(Uuid, u64)> {
+        if self.left.as_ref().is_some_and(|left| left.positions().contains(position)) {
+            return None;
+        }
+        let mut rest = self.offset + self.written_before(position);
+        for (file, rows) in self.into.iter() {
+            if rest < *rows {
+                return Some((*file, rest));
+            }
+            rest -= rows;
+        }
+        None
+    }
+
+    /// The position of the row that was written as number `written` of all, if it is of this file.
+    fn back(&self, written: u64) -> Option<u64> {
+        let own = written.checked_sub(self.offset).filter(|own| *own < self.written_before(self.rows))?;
+        let (mut low, mut high) = (own, self.rows - 1);
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.written_before(middle + 1) > own { high = middle } else { low = middle + 1 }
+        }
+        Some(low)
+    }
+}
+
+impl MovedRows {
+    /// The visible rows of `from`, in their order, are now those of `into`.
+    pub(crate) fn note<'a>(&mut self, from: impl Iterator<Item = &'a VisibleFile>, into: &[Arc<DataFile>]) {
+        let into: Arc<[(Uuid, u64)]> = into.iter().map(|file| (file.id, file.summary.rows)).collect();
+        let mut offset = 0;
+        for entry in from {
+            let moved =
+                Moved { rows: entry.file.summary.rows, left: entry.deleted.clone(), offset, into: Arc::clone(&into) };
+            self.0.insert(entry.file.id, moved);
+            offset += entry.rows();
+        }
+    }
+
+    /// Gives rows their present names. Nothing is changed if one of them was deleted before it could move: that is a conflict.
+    pub(crate) fn follow(&self, deletes: &mut Deletes) {
+        if !deletes.keys().any(|file| self.0.contains_key(file)) {
+            return;
+        }
+        let mut now: HashMap<Uuid, RoaringTreemap> = HashMap::new();
+        for mut name in deletes.iter().flat_map(|(file, rows)| rows.positions().iter().map(|row| (*file, row))) {
+            while let Some(moved) = self.0.get(&name.0) {
+                let Some(next) = moved.forward(name.1) else { return };
+                name = next;
+            }
+            if !now.entry(name.0).or_default().insert(name.1) {
+                return;
+            }
+        }
+        *deletes = now.into_iter().map(|(file, rows)| (file, DeletionVector::new(rows))).collect();
+    }
+
+    /// The same rows by their names in former files; those that these do not have are left out.
+    pub(crate) fn trace_back(&self, deletes: &Deletes, files: &[VisibleFile]) -> HashMap<Uuid, RoaringTreemap> {
+        let mut known = HashMap::new();
+        files
+            .iter()
+            .map(|entry| (entry.file.id, self.named_in(entry.file.id, deletes, &mut known, MOST_STEPS)))
+            .collect()
+    }
+
+    fn named_in(
+        &self,
+        file: Uuid,
+        deletes: &Deletes,
+        known: &mut HashMap<Uuid, RoaringTreemap>,
+        steps: usize,
+    ) -> RoaringTreemap {
+        if let Some(rows) = known.get(&file).or(deletes.get(&file).map(DeletionVector::positions)) {
+            return rows.clone();
+        }
+        let (mut rows, mut before) = (RoaringTreemap::new(), 0);
+        if let Some(moved) = self.0.get(&file).filter(|_| steps > 0) {
+            for (next, count) in moved.into.iter() {
+                rows.extend(
+                    self.named_in(*next, deletes, known, steps - 1).iter().filter_map(|row| moved.back(before + row)),
+                );
+                before += count;
+            }
+            known.insert(file, rows.clone());
+        }
+        rows
+    }
+
+    /// Forgets the ways that begin at none of these files.
+    pub(super) fn keep_from(&mut self, mut files: Vec<Uuid>) {
+        let mut needed = HashSet::new();
+        while let Some(file) = files.pop() {
+            if let Some(moved) = self.0.get(&file).filter(|_| needed.insert(file)) {
+                files.extend(moved.into.iter().map(|(next, _)| *next));
+            }
+        }
+        self.0.retain(|file, _| needed.contains(file));
+    }
+
+    /// A file is back, as a replica takes it over: its rows are where they were.
+    pub(super) fn forget(&mut self, file: Uuid) {
+        self.0.remove(&file);
+    }
+}
