@@ -200,12 +200,13 @@ pub async fn values(partition: &Partition) -> Vec<(i64, i64)> {
 }
 
 pub async fn found(partition: &Partition, list: &[(i64, &'static str)]) -> Vec<Row> {
+    let version = partition.version();
     let plan = partition.lookup(&keys(list), &ScanRequest::default()).await.unwrap();
     let mut direct = decode(&partition.get(&keys(list)).await.unwrap());
     direct.sort_unstable();
     let mut list = decode(&run(plan).await);
     list.sort_unstable();
-    assert_eq!(direct, list, "with a plan and without");
+    assert!(direct == list || partition.version() != version, "{list:?} with a plan and {direct:?} without");
     list
 }
 

@@ -97,7 +97,8 @@ impl FileSource for Peer {
             timeout(PATIENCE, client.read(request)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
         let reply = reply.map_err(|status| {
             let kind = if status.code() == Code::NotFound { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
-            io::Error::new(kind, status.message().to_owned())
+            // Without its code: whatever the peer lacks, for the caller it is a copy that failed and can be tried again.
+            io::Error::new(kind, Error::from(status).message)
         })?;
         let bytes = reply.into_inner().bytes;
         let counter = if self.throttle.is_some() { metric::COPIED_BYTES } else { metric::REPLICATED_BYTES };

@@ -72,6 +72,18 @@ struct State {
     journal: Arc<Journal>,
 }
 
+impl State {
+    /// What is lost here is not lost while there are other copies: a caller is sent back to the schedulers, who know of them all.
+    fn told(&self, hindrance: Error) -> Error {
+        let elsewhere = self.assignment.as_ref().is_some_and(Assignment::is_protected);
+        if elsewhere && hindrance.kind == ErrorKind::Corrupt {
+            Error::stale_route(hindrance.message)
+        } else {
+            hindrance
+        }
+    }
+}
+
 impl Slot {
     pub(super) fn new(partitions_dir: &Path, id: PartitionId, store: Store) -> Self {
         let mut tenure = Tenure::default();
@@ -146,15 +158,19 @@ impl Slot {
         let state = self.state.lock();
         match (&state.store, &state.hindrance) {
             (Store::Open(partition), _) => Ok(partition.clone()),
-            (_, Some(hindrance)) => Err(hindrance.clone()),
-            (Store::Damaged(reason), None) => Err(Error::corrupt(format!("partition id {}: {reason}", self.id))),
+            (_, Some(hindrance)) => Err(state.told(hindrance.clone())),
+            (Store::Damaged(reason), None) => {
+                Err(state.told(Error::corrupt(format!("partition id {}: {reason}", self.id))))
+            }
             (Store::Missing, None) => Err(Error::unavailable(format!("partition id {} is being created", self.id))),
         }
     }
 
     /// The open partition if it is fit to be read and written as assigned.
     pub(super) fn fit_partition(&self) -> Result<Partition> {
-        let hindrance = self.state.lock().hindrance.clone();
+        let state = self.state.lock();
+        let hindrance = state.hindrance.clone().map(|hindrance| state.told(hindrance));
+        drop(state);
         hindrance.map_or_else(|| self.partition(), Err)
     }
 

@@ -308,3 +308,16 @@ fn schedulers_and_storage_engine_take_the_same_types() {
         assert_eq!(key, cayenne::is_key_type(&data_type), "{data_type} as a primary key");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_is_lost_sends_readers_and_writers_to_the_others() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    let mut lost = assignment(1, 1, 4, &[]);
+    lost.replicated = true;
+    node.assign(1, vec![lost]).await;
+    assert_eq!(node.keys(&[(1, 1, 4, None)]).await.unwrap_err().kind, ErrorKind::StaleRoute);
+    let written = node.stage(WriteId::new(), "a", false, &[(1, 1, rows(0..1))]).await;
+    assert_eq!(written.unwrap_err().kind, ErrorKind::StaleRoute);
+    assert!(node.host.hindered().borrow()[0].reason.contains("is lost"));
+}

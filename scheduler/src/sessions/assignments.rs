@@ -18,8 +18,9 @@ const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
 /// is due, without building it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Digest {
-    /// Table, with how often its columns and its parameters have changed; partition, epoch, and what is to be done.
-    held: Vec<([u64; 3], u64, u64, Duty)>,
+    /// Table, with how often its columns and its parameters have changed; partition, epoch, what is to be done, and whether it
+    /// has a journal.
+    held: Vec<([u64; 3], u64, u64, Duty, bool)>,
     /// Committed version of each, its version in the newest snapshot, and whether its journal is needed.
     versions: Vec<(u64, Option<u64>, bool)>,
 }
@@ -38,7 +39,7 @@ impl Digest {
             } else {
                 (partition.version, snapshot, replays(state, executor, partition))
             });
-            digest.held.push((definition, partition.id.0, partition.epoch, duty));
+            digest.held.push((definition, partition.id.0, partition.epoch, duty, partition.journal.is_some()));
         }
         digest
     }

@@ -96,7 +96,7 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
 
 /// What keeps a partition from being served that no owner can serve now, and whether that is damage, which does not pass.
 pub fn hindrance(state: &ClusterState, partition: &Partition) -> (bool, String) {
-    let mut damaged = !partition.owners.is_empty();
+    let mut damaged = !partition.owners.is_empty() && partition.journal.is_none();
     let mut holders = Vec::with_capacity(partition.owners.len());
     for id in &partition.owners {
         let executor = state.executors.get(id);

@@ -36,7 +36,7 @@ fn memory_has_a_bound_and_who_finds_none_fails_alone() {
         // The rows of one array do not spill.
         exhausted(&client, "SELECT array_length(array_agg(s ORDER BY s)) FROM m").await?;
         let wide: Vec<String> = (0..120).map(|i| format!("c{i} BIGINT")).collect();
-        client.update(&format!("CREATE TABLE w ({})", wide.join(", "))).await?;
+        client.update(&format!("CREATE TABLE w ({}) WITH (cayenne_tail_max_bytes = 0)", wide.join(", "))).await?;
         let values: Vec<String> = (0..120).map(|i| i.to_string()).collect();
         refused(&client, &format!("INSERT INTO w VALUES ({})", values.join(", ")), ErrorKind::Exhausted, "memory")
             .await?;
