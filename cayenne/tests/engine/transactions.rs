@@ -331,6 +331,17 @@ async fn history(seed: u64) -> (usize, usize) {
             6 => {
                 drop(partition);
                 partition = reopen(dir.path(), PartitionOptions::default()).await;
+                // Where compaction moved rows is forgotten: who followed them cannot read its snapshot any more.
+                for transaction in std::mem::take(&mut open) {
+                    match transaction.staged.map(|id| (id, partition.pin_with(transaction.snapshot, id).map(drop))) {
+                        Some((staged, refused @ Err(_))) => {
+                            conflict(refused);
+                            assert!(partition.version() > transaction.snapshot, "{what}: nothing has moved");
+                            partition.discard(staged).await.unwrap();
+                        }
+                        _ => open.push(transaction),
+                    }
+                }
             }
             7 if !open.is_empty() => {
                 let transaction = open.swap_remove(random.below(open.len() as u64) as usize);
