@@ -22,6 +22,20 @@ pub struct ClusterStatus {
     /// Partitions on their way to another executor.
     #[serde(default)]
     pub moves: Vec<MoveStatus>,
+    /// Partitions that nobody serves.
+    #[serde(default)]
+    pub unserved: Vec<Unserved>,
+}
+
+/// A partition that nobody serves.
+#[derive(Debug, Clone, Deserialize)]
+pub struct Unserved {
+    /// Its id.
+    pub partition: u64,
+    /// Its table.
+    pub table: String,
+    /// What hinders it, or how far its restore is.
+    pub why: String,
 }
 
 /// A partition on its way.
@@ -39,6 +53,9 @@ pub struct MoveStatus {
     pub phase: String,
     /// Its bytes.
     pub bytes: u64,
+    /// Those that have arrived.
+    #[serde(default)]
+    pub copied_bytes: u64,
 }
 
 /// A scheduler.

@@ -99,15 +99,21 @@ impl Executor {
         let (listener, address) = server::listen(options.bind).await?;
         let url = advertised(options.advertise_url.as_deref(), address)?;
         let stop_server = CancellationToken::new();
+        let watched = Arc::new(std::sync::OnceLock::new());
         let metrics_address = match options.metrics {
-            Some(address) => Some(metrics_server::start(address, stop_server.clone()).await?),
+            Some(address) => Some(metrics_server::start(address, Arc::clone(&watched), stop_server.clone()).await?),
             None => None,
         };
         let lease = Arc::new(Lease::default());
         let resources = Resources::new(&options, &data_dir)?;
         resources.report();
-        let host_options = HostOptions { copy_rate: options.copy_bytes_per_second, ..resources.of_host(host_options) };
+        let host_options = HostOptions {
+            copy_rate: options.copy_bytes_per_second,
+            restore: options.restore,
+            ..resources.of_host(host_options)
+        };
         let host = PartitionHost::open(&data_dir, Arc::clone(&lease), host_options).await?;
+        watched.get_or_init(|| Arc::downgrade(&host));
         let incarnation = Uuid::new_v4().to_string();
         let ingest = Ingest::new(Arc::clone(&host), &incarnation, options.memory_bytes);
         let transfer = TransferService::new(Arc::clone(&host));

@@ -44,4 +44,4 @@ mod tests;
 
 pub use executor::{Executor, ExecutorHandle};
 pub use host::{HinderedPartition, HostOptions, LoadedPartition, PartitionHost, PartitionInfo, verify_directory};
-pub use options::ExecutorOptions;
+pub use options::{ExecutorOptions, RestoreLimits};

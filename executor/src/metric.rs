@@ -10,6 +10,8 @@
 //! | `ancho_executor_copied_bytes_total` | counter | | bytes of partitions that came from other executors |
 //! | `ancho_executor_replicated_bytes_total` | counter | | bytes of writes and rewritten files that came from primaries |
 //! | `ancho_executor_journal_bytes_total` | counter | | bytes that went into journals in the object store |
+//! | `ancho_executor_restored_bytes_total` | counter | | bytes of data files that came from the object store |
+//! | `ancho_executor_restores_total` | counter | `outcome` | attempts to restore a partition: from the `newest` manifest, from a `fallback`, or `failed` |
 //! | `cayenne_segment_cache_reads_total` | counter | `outcome` | reads of data files: a `hit` or a `miss` of the cache |
 //! | `ancho_scan_rows_total` | counter | | rows that came out of them |
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
@@ -42,6 +44,8 @@ pub(crate) const SCANS: &str = "ancho_executor_scans_total";
 pub(crate) const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
 pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total";
 pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
+pub(crate) const RESTORED_BYTES: &str = "ancho_executor_restored_bytes_total";
+pub(crate) const RESTORES: &str = "ancho_executor_restores_total";
 const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
 const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
 const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
@@ -66,6 +70,8 @@ pub(crate) fn describe() {
     describe_counter!("ancho_scan_rows_total", "Rows that came out of scans");
     describe_counter!(REPLICATED_BYTES, Unit::Bytes, "Bytes of writes and rewritten files that came from primaries");
     describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes that went into journals in the object store");
+    describe_counter!(RESTORED_BYTES, Unit::Bytes, "Bytes of data files that came from the object store");
+    describe_counter!(RESTORES, "Attempts to restore a partition, by how they ended");
     describe_counter!(SEGMENT_READS, "Reads of data files, by whether the cache had them");
     describe_counter!(SUPERSEDED, "Rows that were received and not kept, since another row of their key counts more");
     describe_gauge!(DATA_DIR_BYTES, Unit::Bytes, "Bytes on disk, by kind");

@@ -1,17 +1,29 @@
-//! The metrics of the process over HTTP.
-use std::net::SocketAddr;
+//! The metrics, health and readiness of the process over HTTP.
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock, Weak},
+};
 
 use ancho_common::recorder::{self, UPKEEP_INTERVAL};
-use axum::{Router, http::header::CONTENT_TYPE, routing::get};
+use axum::{
+    Json, Router,
+    http::{StatusCode, header::CONTENT_TYPE},
+    routing::get,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::{Error, Result},
+    host::PartitionHost,
     metric, server,
 };
 
-/// Installs the recorder and serves `/metrics` until `stop`. Answers the address, which is needed for port 0.
-pub(crate) async fn start(address: SocketAddr, stop: CancellationToken) -> Result<SocketAddr> {
+/// Installs the recorder and serves until `stop`; `host` is set once it is open. Answers the address, which is needed for port 0.
+pub(crate) async fn start(
+    address: SocketAddr,
+    host: Arc<OnceLock<Weak<PartitionHost>>>,
+    stop: CancellationToken,
+) -> Result<SocketAddr> {
     let recorder = recorder::install().map_err(|e| Error::Options(e.message))?;
     metric::describe();
     let (listener, bound) = server::listen(address).await?;
@@ -25,7 +37,16 @@ pub(crate) async fn start(address: SocketAddr, stop: CancellationToken) -> Resul
         }
     }));
     let text = move || async move { ([(CONTENT_TYPE, "text/plain; version=0.0.4")], recorder.render()) };
-    let router = Router::new().route("/metrics", get(text));
+    let ready = move || async move {
+        let reasons = host
+            .get()
+            .and_then(Weak::upgrade)
+            .map_or_else(|| vec!["partitions are not open".to_owned()], |host| host.unreadiness());
+        let status = if reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        (status, Json(serde_json::json!({ "ready": reasons.is_empty(), "reasons": reasons })))
+    };
+    let router =
+        Router::new().route("/health", get(async || "ok")).route("/v1/ready", get(ready)).route("/metrics", get(text));
     tokio::spawn(async move {
         let serving = axum::serve(listener, router).with_graceful_shutdown(stopped.cancelled_owned());
         if let Err(error) = serving.await {

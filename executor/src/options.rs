@@ -31,10 +31,27 @@ pub struct ExecutorOptions {
     pub disk_reserve_bytes: Option<u64>,
     /// Bytes that copies of partitions from other executors may fetch in a second, all together; no limit if `None`.
     pub copy_bytes_per_second: Option<u64>,
-    /// Failure domain it stands in, for people and later for placement.
+    /// What downloads from the object store may take; they count towards `copy_bytes_per_second`, too.
+    pub restore: RestoreLimits,
+    /// Failure domain it stands in: replicas are spread over these.
     pub zone: Option<String>,
     /// Where Prometheus finds `/metrics`; nowhere if `None`.
     pub metrics: Option<SocketAddr>,
+}
+
+/// Bounds on all restores of an executor together.
+#[derive(Debug, Clone, Copy)]
+pub struct RestoreLimits {
+    /// Bytes that are on their way and not on the disk yet.
+    pub memory_bytes: u64,
+    /// Partitions at a time.
+    pub partitions: usize,
+}
+
+impl Default for RestoreLimits {
+    fn default() -> Self {
+        Self { memory_bytes: 128 << 20, partitions: 4 }
+    }
 }
 
 impl ExecutorOptions {
@@ -54,6 +71,7 @@ impl ExecutorOptions {
             segment_cache_bytes: None,
             disk_reserve_bytes: None,
             copy_bytes_per_second: None,
+            restore: RestoreLimits::default(),
             zone: None,
             metrics: None,
         }

@@ -21,7 +21,7 @@ use url::Url;
 
 use crate::{
     frontend::{FrontendOptions, Frontends, FrontendsHandle},
-    placement,
+    placement::{self, PlacementPolicy},
     planner::session::Sessions,
     query::{
         assigner::RaftAssigner,
@@ -29,8 +29,8 @@ use crate::{
         engine::{Patience, QueryEngine},
     },
     raft::{RaftNode, RaftOptions, SchedulerService},
-    sessions::{SessionManager, SessionOptions},
-    snapshots,
+    sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
+    snapshots::{self, Publisher},
 };
 
 /// How long a group of one may take to elect itself.
@@ -65,6 +65,12 @@ pub struct SchedulerOptions {
     pub session_ttl: Duration,
     /// How long an executor must be down before its partitions are given to others where a snapshot has their rows.
     pub failover_after: Duration,
+    /// The same for one that was stopped in order.
+    pub restart_grace: Duration,
+    /// How many partitions are placed or moved in one round, and what counts as even.
+    pub placement: PlacementPolicy,
+    /// Copies that one executor receives at a time; it gives twice as many.
+    pub copies_per_executor: usize,
     /// How long a statement waits for a partition without a serving owner.
     pub partition_wait: Duration,
     /// Folders with local files that `COPY` may read and write; none unless set.
@@ -82,6 +88,7 @@ impl SchedulerOptions {
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
+        let sessions = SessionOptions::default();
         Self {
             data_dir: data_dir.into(),
             node_id: None,
@@ -91,8 +98,11 @@ impl SchedulerOptions {
             metrics: None,
             advertise_url: None,
             peers: BTreeMap::new(),
-            session_ttl: Duration::from_secs(10),
-            failover_after: Duration::from_secs(60),
+            session_ttl: sessions.ttl,
+            failover_after: sessions.failover_after,
+            restart_grace: sessions.restart_grace,
+            placement: sessions.placement,
+            copies_per_executor: sessions.moving.copies_per_target,
             partition_wait: Duration::from_secs(30),
             local_files: Vec::new(),
             transaction_idle: Duration::from_secs(300),
@@ -109,6 +119,7 @@ pub struct Scheduler;
 /// A running scheduler. Dropping it stops it without waiting.
 pub struct SchedulerHandle {
     node: RaftNode,
+    publisher: Publisher,
     internal_addr: SocketAddr,
     internal_url: String,
     frontends: Option<FrontendsHandle>,
@@ -183,17 +194,19 @@ impl Scheduler {
             channels,
             patience(&options),
             options.local_files.clone().into(),
+            options.placement.tolerance,
         ));
-        let automatic = snapshots::automatic::run(node.clone(), engine.publisher().clone());
-        let automatic = futures::future::join(automatic, snapshots::journals::run(node.clone()));
+        let publisher = engine.publisher().clone();
+        let absence = Absence::new(options.failover_after, options.restart_grace);
+        let duties = futures::future::join4(
+            snapshots::automatic::run(node.clone(), publisher.clone()),
+            snapshots::journals::run(node.clone()),
+            snapshots::mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
+            snapshots::reloading::run(Arc::clone(&engine), compute.clone(), absence),
+        );
         let stopped = stop.clone();
         tasks.push(tokio::spawn(async move {
-            let _ = stopped.run_until_cancelled(automatic).await;
-        }));
-        let mirroring = snapshots::mirroring::run(node.clone(), Arc::clone(&engine), compute.clone());
-        let stopped = stop.clone();
-        tasks.push(tokio::spawn(async move {
-            let _ = stopped.run_until_cancelled(mirroring).await;
+            let _ = stopped.run_until_cancelled(duties).await;
         }));
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute)),
@@ -203,6 +216,7 @@ impl Scheduler {
         tracing::info!(internal = %internal_url, flight = %frontends.flight_addr, "scheduler started");
         Ok(SchedulerHandle {
             node,
+            publisher,
             internal_addr,
             internal_url,
             flight_addr: frontends.flight_addr,
@@ -256,6 +270,13 @@ fn session_options(options: &SchedulerOptions, url: &str) -> SessionOptions {
         ttl: options.session_ttl,
         scheduler_urls: urls,
         failover_after: options.failover_after,
+        restart_grace: options.restart_grace,
+        placement: options.placement.clone(),
+        moving: MovingOptions {
+            copies_per_target: options.copies_per_executor,
+            copies_per_source: 2 * options.copies_per_executor,
+            ..MovingOptions::default()
+        },
         load_patience: options.session_ttl * LOAD_PATIENCE,
         ..SessionOptions::default()
     }
@@ -313,6 +334,8 @@ impl SchedulerHandle {
 
     /// Lets open statements end, then leaves the group.
     pub async fn shutdown(mut self) {
+        // Without a majority its leases end by themselves.
+        let _ = tokio::time::timeout(Duration::from_secs(2), self.publisher.resign()).await;
         if let Some(frontends) = self.frontends.take() {
             frontends.shutdown().await;
         }

@@ -205,7 +205,10 @@ impl Oracle {
                     self.committed(&state, write, parts, disks);
                 }
             }
-            (Command::ExecutorDown { executor, incarnation }, Ok(_)) => {
+            (
+                Command::ExecutorDown { executor, incarnation } | Command::ExecutorStopped { executor, incarnation },
+                Ok(_),
+            ) => {
                 let up = |s: &ClusterState| s.executors.get(executor).is_some_and(|e| e.liveness == Liveness::Up);
                 if up(before) && !up(&state) {
                     self.counts.given_up += 1;

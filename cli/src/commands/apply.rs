@@ -32,6 +32,9 @@ pub struct Args {
 pub struct ApplyReply {
     /// One entry per dataset.
     pub changes: Vec<Change>,
+    /// What is better written otherwise.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// What happened to one table.
@@ -39,7 +42,7 @@ pub struct ApplyReply {
 pub struct Change {
     /// The table.
     pub table: String,
-    /// `created`, `refreshed`, `appended`, `adjusted`, `replaced`, `blocked`, `unchanged` or `failed`.
+    /// `created`, `restored`, `refreshed`, `appended`, `adjusted`, `replaced`, `blocked`, `unchanged` or `failed`.
     pub action: String,
     /// Where its rows come from, or why it failed; may be empty.
     #[serde(default)]
@@ -76,6 +79,9 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     check(&text, &args.file)?;
     let mut connection = Connection::open(&args.target.url).await?;
     let reply = send(&mut connection, &text).await?;
+    for warning in &reply.warnings {
+        eprintln!("warning: {warning}");
+    }
     let mut out = io::stdout().lock();
     let changed = reply.changes.iter().filter(|change| change.action != "unchanged" && change.error.is_none());
     let mut any = false;

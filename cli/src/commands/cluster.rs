@@ -203,15 +203,26 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     }
 
     if !status.moves.is_empty() {
-        let mut moves = table(&["moving", "partition", "from", "to", "phase", "size"]);
+        let mut moves = table(&["moving", "partition", "from", "to", "phase", "copied", "size"]);
         for m in &status.moves {
             let id = m.partition.to_string();
-            moves.add_row([m.table.clone(), id, m.from.clone(), m.to.clone(), m.phase.clone(), size(m.bytes)]);
+            moves.add_row([
+                m.table.clone(),
+                id,
+                m.from.clone(),
+                m.to.clone(),
+                m.phase.clone(),
+                size(m.copied_bytes),
+                size(m.bytes),
+            ]);
         }
-        align_right(&mut moves, &[1, 5]);
+        align_right(&mut moves, &[1, 5, 6]);
         writeln!(out, "{moves}")?;
     }
 
+    for p in &status.unserved {
+        writeln!(out, "not served: table {}, partition {}: {}", p.table, p.partition, p.why)?;
+    }
     if status.tables.is_empty() {
         writeln!(out, "no tables yet")?;
         return Ok(());

@@ -4,7 +4,7 @@ use std::{
     path::PathBuf,
 };
 
-use ancho_executor::{Executor, ExecutorOptions};
+use ancho_executor::{Executor, ExecutorOptions, RestoreLimits};
 
 use super::server;
 use crate::values::{bytes, fraction, http_url};
@@ -57,10 +57,19 @@ pub struct Args {
     /// default a twentieth of the disk, at most 1GiB
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     disk_reserve: Option<u64>,
-    /// Bytes per second that copies of partitions from other executors may take, all together; no limit by default
+    /// Bytes per second that copies of partitions from other executors and from the object store may take, all together; no limit by default
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     copy_rate: Option<u64>,
-    /// Port for Prometheus: /metrics, at the address it listens on; without it nothing is served
+    /// Memory that all downloads from the object store share, beside the other memory
+    #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = bytes)]
+    restore_memory: u64,
+    /// Partitions that are restored from the object store at a time; those that queries wait for come first
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    restores: u16,
+    /// What it fails together with, as a rack or an availability zone: replicas are spread over zones
+    #[arg(long, value_name = "NAME", env = "ANCHO_ZONE")]
+    zone: Option<String>,
+    /// Port for /metrics, /health and /v1/ready, at the address it listens on; without it nothing is served
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
     /// Leave the terminal's session (set by `ancho up`)
@@ -96,6 +105,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.segment_cache_bytes = args.segment_cache;
     options.disk_reserve_bytes = args.disk_reserve;
     options.copy_bytes_per_second = args.copy_rate;
+    options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
+    options.zone = args.zone;
     let handle = Executor::start(options).await?;
     let metrics = handle.metrics_address().map(|at| format!(", metrics http://{at}/metrics")).unwrap_or_default();
     let line = format!("executor ready: {} at {}{metrics}", handle.id(), handle.url());

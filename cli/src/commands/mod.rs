@@ -6,6 +6,7 @@ pub mod demo;
 pub mod down;
 pub mod executor;
 pub mod partition;
+pub mod refresh;
 pub mod scheduler;
 mod server;
 pub mod snapshot;
@@ -31,6 +32,8 @@ pub enum Command {
     Sql(sql::Args),
     /// Bring the datasets of a cluster spec into the cluster
     Apply(apply::Args),
+    /// Load a dataset from its source now, or have it look for a newer snapshot
+    Refresh(refresh::Args),
     /// Look at a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -69,6 +72,7 @@ impl Command {
             Self::Down(args) => down::run(args).await,
             Self::Sql(args) => sql::run(args).await,
             Self::Apply(args) => apply::run(args).await,
+            Self::Refresh(args) => refresh::run(args).await,
             Self::Cluster(command) => cluster::run(command).await,
             Self::Partition(command) => partition::run(command).await,
             Self::Snapshot(command) => snapshot::run(command).await,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use ancho_scheduler::{Scheduler, SchedulerOptions};
+use ancho_scheduler::{Scheduler, SchedulerOptions, placement::PlacementPolicy};
 
 use super::server;
 use crate::values::{bytes, duration, peer};
@@ -50,12 +50,24 @@ pub struct Args {
     /// Longest time that nobody goes on with an open transaction before it is rolled back
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
     transaction_idle: Duration,
-    /// Time without a sign of life after which an executor's session ends
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
+    /// Time without a sign of life after which an executor's session ends; it is known to be down at most 2s later
+    #[arg(long, value_name = "TIME", default_value = "8s", value_parser = duration)]
     session_ttl: Duration,
-    /// Time that an executor is down before others take over its partitions that are in a snapshot
+    /// Time that a dead executor is waited for before others restore its partitions, or load them from their source; none by default
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    failover_after: Option<Duration>,
+    /// The same for an executor that was stopped in order
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration)]
-    failover_after: Duration,
+    restart_grace: Duration,
+    /// Most partitions that are placed or moved unasked in one round
+    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..))]
+    moves_per_round: u16,
+    /// Partitions that an executor copies from others at a time
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    copies_per_executor: u16,
+    /// Executors whose bytes differ by no more than this share of the average count as even
+    #[arg(long, value_name = "PERCENT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(..=100))]
+    balance_tolerance: u8,
     /// Streams per task of a plan; by default what the executors offer
     #[arg(long, value_name = "N")]
     streams: Option<usize>,
@@ -121,7 +133,14 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         advertise_url: args.advertise_url,
         peers,
         session_ttl: args.session_ttl,
-        failover_after: args.failover_after,
+        failover_after: args.failover_after.unwrap_or_default(),
+        restart_grace: args.restart_grace,
+        placement: PlacementPolicy {
+            max_placements: args.moves_per_round.into(),
+            tolerance: args.balance_tolerance,
+            ..PlacementPolicy::default()
+        },
+        copies_per_executor: args.copies_per_executor.into(),
         partition_wait: args.partition_wait,
         local_files: args.local_files,
         transaction_idle: args.transaction_idle,

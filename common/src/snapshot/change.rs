@@ -27,6 +27,47 @@ pub enum Change {
     None,
 }
 
+impl From<bool> for Change {
+    fn from(changed: bool) -> Self {
+        if changed { Self::Made } else { Self::None }
+    }
+}
+
+/// What follows from a look at the head.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// This is the head, and it has the change.
+    Done(Head),
+    /// This is to be written, on the condition that the head is still the one that was looked at.
+    Write(Head),
+}
+
+/// One round of a change, without the store. `id` marks what this change writes, so that a write whose answer was lost is
+/// recognised; the rest is as for [`change_head`].
+///
+/// # Errors
+/// `Conflict` where another cluster or a later epoch has been here; what `change` raises.
+pub fn step(
+    found: Option<Head>,
+    new: &Head,
+    (epoch, id): (u64, Uuid),
+    change: impl FnOnce(&mut Head) -> Result<Change>,
+) -> Result<Step> {
+    let mut head = found.unwrap_or_else(|| new.clone());
+    if head.change_id == id {
+        return Ok(Step::Done(head));
+    }
+    // Epochs of another cluster mean nothing here.
+    head.check_cluster(&new.cluster_id)?;
+    head.enter(epoch).map_err(fenced)?;
+    if change(&mut head)? == Change::None {
+        return Ok(Step::Done(head));
+    }
+    head.change_id = id;
+    head.head_version += 1;
+    Ok(Step::Write(head))
+}
+
 /// Applies a change to the head of a dataset's folder, and answers the head with it. `new` is the head where there is none
 /// yet, and names the cluster that changes it. `change` may be asked several times, each time with the newest head.
 ///
@@ -51,7 +92,7 @@ async fn change_with<S: HeadStore>(
     wait: impl Fn(u32) -> Duration,
 ) -> Result<Head> {
     let key = names::head(folder);
-    let mut written: Option<Uuid> = None;
+    let (id, mut written) = (Uuid::new_v4(), false);
     let mut failure = Error::conflict("other writers came first each time");
     for attempt in 0..ATTEMPTS {
         if attempt > 0 {
@@ -66,34 +107,24 @@ async fn change_with<S: HeadStore>(
             }
             Err(error) => return Err(error),
         };
-        let (mut head, version) = match &found {
-            Some((bytes, version)) => (Head::decode(bytes).map_err(|e| e.context(&key))?, Some(version)),
-            None => (new.clone(), None),
+        let version = found.as_ref().map(|(_, version)| version);
+        let head = found.as_ref().map(|(bytes, _)| Head::decode(bytes).map_err(|e| e.context(&key))).transpose()?;
+        let head = match step(head, new, (epoch, id), &mut change)? {
+            Step::Done(head) => return Ok(head),
+            Step::Write(head) => head,
         };
-        if written.is_some_and(|id| id == head.change_id) {
-            return Ok(head);
-        }
-        // Epochs of another cluster mean nothing here.
-        head.check_cluster(&new.cluster_id)?;
-        head.enter(epoch).map_err(fenced)?;
-        if change(&mut head)? == Change::None {
-            return Ok(head);
-        }
-        let id = Uuid::new_v4();
-        head.change_id = id;
-        head.head_version += 1;
         match store.write(&key, Bytes::from(head.encode()?), version).await {
             Ok(Conditional::Written) => return Ok(head),
             // Also the answer to a repetition of one's own request whose first answer was lost: the next look tells.
-            Ok(Conditional::Refused) => written = Some(id),
+            Ok(Conditional::Refused) => written = true,
             Err(error) if error.kind == ErrorKind::Unavailable => {
-                written = Some(id);
+                written = true;
                 failure = error;
             }
             Err(error) => return Err(error),
         }
     }
-    let known = written.is_none() || failure.kind == ErrorKind::Conflict;
+    let known = !written || failure.kind == ErrorKind::Conflict;
     let kind = if known { failure.kind } else { ErrorKind::Unknown };
     Err(Error::new(kind, format!("{key} could not be changed in {ATTEMPTS} attempts: {}", failure.message)))
 }

@@ -20,15 +20,15 @@ use crate::{
 
 /// See the module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Cloud {
+pub struct Cloud {
     /// Without a slash at its end.
-    pub(super) url: String,
+    pub(crate) url: String,
     params: BTreeMap<String, Secret>,
 }
 
 impl Cloud {
     /// Whether a URL has one of these schemes.
-    pub(super) fn takes(url: &str) -> bool {
+    pub(crate) fn takes(url: &str) -> bool {
         ["gs://", "abfs://", "abfss://"].iter().any(|scheme| url.starts_with(scheme))
     }
 
@@ -39,6 +39,11 @@ impl Cloud {
         for (name, value) in &cloud.params {
             if cloud.is_google() { google_key(name).map(drop) } else { azure_key(name).map(drop) }?;
             value.check()?;
+            if ["key", "secret", "token"].iter().any(|end| name.ends_with(end)) && !value.is_reference() {
+                return Err(format!(
+                    "`{name}` would be kept in the log of the schedulers as it is: write ${{env:NAME}}"
+                ));
+            }
         }
         Ok(cloud)
     }
@@ -102,6 +107,8 @@ mod tests {
             assert_eq!(location.open().unwrap().place(), format!("{url}/y"));
             let kept: SnapshotLocation = serde_json::from_str(&serde_json::to_string(&location).unwrap()).unwrap();
             assert_eq!(kept, location);
+            let secret = if url.starts_with("gs") { "gcs_service_account_key" } else { "azure_account_key" };
+            assert!(with(secret).unwrap_err().contains("${env:NAME}"));
             assert!(with("s3_region").unwrap_err().contains("s3_region"));
         }
     }

@@ -1,12 +1,17 @@
 //! The head of a dataset's folder, `metadata.json`: which snapshots there are, and which of them is the current one. Pure.
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{ENGINE, FORMAT, set::StoredObject};
+use super::{ENGINE, FORMAT, policy::SnapshotPolicy, set::StoredObject};
 use crate::error::{Error, Result};
 
 /// Entries that a head has at most. It is read and written as a whole; retention keeps it far below.
 pub const MOST_ENTRIES: usize = 10_000;
+
+/// How long objects stay that no listed snapshot names: an upload may count on them, or a reader still read them.
+pub const GRACE: Duration = Duration::from_secs(24 * 3600);
 
 /// The document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +35,18 @@ pub struct Head {
     pub pinned: Option<Uuid>,
     /// All snapshots, oldest first.
     pub snapshots: Vec<HeadEntry>,
+    /// Snapshots that left the list less than [`GRACE`] before the newest was published, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retired: Vec<Retired>,
+}
+
+/// A snapshot that is not listed any more, and whose objects are still kept.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retired {
+    /// Its set.
+    pub set: StoredObject,
+    /// When it left the list, milliseconds since 1970 by the store's clock.
+    pub at_ms: u64,
 }
 
 /// One snapshot.
@@ -80,6 +97,7 @@ impl Head {
             current: None,
             pinned: None,
             snapshots: Vec::new(),
+            retired: Vec::new(),
         }
     }
 
@@ -150,6 +168,32 @@ impl Head {
         self.snapshots.push(entry);
     }
 
+    /// A publication: adds a snapshot, and retires those whose time is over and that are not `needed`. Answers whether that
+    /// changed anything.
+    pub fn advance(&mut self, entry: &HeadEntry, policy: &SnapshotPolicy, needed: &[Uuid]) -> bool {
+        if self.entry(entry.id).is_some() {
+            return false;
+        }
+        self.publish(entry.clone());
+        self.prune(before(entry.published_ms, policy.retention), policy.min_keep, needed);
+        self.retired.retain(|retired| retired.at_ms > before(entry.published_ms, GRACE));
+        self.retired.drain(..self.retired.len().saturating_sub(MOST_ENTRIES));
+        true
+    }
+
+    /// Takes snapshots out of the list whose objects are gone, but never the current or the newest one. Answers whether any went.
+    pub fn forget(&mut self, gone: &[Uuid]) -> bool {
+        let (count, kept) = (self.snapshots.len(), [self.current, self.newest().map(|newest| newest.id)]);
+        self.snapshots.retain(|entry| !gone.contains(&entry.id) || kept.contains(&Some(entry.id)));
+        self.snapshots.len() < count
+    }
+
+    /// A snapshot, and then those before it, the newest first.
+    #[must_use]
+    pub fn back_from(&self, id: Uuid) -> Vec<&HeadEntry> {
+        self.snapshots.iter().rev().skip_while(|entry| entry.id != id).collect()
+    }
+
     /// Makes a snapshot the current one until another is pinned or none is. Answers whether that changed anything.
     ///
     /// # Errors
@@ -189,12 +233,14 @@ impl Head {
         let chosen = [self.current, self.pinned];
         let mut surplus = count.saturating_sub(MOST_ENTRIES);
         let mut position = 0;
+        let at_ms = self.newest().map_or(0, |newest| newest.published_ms);
         self.snapshots.retain(|entry| {
             let stays = position >= newest || chosen.contains(&Some(entry.id)) || needed.contains(&entry.id);
             position += 1;
             let goes = !stays && (entry.published_ms < before_ms || surplus > 0);
             if goes {
                 surplus = surplus.saturating_sub(1);
+                self.retired.push(Retired { set: entry.set.clone(), at_ms });
             }
             !goes
         });
@@ -214,6 +260,12 @@ impl Head {
             self.cluster_id, self.dataset
         )))
     }
+}
+
+/// The moment so long before another one, in milliseconds since 1970.
+#[must_use]
+pub fn before(at_ms: u64, time: Duration) -> u64 {
+    at_ms.saturating_sub(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
 impl HeadEntry {

@@ -8,7 +8,7 @@ use super::{cloud::Cloud, store::SnapshotStore};
 use crate::{
     error::{Error, Result},
     object_stores::bucket_builder,
-    spec::{Location, S3Options, SourceSpec, source::s3_options},
+    spec::{FileFormat, Location, S3Options, SourceSpec, source::s3_options},
 };
 
 /// Longest time that one request is repeated by itself. What lasts longer is tried again from above, where it shows.
@@ -19,25 +19,14 @@ const RETRIES: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotLocation {
     /// Without a slash at its end.
-    place: Place,
+    place: Location,
     #[serde(default)]
     s3: S3Options,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-enum Place {
-    /// One that sources can have, too.
-    Plain(Location),
-    Cloud(Cloud),
-}
-
 impl fmt::Display for SnapshotLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.place {
-            Place::Plain(location) => location.fmt(f),
-            Place::Cloud(cloud) => cloud.url.fmt(f),
-        }
+        self.place.fmt(f)
     }
 }
 
@@ -48,17 +37,17 @@ impl SnapshotLocation {
     /// Says what is wrong with the URL or which parameter is, and what to write.
     pub fn parse(url: &str, params: &BTreeMap<String, String>) -> Result<Self, String> {
         if Cloud::takes(url.trim()) {
-            return Ok(Self { place: Place::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() });
+            return Ok(Self { place: Location::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() });
         }
         let place = place(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
-            Location::File(_) => match params.keys().next() {
+            Location::File(_) | Location::Cloud(_) => match params.keys().next() {
                 Some(name) => return Err(format!("`{name}` is a setting for s3:// locations: remove it")),
                 None => S3Options::default(),
             },
         };
-        Ok(Self { place: Place::Plain(place), s3 })
+        Ok(Self { place, s3 })
     }
 
     /// What a dataset names as its source.
@@ -66,7 +55,14 @@ impl SnapshotLocation {
     /// # Errors
     /// As [`parse`](Self::parse).
     pub fn of(source: &SourceSpec) -> Result<Self, String> {
-        Ok(Self { place: Place::Plain(place(source.from.clone())?), s3: source.s3.clone().unwrap_or_default() })
+        Ok(Self { place: place(source.from.clone())?, s3: source.s3.clone().unwrap_or_default() })
+    }
+
+    /// As the source of a dataset that shows what is published here.
+    #[must_use]
+    pub fn as_source(&self) -> SourceSpec {
+        let s3 = matches!(self.place, Location::S3 { .. }).then(|| self.s3.clone());
+        SourceSpec { from: self.place.clone(), format: FileFormat::Snapshot, s3 }
     }
 
     /// A folder in this place.
@@ -74,11 +70,9 @@ impl SnapshotLocation {
     pub fn below(&self, folder: &str) -> Self {
         let below = |path: &str| if path.is_empty() { folder.to_owned() } else { format!("{path}/{folder}") };
         let place = match &self.place {
-            Place::Plain(Location::File(path)) => Place::Plain(Location::File(below(path))),
-            Place::Plain(Location::S3 { bucket, key }) => {
-                Place::Plain(Location::S3 { bucket: bucket.clone(), key: below(key) })
-            }
-            Place::Cloud(cloud) => Place::Cloud(cloud.below(folder)),
+            Location::File(path) => Location::File(below(path)),
+            Location::S3 { bucket, key } => Location::S3 { bucket: bucket.clone(), key: below(key) },
+            Location::Cloud(cloud) => Location::Cloud(cloud.below(folder)),
         };
         Self { place, s3: self.s3.clone() }
     }
@@ -90,9 +84,9 @@ impl SnapshotLocation {
     pub fn open(&self) -> Result<SnapshotStore> {
         let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
         match &self.place {
-            Place::Cloud(cloud) => cloud.open(retry),
-            Place::Plain(Location::File(path)) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
-            Place::Plain(Location::S3 { bucket, key }) => {
+            Location::Cloud(cloud) => cloud.open(retry),
+            Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
+            Location::S3 { bucket, key } => {
                 let client = bucket_builder(bucket, &self.s3)?.with_retry(retry).build();
                 let client =
                     client.map_err(|e| Error::invalid(format!("{self} cannot be reached as configured: {e}")))?;
@@ -107,6 +101,7 @@ impl SnapshotLocation {
 fn place(location: Location) -> Result<Location, String> {
     let url = location.to_string();
     Ok(match location {
+        cloud @ Location::Cloud(_) => cloud,
         Location::File(path) if path.contains(['*', '?', '[']) => return Err(no_pattern(&url)),
         Location::File(path) => {
             let trimmed = path.trim_end_matches('/');

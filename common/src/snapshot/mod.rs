@@ -21,7 +21,7 @@
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
 //! * [`probe`] – whether a store keeps the conditions of writes
 pub mod change;
-mod cloud;
+pub(crate) mod cloud;
 mod folder;
 pub mod head;
 pub mod location;

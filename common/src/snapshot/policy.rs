@@ -18,8 +18,13 @@ pub const RETENTION: &str = "snapshots_retention";
 /// Option: how many are kept at any age.
 pub const MIN_KEEP: &str = "snapshots_min_keep";
 
+/// Option: what is tried when the newest one cannot be restored.
+pub const ON_FAILURE: &str = "snapshots_bootstrap_on_failure_behavior";
+/// Option: the share of its rows that a table may lose without anybody having asked for it.
+pub const MAX_SHRINK: &str = "snapshots_max_shrink";
 /// All of them but those that say where snapshots go.
-pub const OPTIONS: [&str; 7] = [MODE, TRIGGER, THRESHOLD, CREATION, COMPACTION, RETENTION, MIN_KEEP];
+pub const OPTIONS: [&str; 9] =
+    [MODE, TRIGGER, THRESHOLD, CREATION, COMPACTION, RETENTION, MIN_KEEP, ON_FAILURE, MAX_SHRINK];
 
 /// The period where none is given.
 const DEFAULT_PERIOD: Duration = Duration::from_secs(600);
@@ -36,6 +41,36 @@ pub enum Trigger {
     Interval(Duration),
     /// After so many commits.
     Commits(u64),
+}
+
+/// What is tried when the newest snapshot cannot be restored. None of them serves a partition without its rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum OnFailure {
+    /// The same again, until it loads.
+    Retry,
+    /// If it is damaged: older ones, then the source of a dataset. A store that does not answer is waited for.
+    #[default]
+    Fallback,
+    /// The source of the dataset, whatever the failure.
+    Warn,
+}
+
+impl OnFailure {
+    /// As the option has it.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Retry => "retry",
+            Self::Fallback => "fallback",
+            Self::Warn => "warn",
+        }
+    }
+
+    /// Of that word; the default for any other.
+    #[must_use]
+    pub fn of(word: &str) -> Self {
+        [Self::Retry, Self::Warn].into_iter().find(|known| known.as_str() == word).unwrap_or_default()
+    }
 }
 
 /// See the module.
@@ -55,6 +90,12 @@ pub struct SnapshotPolicy {
     pub retention: Duration,
     /// How many are kept at any age.
     pub min_keep: usize,
+    /// A new dataset begins with what another cluster has published of it.
+    pub bootstraps: bool,
+    /// What is tried when the newest one cannot be restored.
+    pub on_failure: OnFailure,
+    /// Per cent of the rows; see [`allows`](Self::allows).
+    pub max_shrink: u8,
 }
 
 impl SnapshotPolicy {
@@ -106,7 +147,45 @@ impl SnapshotPolicy {
                 (MIN_KEEP, format!("`{text}` is not possible here: write a whole number of at least 1"))
             })?,
         };
-        Ok(Self { creates, automatic: on.then_some(trigger), restores, always, compacts, retention, min_keep })
+        let on_failure = OnFailure::of(one_of(ON_FAILURE, &["retry", "fallback", "warn"])?.unwrap_or_default());
+        if on_failure == OnFailure::Warn && !has_source {
+            return Err((
+                ON_FAILURE,
+                "`warn` turns to the source, and this table has none: write `fallback` or `retry`".to_owned(),
+            ));
+        }
+        let max_shrink = match option(MAX_SHRINK) {
+            // Rows of other tables go only because a statement says so.
+            None => {
+                if has_source {
+                    50
+                } else {
+                    100
+                }
+            }
+            Some(text) => {
+                per_cent(text).ok_or_else(|| (MAX_SHRINK, format!("`{text}` is no share: write 0% to 100%")))?
+            }
+        };
+        let bootstraps = restores && option(MODE).is_some();
+        Ok(Self {
+            creates,
+            automatic: on.then_some(trigger),
+            restores,
+            always,
+            compacts,
+            retention,
+            min_keep,
+            bootstraps,
+            on_failure,
+            max_shrink,
+        })
+    }
+
+    /// Whether so many rows may take the place of so many unasked: a source that has lost files must not displace what is whole.
+    #[must_use]
+    pub fn allows(&self, before: u64, after: u64) -> bool {
+        u128::from(before.saturating_sub(after)) * 100 <= u128::from(before) * u128::from(self.max_shrink)
     }
 }
 
@@ -142,6 +221,10 @@ fn interval(threshold: Option<&str>) -> Result<Trigger, (&'static str, String)> 
         Some(period) => Ok(Trigger::Interval(period)),
         None => Err((THRESHOLD, format!("`{text}` is not a period of at least 1s: write for example 10m"))),
     }
+}
+
+fn per_cent(text: &str) -> Option<u8> {
+    text.strip_suffix('%')?.trim().parse().ok().filter(|share| *share <= 100)
 }
 
 fn days(text: &str) -> Option<Duration> {

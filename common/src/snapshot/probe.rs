@@ -17,7 +17,7 @@ pub enum Verdict {
     NotKept(String),
 }
 
-/// Tries conditional writes on an object of its own: at most five requests.
+/// Tries conditional writes on an object of its own: four writes, a read and a removal, unless the store stumbles.
 ///
 /// # Errors
 /// Nothing was found out: the store did not answer, or did not let it.
@@ -38,7 +38,7 @@ pub async fn probe<S: HeadStore>(store: &S) -> Result<Verdict> {
 
 async fn tried<S: HeadStore>(store: &S, key: &str) -> Result<Verdict> {
     let not_kept = |what: &str| Ok(Verdict::NotKept(what.to_owned()));
-    if write(store, key, "1", None).await? == Conditional::Refused {
+    if !is_taken(store, key, "1", None).await? {
         return not_kept("it refuses to create an object that is not there");
     }
     if write(store, key, "2", None).await? == Conditional::Written {
@@ -48,13 +48,31 @@ async fn tried<S: HeadStore>(store: &S, key: &str) -> Result<Verdict> {
         return Err(Error::unavailable("an object that was just written is not there"));
     };
     // The second of these has a version that is past.
-    if write(store, key, "3", Some(&version)).await? == Conditional::Refused {
+    if !is_taken(store, key, "3", Some(&version)).await? {
         return not_kept("it refuses to replace an object at the version that it has (If-Match)");
     }
     if write(store, key, "4", Some(&version)).await? == Conditional::Written {
         return not_kept("it replaces an object that has another version by now (If-Match)");
     }
     Ok(Verdict::Kept)
+}
+
+/// Whether a write is made whose condition holds. One refusal proves nothing: it is also what a busy S3 says (409), and what
+/// the repetition of a request meets whose answer was lost.
+async fn is_taken<S: HeadStore>(
+    store: &S,
+    key: &str,
+    text: &'static str,
+    there: Option<&ObjectVersion>,
+) -> Result<bool> {
+    for _ in 0..3 {
+        if write(store, key, text, there).await? == Conditional::Written
+            || store.read(key).await?.is_some_and(|(bytes, _)| bytes == text)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn write<S: HeadStore>(

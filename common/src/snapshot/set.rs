@@ -1,6 +1,7 @@
 //! A set: one snapshot of a table, as the list of its partitions' manifests. Written once.
 use std::collections::BTreeMap;
 
+use ancho_proto::v1 as proto;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -43,6 +44,18 @@ impl StoredObject {
             return Err(Error::corrupt(format!("the SHA-256 of {} is {found} instead of {}", self.key, self.sha256)));
         }
         Ok(())
+    }
+}
+
+impl From<&proto::StoredObject> for StoredObject {
+    fn from(message: &proto::StoredObject) -> Self {
+        Self { key: message.key.clone(), bytes: message.bytes, sha256: message.sha256.clone() }
+    }
+}
+
+impl From<&StoredObject> for proto::StoredObject {
+    fn from(object: &StoredObject) -> Self {
+        Self { key: object.key.clone(), bytes: object.bytes, sha256: object.sha256.clone() }
     }
 }
 

@@ -10,7 +10,7 @@ use object_store::{
 use sha2::{Digest, Sha256};
 
 use super::{folder::Folder, set::StoredObject};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Files are uploaded in parts of so many bytes.
 const PART_BYTES: u64 = 8 << 20;
@@ -99,9 +99,10 @@ impl SnapshotStore {
     /// A whole object that is known.
     ///
     /// # Errors
-    /// As [`read`](Self::read); `Corrupt` where it is another one.
+    /// `Corrupt` where it is gone or is another one; `Unavailable` where the store does not answer.
     pub async fn read_checked(&self, object: &StoredObject) -> Result<Bytes> {
-        let bytes = self.read(&object.key).await?;
+        let gone = || Error::corrupt(format!("{}: {} is gone", self.place, object.key));
+        let bytes = missing_is_none(self.read(&object.key).await)?.ok_or_else(gone)?;
         object.check(&bytes).map_err(|e| e.context(&self.place))?;
         Ok(bytes)
     }
@@ -241,6 +242,17 @@ impl SnapshotStore {
         missing_is_none(found)
     }
 
+    /// The store's clock, milliseconds since 1970, read off an object that is written into a folder for that.
+    ///
+    /// # Errors
+    /// `Unavailable` where the store does not answer.
+    pub async fn now_ms(&self, folder: &str) -> Result<u64> {
+        let clock = format!("{folder}/clock");
+        self.write(&clock, "\n".into()).await?;
+        let now = self.look(&clock).await?.map_or(0, |object| object.modified_ms);
+        self.remove(&clock).await.map(|()| now)
+    }
+
     /// Removes an object. Fine if there is none.
     ///
     /// # Errors
@@ -327,7 +339,12 @@ impl SnapshotStore {
                     async { store.put_opts(&self.path(key)?, PutPayload::from_bytes(bytes), mode.into()).await };
                 match written.await {
                     Ok(_) => Ok(Conditional::Written),
-                    Err(StoreError::AlreadyExists { .. } | StoreError::Precondition { .. }) => Ok(Conditional::Refused),
+                    // Stores say it with 409, 412 or 304.
+                    Err(
+                        StoreError::AlreadyExists { .. }
+                        | StoreError::Precondition { .. }
+                        | StoreError::NotModified { .. },
+                    ) => Ok(Conditional::Refused),
                     Err(error) => Err(self.failed("writing", key, error)),
                 }
             }
@@ -384,7 +401,7 @@ impl SnapshotStore {
 fn missing_is_none<T>(found: Result<T>) -> Result<Option<T>> {
     match found {
         Ok(value) => Ok(Some(value)),
-        Err(error) if error.kind == crate::error::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
 }

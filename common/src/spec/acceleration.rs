@@ -60,7 +60,6 @@ const NOT_YET: &[&str] = &[
     "maintained_aggregates",
     "on_conflict",
     "on_zero_results",
-    "ready_state",
     "refresh_check_interval",
     "refresh_cron",
     "refresh_data_window",
@@ -74,7 +73,6 @@ const NOT_YET: &[&str] = &[
     "retention_check_interval",
     "retention_period",
     "retention_sql",
-    "snapshots_bootstrap_on_failure_behavior",
     "snapshots_reset_expiry_on_load",
 ];
 
@@ -92,7 +90,8 @@ impl AccelerationSpec {
     }
 
     /// Of a dataset that mirrors what another cluster publishes and says nothing more.
-    pub(super) fn published() -> Self {
+    #[must_use]
+    pub fn published() -> Self {
         Self {
             partition_by: Vec::new(),
             primary_key: Vec::new(),
@@ -205,11 +204,7 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
             problems
                 .add(&path, "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key");
         }
-        SNAPSHOT_MODE => problems.add(
-            &path,
-            "`snapshot` serves what another cluster publishes: name the place of its snapshots in `from`, and write \
-             `file_format: snapshot` in `params` of the dataset",
-        ),
+
         "changes" | "caching" | "disabled" => {
             problems.add(
                 &path,

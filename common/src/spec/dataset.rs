@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
 use super::{
-    acceleration::{APPEND_MODE, AccelerationSpec},
+    acceleration::{APPEND_MODE, AccelerationSpec, SNAPSHOT_MODE},
     fields::{Fields, KeyPath, Problems},
     settings::TIME_COLUMN,
+    snapshots::{Defaults, check_ready_state},
     source::SourceSpec,
 };
 
@@ -44,7 +45,6 @@ const NOT_YET: &[&str] = &[
     "has_metadata_table",
     "invalid_type_action",
     "metadata",
-    "ready_state",
     "replication",
     "time_format",
     "time_partition_column",
@@ -88,13 +88,22 @@ impl DatasetSpec {
         self.acceleration.refresh_mode == APPEND_MODE
     }
 
-    pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<Self> {
+    pub(super) fn read(path: &KeyPath, value: &Value, defaults: &Defaults, problems: &mut Problems) -> Option<Self> {
         let mut fields = Fields::open(path.clone(), value, "a dataset", problems)?;
         let name = read_name(&mut fields, problems);
         let description = fields.text("description", problems).map(|(_, text)| text.to_owned());
-        let source = SourceSpec::read(&mut fields, problems);
-        let published = source.as_ref().is_some_and(SourceSpec::is_published);
-        let acceleration = match fields.get("acceleration") {
+        check_ready_state(&mut fields, problems);
+        let follows =
+            value["acceleration"]["refresh_mode"] == SNAPSHOT_MODE && value["params"]["file_format"] != "snapshot";
+        let mut source = if follows {
+            // They are the publisher's, and may name a source of any kind: it is never asked.
+            let _ = (fields.get("from"), fields.get("params"));
+            None
+        } else {
+            SourceSpec::read(&mut fields, problems)
+        };
+        let published = follows || source.as_ref().is_some_and(SourceSpec::is_published);
+        let mut acceleration = match fields.get("acceleration") {
             Some((path, value)) => AccelerationSpec::read(&path, value, published, problems),
             None if published => Some(AccelerationSpec::published()),
             None => {
@@ -107,6 +116,15 @@ impl DatasetSpec {
                 None
             }
         };
+        if let Some(acceleration) = &mut acceleration {
+            defaults.complete(&mut acceleration.snapshots);
+            if follows {
+                match defaults.followed(&mut acceleration.snapshots) {
+                    Ok(location) => source = Some(location.as_source()),
+                    Err(problem) => problems.add(&fields.path("acceleration").key("refresh_mode"), problem),
+                }
+            }
+        }
         let time_column = fields.text("time_column", problems).map(|(_, column)| column.trim().to_owned());
         if published && time_column.is_some() {
             problems.add(&fields.path("time_column"), "the source is a snapshot, which is served as it is: remove it");

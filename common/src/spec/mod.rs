@@ -60,6 +60,8 @@ pub struct ClusterSpec {
     pub snapshots: Option<SnapshotLocation>,
     /// In the order of the file; names are unique.
     pub datasets: Vec<DatasetSpec>,
+    /// What is understood, and better written otherwise.
+    pub warnings: Vec<&'static str>,
 }
 
 /// One thing that is wrong with a spec.
@@ -91,6 +93,10 @@ const VERSIONS: [&str; 2] = ["v1", "1"];
 /// Top-level keys that the format knows and Ancho does not offer yet.
 const NOT_YET: &[&str] = &["catalogs", "views", "secrets", "dependencies", "metadata"];
 
+/// Said of a spec with the section `snapshots`.
+const LEGACY_SECTION: &str = "the section `snapshots` is the older form: write `runtime.state.location` and \
+    `runtime.state.params` (snapshots go to snapshots/ below it), and `snapshots_bootstrap_on_failure_behavior` in datasets";
+
 impl ClusterSpec {
     /// Reads and checks a YAML document.
     ///
@@ -113,8 +119,9 @@ impl ClusterSpec {
         top.one_of("version", &VERSIONS, problems);
         top.one_of("kind", &KINDS, problems);
         let name = top.text("name", problems).map(|(_, text)| text.to_owned());
+        let defaults = snapshots::Defaults::read(&mut top, problems);
         let datasets = match top.get("datasets") {
-            Some((path, Value::Sequence(items))) => read_datasets(&path, items, problems),
+            Some((path, Value::Sequence(items))) => read_datasets(&path, items, &defaults, problems),
             Some((path, _)) => {
                 problems.add(&path, "a list is needed here: one entry per dataset, each starting with `- from:`");
                 Vec::new()
@@ -124,13 +131,19 @@ impl ClusterSpec {
                 Vec::new()
             }
         };
-        let snapshots = snapshots::read_location(&mut top, problems);
+
         top.finish(NOT_YET, problems);
-        Some(Self { name, snapshots, datasets })
+        let warnings = Vec::from_iter(defaults.legacy.then_some(LEGACY_SECTION));
+        Some(Self { name, snapshots: defaults.location, datasets, warnings })
     }
 }
 
-fn read_datasets(path: &KeyPath, items: &[Value], problems: &mut Problems) -> Vec<DatasetSpec> {
+fn read_datasets(
+    path: &KeyPath,
+    items: &[Value],
+    defaults: &snapshots::Defaults,
+    problems: &mut Problems,
+) -> Vec<DatasetSpec> {
     let mut first_with: BTreeMap<&str, usize> = BTreeMap::new();
     let mut datasets = Vec::new();
     for (position, item) in items.iter().enumerate() {
@@ -144,7 +157,7 @@ fn read_datasets(path: &KeyPath, items: &[Value], problems: &mut Problems) -> Ve
                 );
             }
         }
-        datasets.extend(DatasetSpec::read(&path, item, problems));
+        datasets.extend(DatasetSpec::read(&path, item, defaults, problems));
     }
     datasets
 }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use serde_norway::Value;
 
 use super::{
-    fields::{Fields, KeyPath, Problems, kind, scalar},
+    fields::{Fields, Problems, kind, scalar},
     settings::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, snapshot_location, snapshot_problem},
 };
-use crate::snapshot::{SnapshotLocation, policy::OPTIONS};
+use crate::snapshot::{
+    SnapshotLocation,
+    policy::{MODE, ON_FAILURE, OPTIONS},
+};
 
 /// The folder for snapshots in the place where a cluster keeps its state.
 const FOLDER: &str = "snapshots";
@@ -30,37 +33,96 @@ const NOT_YET_OF_RUNTIME: &[&str] = &[
     "tracing",
 ];
 
-/// `runtime.state`, or the older section `snapshots`, which wins where both name a place.
-pub(super) fn read_location(top: &mut Fields<'_>, problems: &mut Problems) -> Option<SnapshotLocation> {
-    let state = match top.get("runtime") {
-        Some((path, value)) => {
-            let mut runtime = Fields::open(path, value, "`runtime`", problems)?;
-            let state = runtime.get("state").and_then(|(path, value)| place(&path, value, problems));
-            runtime.finish(NOT_YET_OF_RUNTIME, problems);
-            state.map(|location| location.below(FOLDER))
-        }
-        None => None,
-    };
-    let section = top.get("snapshots").and_then(|(path, value)| place(&path, value, problems));
-    section.or(state)
+/// What a spec says about the snapshots of all its datasets.
+#[derive(Debug, Default)]
+pub(super) struct Defaults {
+    pub(super) location: Option<SnapshotLocation>,
+    disabled: bool,
+    on_failure: Option<&'static str>,
+    /// The older section `snapshots` is there.
+    pub(super) legacy: bool,
 }
 
-fn place(path: &KeyPath, value: &Value, problems: &mut Problems) -> Option<SnapshotLocation> {
-    let mut fields = Fields::open(path.clone(), value, &format!("`{path}`"), problems)?;
-    let params = params(&mut fields, "params", problems);
-    let location = match fields.text("location", problems) {
-        Some((path, url)) => SnapshotLocation::parse(url, &params).map_err(|problem| problems.add(&path, problem)).ok(),
-        None => {
-            problems.add(&fields.path("location"), "missing: write file:///absolute/path or s3://bucket/prefix/");
-            None
+impl Defaults {
+    /// Of `runtime.state`, and of the older section, which wins where both name a place.
+    pub(super) fn read(top: &mut Fields<'_>, problems: &mut Problems) -> Self {
+        let mut defaults = Self::default();
+        if let Some(mut runtime) = section(top, "runtime", problems) {
+            if let Some(mut state) = section(&mut runtime, "state", problems) {
+                defaults.location = place(&mut state, problems).map(|location| location.below(FOLDER));
+                state.finish(&[], problems);
+            }
+            check_ready_state(&mut runtime, problems);
+            runtime.finish(NOT_YET_OF_RUNTIME, problems);
         }
+        if let Some(mut older) = section(top, "snapshots", problems) {
+            defaults.legacy = true;
+            defaults.disabled = matches!(older.boolean("enabled", problems), Some((_, false)));
+            defaults.on_failure =
+                older.one_of("bootstrap_on_failure_behavior", &["retry", "fallback", "warn"], problems);
+            if older.get("location").is_some() || (defaults.location.is_none() && !defaults.disabled) {
+                defaults.location = place(&mut older, problems);
+            }
+            older.finish(&[], problems);
+        }
+        defaults
+    }
+
+    /// Fills in what the options of a dataset leave open.
+    pub(super) fn complete(&self, options: &mut BTreeMap<String, String>) {
+        if self.disabled {
+            options.insert(MODE.to_owned(), "disabled".to_owned());
+        }
+        if let Some(word) = self.on_failure {
+            options.entry(ON_FAILURE.to_owned()).or_insert_with(|| word.to_owned());
+        }
+    }
+
+    /// The place that a dataset with `refresh_mode: snapshot` reads in the stead of its source. It publishes nothing there.
+    pub(super) fn followed(&self, options: &mut BTreeMap<String, String>) -> Result<SnapshotLocation, &'static str> {
+        if !matches!(
+            options.insert(MODE.to_owned(), "bootstrap_only".to_owned()).as_deref(),
+            Some("enabled" | "bootstrap_only")
+        ) {
+            return Err(
+                "`snapshot` serves what another cluster publishes: write `snapshots: bootstrap_only` beside it",
+            );
+        }
+        let own = snapshot_location(options).ok().flatten();
+        own.or_else(|| self.location.clone())
+            .ok_or("no place of snapshots is named: write `snapshots_location`, or `runtime.state.location`")
+    }
+}
+
+/// A table answers from its own rows or not at all, so there is one moment at which it is ready.
+pub(super) fn check_ready_state(fields: &mut Fields<'_>, problems: &mut Problems) {
+    if let Some((path, state)) = fields.text("ready_state", problems)
+        && state != "on_load"
+    {
+        problems.add(
+            &path,
+            format!("`{state}` is not possible: queries are never answered by the source; write `on_load`"),
+        );
+    }
+}
+
+fn section<'a>(above: &mut Fields<'a>, key: &'static str, problems: &mut Problems) -> Option<Fields<'a>> {
+    let (path, value) = above.get(key)?;
+    Fields::open(path.clone(), value, &format!("`{path}`"), problems)
+}
+
+fn place(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<SnapshotLocation> {
+    let params = params(fields, "params", problems);
+    let Some((path, url)) = fields.text("location", problems) else {
+        problems.add(&fields.path("location"), "missing: write file:///absolute/path or s3://bucket/prefix/");
+        return None;
     };
-    fields.finish(&["bootstrap_on_failure_behavior", "enabled"], problems);
-    location
+    SnapshotLocation::parse(url, &params).map_err(|problem| problems.add(&path, problem)).ok()
 }
 
 /// The keys of an acceleration that are about snapshots, as options of its table.
 pub(super) fn read_options(fields: &mut Fields<'_>, problems: &mut Problems) -> BTreeMap<String, String> {
+    check_ready_state(fields, problems);
     let mut options = BTreeMap::new();
     if let Some((_, url)) = fields.text(SNAPSHOTS_LOCATION, problems) {
         options.insert(SNAPSHOTS_LOCATION.to_owned(), url.trim().to_owned());
@@ -81,7 +143,7 @@ pub(super) fn read_options(fields: &mut Fields<'_>, problems: &mut Problems) -> 
     options
 }
 
-fn params(fields: &mut Fields<'_>, key: &'static str, problems: &mut Problems) -> BTreeMap<String, String> {
+pub(super) fn params(fields: &mut Fields<'_>, key: &'static str, problems: &mut Problems) -> BTreeMap<String, String> {
     let mut params = BTreeMap::new();
     let Some((path, value)) = fields.get(key) else { return params };
     let Value::Mapping(map) = value else {

@@ -4,7 +4,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_norway::{Mapping, Value};
 
-use crate::{error::Error, snapshot::SnapshotLocation};
+use crate::{
+    error::Error,
+    snapshot::{SnapshotLocation, cloud::Cloud},
+};
 
 use super::{
     SpecError,
@@ -37,6 +40,9 @@ pub enum Location {
         /// What follows the bucket, without the leading slash.
         key: String,
     },
+    /// A prefix in Google Cloud Storage or Azure. Only snapshots are read there.
+    #[serde(untagged)]
+    Cloud(Cloud),
 }
 
 /// How files are read.
@@ -109,6 +115,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "file://{path}"),
+            Self::Cloud(cloud) => cloud.url.fmt(f),
             Self::S3 { bucket, key } => write!(f, "s3://{bucket}/{key}"),
         }
     }
@@ -139,9 +146,21 @@ impl Location {
         }
     }
 
-    /// What names the files: the path, or the key in the bucket.
-    fn path(&self) -> &str {
+    /// The URL that [`path`](Self::path) is below.
+    #[must_use]
+    pub fn root(&self) -> String {
         match self {
+            Self::File(_) => "file:///".to_owned(),
+            Self::S3 { bucket, .. } => format!("s3://{bucket}/"),
+            Self::Cloud(cloud) => format!("{}/", cloud.url),
+        }
+    }
+
+    /// What names the files: the path, or the key in the bucket.
+    #[must_use]
+    pub fn path(&self) -> &str {
+        match self {
+            Self::Cloud(_) => "",
             Self::File(path) => path,
             Self::S3 { key, .. } => key,
         }
@@ -209,6 +228,15 @@ impl SourceSpec {
 
     /// Reads `from` and `params` of a dataset.
     pub(super) fn read(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
+        if let Some(url) = dataset.get("from").and_then(|(_, from)| from.as_str()).filter(|url| Cloud::takes(url))
+            && dataset.get("params").is_some_and(|(_, params)| params["file_format"] == "snapshot")
+        {
+            let mut params = super::snapshots::params(dataset, "params", problems);
+            params.remove("file_format");
+            let location =
+                SnapshotLocation::parse(url, &params).map_err(|problem| problems.add(&dataset.path("from"), problem));
+            return Some(location.ok()?.as_source());
+        }
         let from = read_from(dataset, problems);
         let empty = Value::Mapping(serde_norway::Mapping::new());
         let (path, value) = dataset.get("params").unwrap_or((dataset.path("params"), &empty));

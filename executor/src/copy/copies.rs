@@ -192,9 +192,16 @@ impl Copies {
 
     /// Removes what is left of a partition that has been taken over.
     pub(crate) fn taken(&self, id: PartitionId) {
-        if let Err(error) = self.inner.shelf.clear(id) {
+        if self.inner.shelf.has(id)
+            && let Err(error) = self.inner.shelf.clear(id)
+        {
             warn!(partition = %id, %error, "cannot remove the rest of a copy");
         }
+    }
+
+    /// The bound on bytes a second, which restores share.
+    pub(crate) fn throttle(&self) -> Arc<Throttle> {
+        Arc::clone(&self.inner.throttle)
     }
 
     /// Connections to other executors.

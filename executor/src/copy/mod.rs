@@ -21,4 +21,7 @@ pub use self::{
     copies::{Copies, CopyReport, CopyWanted},
     service::TransferService,
 };
-pub(crate) use self::{peer::Peer, shelf::put_in_place};
+pub(crate) use self::{
+    peer::{Peer, Throttle},
+    shelf::put_in_place,
+};

@@ -113,7 +113,7 @@ impl FileSource for Peer {
 
 /// Keeps all copies of a process together below a number of bytes a second.
 #[derive(Debug)]
-pub(super) struct Throttle {
+pub(crate) struct Throttle {
     rate: Option<u64>,
     inner: Mutex<Taken>,
 }
@@ -133,7 +133,7 @@ impl Throttle {
     }
 
     /// Waits until so many bytes may be asked for.
-    async fn take(&self, bytes: u64) {
+    pub(crate) async fn take(&self, bytes: u64) {
         let Some(rate) = self.rate else { return };
         let turn = {
             let mut taken = self.inner.lock();

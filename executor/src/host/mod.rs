@@ -64,7 +64,7 @@ pub use self::{
     verify::verify_directory,
 };
 pub(crate) use self::{publish::alter, scan::failure, storage_error::from_storage};
-use crate::{copy::Copies, session::Lease, snapshots::Snapshots};
+use crate::{copy::Copies, options::RestoreLimits, session::Lease, snapshots::Snapshots};
 
 /// Hindrances that are reported. They travel with every beat; when there are more, one cause is behind them all.
 const MOST_HINDRANCES: usize = 200;
@@ -87,7 +87,7 @@ pub struct HinderedPartition {
     pub partition: PartitionId,
     /// Epoch of the assignment that could not be carried out.
     pub epoch: u64,
-    /// Why, for people; at most 300 bytes.
+    /// Why, for people; at most 400 bytes.
     pub reason: String,
 }
 
@@ -133,6 +133,8 @@ pub struct HostOptions {
     pub compaction: CompactionRunnerOptions,
     /// Bytes that copies from other executors may fetch in a second, all together; no limit if `None`.
     pub copy_rate: Option<u64>,
+    /// What downloads from the object store may take.
+    pub restore: RestoreLimits,
 }
 
 impl Default for HostOptions {
@@ -148,6 +150,7 @@ impl Default for HostOptions {
             key_memory_bytes: 256 << 20,
             compaction: CompactionRunnerOptions::default(),
             copy_rate: None,
+            restore: RestoreLimits::default(),
         }
     }
 }
@@ -208,6 +211,15 @@ impl PartitionHost {
     #[must_use]
     pub fn copies(&self) -> &Copies {
         &self.copies
+    }
+
+    /// Why this executor is not ready; nothing once it has a session and serves all that it is assigned.
+    #[must_use]
+    pub fn unreadiness(&self) -> Vec<String> {
+        let untold = self.applied.lock().is_none().then(|| "no assignments have come yet".to_owned());
+        let hindered = Arc::clone(&self.hindered.borrow());
+        let lapsed = self.check_lease().err().map(|error| error.message);
+        lapsed.into_iter().chain(untold).chain(hindered.iter().map(|h| h.reason.clone())).collect()
     }
 
     /// Every partition here, in the order of ids.

@@ -68,6 +68,7 @@ impl PartitionHost {
         info!(partitions = slots.len(), dir = %dir.display(), "partitions on disk");
         let copies =
             Copies::new(data_dir.path().join("copies"), dir.clone(), options.partitions.clone(), options.copy_rate);
+        let snapshots = Arc::new(Snapshots::new(data_dir.path().join("snapshots"), options.restore, copies.throttle()));
         Ok(Arc::new(Self {
             executor_id: data_dir.executor_id(),
             dir,
@@ -75,7 +76,7 @@ impl PartitionHost {
             options,
             lease,
             copies,
-            snapshots: Arc::new(Snapshots::new(data_dir.path().join("snapshots"))),
+            snapshots,
             compaction: RwLock::new(Some(Arc::new(compaction))),
             slots: RwLock::new(slots),
             applied: Mutex::new(None),

@@ -74,7 +74,7 @@ impl PartitionHost {
         };
         let mut running = self.snapshots.running.lock();
         if let Some(restore) = running.get(&slot.id).filter(|restore| restore.is_of(snapshot)) {
-            return restore.hindrance(&place);
+            return restore.hindrance();
         }
         // One of another manifest ends first; both would write into the same directory.
         running.remove(&slot.id);
@@ -86,8 +86,16 @@ impl PartitionHost {
             aside: self.aside.join(format!("{}-{}", slot.id, uuid::Uuid::new_v4())),
             options: self.options.partitions.clone(),
         };
+        let (host, hindered) = (Arc::downgrade(self), Arc::clone(slot));
+        let tell = move |hindrance: Error| {
+            if let Some(host) = host.upgrade()
+                && hindered.still_missing(hindrance)
+            {
+                host.announce();
+            }
+        };
         let (host, restored) = (Arc::downgrade(self), Arc::clone(slot));
-        let restore = Restore::begin(&self.snapshots, wanted, move |partition| async move {
+        let restore = Restore::begin(&self.snapshots, wanted, tell, move |partition| async move {
             let Some(host) = host.upgrade() else { return };
             {
                 let _work = restored.work.lock().await;
@@ -100,7 +108,7 @@ impl PartitionHost {
             // Last, since it ends this very task.
             host.snapshots.running.lock().remove(&restored.id);
         });
-        let hindrance = restore.hindrance(&place);
+        let hindrance = restore.hindrance();
         running.insert(slot.id, restore);
         hindrance
     }
@@ -117,9 +125,10 @@ impl PartitionHost {
         );
         Error::corrupt(format!(
             "{place} is lost: committed version {} has no data on executor {}: its directory was lost, and {found}; \
-             put the directory back or restore the table",
+             put it back, or `ancho partition recover {} --accept-loss`",
             slot.committed(),
-            self.executor_id
+            self.executor_id,
+            slot.id
         ))
     }
 }

@@ -26,7 +26,7 @@ use crate::snapshots::Journal;
 const DIVERGED_FOR: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Longest reason that goes upwards, in bytes: the schedulers keep it in their replicated state.
-const MAX_REASON: usize = 300;
+const MAX_REASON: usize = 400;
 
 /// What is on disk.
 #[derive(Debug, Clone)]
@@ -212,6 +212,17 @@ impl Slot {
         let mut state = self.state.lock();
         state.hindrance = hindrance;
         state.hindered_epoch = epoch;
+    }
+
+    /// Renews why it is not served, unless it has come or gone meanwhile. Answers whether that is news.
+    pub(super) fn still_missing(&self, hindrance: Error) -> bool {
+        let mut state = self.state.lock();
+        let news =
+            matches!(state.store, Store::Missing) && state.hindrance.as_ref().is_some_and(|known| *known != hindrance);
+        if news {
+            state.hindrance = Some(hindrance);
+        }
+        news
     }
 
     /// Why it is not served, as the schedulers are told.

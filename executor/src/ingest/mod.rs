@@ -215,6 +215,13 @@ impl ExecutorService for Ingest {
         Ok(Response::new(proto::VerifyReply { partitions: self.host.verify(&wanted).await? }))
     }
 
+    async fn demand(&self, request: Request<proto::DemandRequest>) -> Result<Response<proto::DemandReply>, Status> {
+        self.host
+            .snapshots()
+            .demand(&request.into_inner().partition_ids.into_iter().map(PartitionId).collect::<Vec<_>>());
+        Ok(Response::new(proto::DemandReply {}))
+    }
+
     async fn upload_snapshot(
         &self,
         request: Request<proto::UploadSnapshotRequest>,

@@ -20,10 +20,7 @@ use futures::future::try_join3;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::{
-    message_of, stored_object,
-    upload::{files_of, upload_files},
-};
+use super::upload::{files_of, upload_files};
 use crate::{
     host::{PartitionHost, from_storage},
     ingest::write_id,
@@ -73,7 +70,6 @@ impl Known {
 }
 
 /// A partition on its way into its journal.
-#[derive(Clone)]
 struct Uploader {
     journal: Arc<Journal>,
     partition: Partition,
@@ -98,7 +94,7 @@ impl PartitionHost {
             journal: self.journal_of(id)?,
             partition: self.reached(id, epoch, least_version, None).await?,
             store: self.snapshots().store(&location)?,
-            committed: committed.and_then(|stored| stored.manifest.as_ref().map(stored_object)),
+            committed: committed.and_then(|stored| self.snapshots().trusted(stored.manifest.as_ref())),
             location,
             folder,
         };
@@ -114,10 +110,10 @@ impl PartitionHost {
             uploader.checkpoint_soon();
         }
         Ok(proto::JournalReply {
-            checkpoint: Some(message_of(checkpoint.manifest.clone())),
+            checkpoint: Some((&checkpoint.manifest).into()),
             version: checkpoint.version,
             generation: checkpoint.generation,
-            write: Some(message_of(object)),
+            write: Some((&object).into()),
         })
     }
 }

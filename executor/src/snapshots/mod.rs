@@ -3,7 +3,7 @@
 //! * `upload` – a partition at a version becomes a manifest and data files in the store
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `source` – data files of a store, for an installation
-//! * `restore` – the installation of a partition whose rows are not on this disk
+//! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
 mod journal;
 mod read;
@@ -11,10 +11,11 @@ mod replay;
 mod restore;
 mod source;
 mod stored;
+mod turns;
 mod upload;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     path::PathBuf,
     sync::Arc,
 };
@@ -25,7 +26,7 @@ use ancho_common::{
     snapshot::{SnapshotLocation, SnapshotStore, StoredObject},
 };
 use ancho_proto::v1 as proto;
-use cayenne::InstallLimit;
+use cayenne::{InstallLimit, InstallOptions};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -33,15 +34,14 @@ pub(crate) use self::{
     journal::Journal,
     restore::{Restore, Wanted, newest_version},
 };
+use self::{source::StoredFiles, turns::Turns};
+use crate::{copy::Throttle, options::RestoreLimits};
 
 /// Partitions that are uploaded at a time.
 const UPLOADS: usize = 2;
-/// Partitions that are restored at a time.
-const RESTORES: usize = 4;
+
 /// Partitions of snapshots that are read at a time.
 const READS: usize = 4;
-/// Memory that all restores and reads share, in bytes.
-const RESTORE_MEMORY: u64 = 128 << 20;
 
 /// What uploads and restores of an executor share.
 #[derive(Debug)]
@@ -49,7 +49,10 @@ pub(crate) struct Snapshots {
     /// Opened stores, by what was said of them.
     stores: Mutex<HashMap<String, SnapshotStore>>,
     uploads: Semaphore,
-    restores: Arc<Semaphore>,
+    turns: Turns,
+    throttle: Arc<Throttle>,
+    /// Keys of manifests that could not be restored.
+    damaged: Mutex<HashSet<String>>,
     reads: Arc<Semaphore>,
     /// Where partitions are that statements read.
     scratch: PathBuf,
@@ -60,17 +63,42 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     /// Partitions that statements read go below `scratch`; what is left there is removed.
-    pub(crate) fn new(scratch: PathBuf) -> Self {
+    pub(crate) fn new(scratch: PathBuf, limits: RestoreLimits, throttle: Arc<Throttle>) -> Self {
         read::fresh(&scratch);
         Self {
             reads: Arc::new(Semaphore::new(READS)),
             scratch,
             stores: Mutex::default(),
             uploads: Semaphore::new(UPLOADS),
-            restores: Arc::new(Semaphore::new(RESTORES)),
-            memory: InstallLimit::bytes(RESTORE_MEMORY),
+            turns: Turns::new(limits.partitions),
+            throttle,
+            damaged: Mutex::default(),
+            memory: InstallLimit::bytes(limits.memory_bytes),
             running: Mutex::default(),
         }
+    }
+
+    /// A query waits for these partitions.
+    pub(crate) fn demand(&self, partitions: &[PartitionId]) {
+        self.turns.demand(partitions);
+    }
+
+    /// A manifest whose files an upload may count on: not one that could not be restored.
+    fn trusted(&self, manifest: Option<&proto::StoredObject>) -> Option<StoredObject> {
+        manifest.filter(|manifest| !self.damaged.lock().contains(&manifest.key)).map(Into::into)
+    }
+
+    fn install_options(&self) -> InstallOptions {
+        InstallOptions { limit: Some(self.memory.clone()), ..InstallOptions::default() }
+    }
+
+    /// The data files in a folder of a store.
+    fn files(&self, location: &str, folder: &str) -> Result<Arc<StoredFiles>> {
+        Ok(Arc::new(StoredFiles {
+            store: self.store(location)?,
+            folder: folder.to_owned(),
+            throttle: Arc::clone(&self.throttle),
+        }))
     }
 
     /// The store that a JSON text names.
@@ -84,12 +112,4 @@ impl Snapshots {
         self.stores.lock().insert(location.to_owned(), store.clone());
         Ok(store)
     }
-}
-
-fn message_of(object: StoredObject) -> proto::StoredObject {
-    proto::StoredObject { key: object.key, bytes: object.bytes, sha256: object.sha256 }
-}
-
-fn stored_object(message: &proto::StoredObject) -> StoredObject {
-    StoredObject { key: message.key.clone(), bytes: message.bytes, sha256: message.sha256.clone() }
 }

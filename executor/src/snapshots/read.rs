@@ -13,7 +13,7 @@ use ancho_common::{
     plan::host::StoredScan,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use cayenne::{InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
+use cayenne::{Partition, PartitionManifest, PartitionOptions, ScanRequest};
 use datafusion::{
     error::DataFusionError,
     execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},
@@ -22,7 +22,7 @@ use futures::{Stream, StreamExt};
 use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
-use super::{source::StoredFiles, stored::check_part};
+use super::{source::from_store, stored::check_part};
 use crate::host::{PartitionHost, failure, from_storage};
 
 impl PartitionHost {
@@ -34,18 +34,17 @@ impl PartitionHost {
     ) -> Result<SendableRecordBatchStream> {
         let snapshots = self.snapshots();
         let permit = Arc::clone(&snapshots.reads).acquire_owned().await.map_err(|e| Error::internal(e.to_string()))?;
-        let store = snapshots.store(&request.location)?;
-        let bytes = store.read_checked(&request.part.manifest).await?;
+        let source = snapshots.files(&request.location, &request.folder)?;
+        let bytes = source.store.read_checked(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
         check_part(&request, &manifest)?;
-        let install = InstallOptions { limit: Some(snapshots.memory.clone()), ..InstallOptions::default() };
-        let source = Arc::new(StoredFiles { store, folder: request.folder.clone() });
+        let install = snapshots.install_options();
         let mut copy =
             Scratch { dir: snapshots.scratch.join(Uuid::new_v4().to_string()), partition: None, _permit: permit };
         let doing = format!("reading a snapshot of table {}", request.table);
         let options: PartitionOptions = self.partition_options().clone();
         let installed = Partition::install(&copy.dir, &manifest, source, options, &install).await;
-        let partition = installed.map_err(|e| from_storage(&doing, e))?;
+        let partition = installed.map_err(|e| from_store(&doing, e))?;
         copy.partition = Some(partition.clone());
         let pin = partition.pin(None).map_err(|e| from_storage(&doing, e))?;
         let scan = ScanRequest { projection: Some(request.projection.clone()), streams: 1, ..ScanRequest::default() };

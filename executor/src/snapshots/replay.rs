@@ -5,11 +5,8 @@ use ancho_common::error::{Error, Result};
 use ancho_proto::v1 as proto;
 use cayenne::{InstallOptions, Partition, StagedManifest};
 
-use super::{source::StoredFiles, stored_object};
-use crate::{
-    host::{alter, from_storage},
-    ingest::write_id,
-};
+use super::source::{StoredFiles, from_store};
+use crate::{host::alter, ingest::write_id};
 
 pub(super) async fn replay(
     partition: &Partition,
@@ -19,9 +16,9 @@ pub(super) async fn replay(
 ) -> Result<()> {
     for entry in entries {
         let (write, version) = (write_id(&entry.write_id)?, partition.version() + 1);
-        let failed = |e| from_storage(&format!("replaying version {version}"), e);
+        let failed = |e| from_store(&format!("replaying version {version}"), e);
         if let Some(object) = &entry.manifest {
-            let json = source.store.read_checked(&stored_object(object)).await?;
+            let json = source.store.read_checked(&object.into()).await?;
             let manifest = StagedManifest::decode(&json).map_err(failed)?;
             partition.stage_copy(&manifest, Arc::clone(source) as _, options).await.map_err(failed)?;
         } else {

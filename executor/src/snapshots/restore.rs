@@ -1,12 +1,18 @@
 //! A partition whose rows are not on this disk is installed from the store, beside everything else that the executor does. It
 //! is tried again until it is there, or until another snapshot or nobody is wanted here.
-use std::{path::PathBuf, sync::Arc, time::Duration};
-
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::PartitionId,
+    snapshot::{StoredObject, policy::OnFailure},
 };
 use ancho_proto::v1 as proto;
 use cayenne::{InstallOptions, InstallProgress, Partition, PartitionManifest, PartitionOptions};
@@ -14,23 +20,20 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use super::{Snapshots, source::StoredFiles, stored_object};
-use crate::host::from_storage;
+use super::{Snapshots, replay::replay, source::from_store};
+use crate::metric;
 
 /// The first pause after a failure; it doubles.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// How often it is told how far it is.
+const TELL_EVERY: Duration = Duration::from_secs(1);
 
 /// A restore that is under way. Dropping it ends it; what is on the disk by then is used by the next.
 #[derive(Debug)]
 pub(crate) struct Restore {
-    /// Of this.
-    snapshot: proto::PartitionSnapshot,
-    /// Between two attempts.
-    pausing: Arc<AtomicBool>,
-    progress: Arc<InstallProgress>,
-    failure: Arc<Mutex<Option<Error>>>,
+    job: Arc<Job>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -47,100 +50,175 @@ pub(crate) struct Wanted {
     pub(crate) options: PartitionOptions,
 }
 
+#[derive(Debug)]
+struct Job {
+    wanted: Wanted,
+    /// Between two attempts.
+    pausing: AtomicBool,
+    progress: Arc<InstallProgress>,
+    failure: Mutex<Option<Error>>,
+}
+
 impl Restore {
-    /// Begins one. `done` is called with the open partition.
+    /// Begins one. `tell` is called from time to time with what keeps it from being served, `done` with the open partition.
     pub(crate) fn begin<F>(
         snapshots: &Arc<Snapshots>,
         wanted: Wanted,
+        tell: impl Fn(Error) + Send + 'static,
         done: impl FnOnce(Partition) -> F + Send + 'static,
     ) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (progress, failure) = (Arc::<InstallProgress>::default(), Arc::<Mutex<Option<Error>>>::default());
-        let (snapshot, pausing) = (wanted.snapshot.clone(), Arc::<AtomicBool>::default());
-        let pauses = Arc::clone(&pausing);
-        let (snapshots, follow, note) = (Arc::clone(snapshots), Arc::clone(&progress), Arc::clone(&failure));
+        let job = Arc::new(Job {
+            wanted,
+            pausing: AtomicBool::new(false),
+            progress: Arc::default(),
+            failure: Mutex::default(),
+        });
+        let (snapshots, own) = (Arc::clone(snapshots), Arc::clone(&job));
         let task = async move {
-            let mut pause = FIRST_PAUSE;
-            let partition = loop {
-                match install(&snapshots, &wanted, &follow).await {
-                    Ok(partition) => break partition,
-                    Err(error) => {
-                        warn!(place = %wanted.place, %error, "a partition could not be restored yet");
-                        *note.lock() = Some(error);
-                    }
+            let mut work = Box::pin(own.run(&snapshots));
+            loop {
+                match tokio::time::timeout(TELL_EVERY, &mut work).await {
+                    Ok(partition) => return done(partition).await,
+                    Err(_) => tell(own.hindrance()),
                 }
-                pauses.store(true, Ordering::SeqCst);
-                tokio::time::sleep(pause).await;
-                pauses.store(false, Ordering::SeqCst);
-                pause = (pause * 2).min(LONGEST_PAUSE);
-            };
-            info!(
-                place = %wanted.place, version = wanted.snapshot.version, bytes = follow.total_bytes(),
-                "restored a partition from a snapshot"
-            );
-            done(partition).await;
+            }
         };
-        Self { snapshot, pausing, progress, failure, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
+        Self { job, _task: AbortOnDropHandle::new(tokio::spawn(task)) }
     }
 
     /// Whether it is of this manifest.
     pub(crate) fn is_of(&self, snapshot: &proto::PartitionSnapshot) -> bool {
-        self.snapshot == *snapshot
+        self.job.wanted.snapshot == *snapshot
     }
 
     /// Whether it has failed, and waits for its next attempt.
     pub(crate) fn is_pausing(&self) -> bool {
-        self.pausing.load(Ordering::SeqCst)
+        self.job.pausing.load(Ordering::SeqCst)
     }
 
     /// Why the partition cannot be served yet.
-    pub(crate) fn hindrance(&self, place: &str) -> Error {
-        let (done, total) = (self.progress.done_bytes(), self.progress.total_bytes());
-        match &*self.failure.lock() {
-            None => Error::unavailable(format!(
-                "{place} is being restored from a snapshot ({} of {} MiB)",
-                done >> 20,
-                total.div_ceil(1 << 20)
-            )),
-            Some(error) => Error::unavailable(format!(
+    pub(crate) fn hindrance(&self) -> Error {
+        self.job.hindrance()
+    }
+}
+
+impl Job {
+    /// `Corrupt` tells the schedulers not to count on it: a dataset is loaded from its source then. It goes on all the same, since
+    /// somebody may mend the store.
+    fn hindrance(&self) -> Error {
+        let Wanted { place, snapshot, .. } = &self.wanted;
+        let Some(error) = self.failure.lock().clone() else {
+            return Error::unavailable(match self.progress.total_bytes() {
+                0 => format!("{place} waits to be restored from a snapshot"),
+                total => format!(
+                    "{place} is being restored from a snapshot ({} of {} MiB)",
+                    self.progress.done_bytes() >> 20,
+                    total.div_ceil(1 << 20)
+                ),
+            });
+        };
+        match (OnFailure::of(&snapshot.on_failure), error.kind) {
+            (OnFailure::Warn, _) | (OnFailure::Fallback, ErrorKind::Corrupt) => {
+                Error::corrupt(format!("{place} is lost: no snapshot of it can be used: {}", error.message))
+            }
+            _ => Error::unavailable(format!(
                 "{place}: restoring it from a snapshot failed and is tried again: {}",
                 error.message
             )),
         }
+    }
+
+    async fn run(&self, snapshots: &Snapshots) -> Partition {
+        let mut pause = FIRST_PAUSE;
+        loop {
+            match self.attempt(snapshots).await {
+                Ok(partition) => return partition,
+                Err(error) => *self.failure.lock() = Some(error),
+            }
+            self.pausing.store(true, Ordering::SeqCst);
+            tokio::time::sleep(pause).await;
+            self.pausing.store(false, Ordering::SeqCst);
+            pause = (pause * 2).min(LONGEST_PAUSE);
+        }
+    }
+
+    /// From the newest manifest, and while they turn out to be damaged from the fallbacks.
+    async fn attempt(&self, snapshots: &Snapshots) -> Result<Partition> {
+        let Wanted { partition, place, snapshot, .. } = &self.wanted;
+        let _turn = snapshots.turns.ask(*partition).await;
+        let mut damage = None;
+        for start in std::iter::once(snapshot).chain(&snapshot.fallbacks) {
+            let object = StoredObject::from(
+                start.manifest.as_ref().ok_or_else(|| Error::internal("a snapshot without a manifest"))?,
+            );
+            let (manifest, on_failure, begun) = (&object.key, &snapshot.on_failure, Instant::now());
+            let error = match self.install(snapshots, start, &object).await {
+                Ok(restored) => {
+                    let (rows, ms) = (restored.summary().rows, begun.elapsed().as_millis());
+                    info!(
+                        place,
+                        manifest,
+                        replayed = start.journal.len(),
+                        rows,
+                        ms,
+                        "restored a partition from a snapshot"
+                    );
+                    metrics::counter!(metric::RESTORES, "outcome" => if damage.is_none() { "newest" } else { "fallback" }).increment(1);
+                    return Ok(restored);
+                }
+                Err(error) => error,
+            };
+            warn!(place, manifest, on_failure, %error, "a partition could not be restored from a snapshot");
+            metrics::counter!(metric::RESTORES, "outcome" => "failed").increment(1);
+            if error.kind != ErrorKind::Corrupt {
+                return Err(error);
+            }
+            snapshots.damaged.lock().insert(object.key);
+            damage.get_or_insert(error);
+        }
+        Err(damage.unwrap_or_else(|| Error::internal("no manifest was tried")))
+    }
+
+    async fn install(
+        &self,
+        snapshots: &Snapshots,
+        start: &proto::PartitionSnapshot,
+        object: &StoredObject,
+    ) -> Result<Partition> {
+        let Wanted { partition, snapshot, dir, aside, options, .. } = &self.wanted;
+        let failed = |e| from_store("restoring a partition", e);
+        let source = snapshots.files(&start.location, &start.folder)?;
+        let manifest = PartitionManifest::decode(&source.store.read_checked(object).await?).map_err(failed)?;
+        if (manifest.partition_id, manifest.version) != (partition.0, start.version) {
+            return Err(Error::corrupt(format!(
+                "{} is of partition id {} at version {}, not at version {}",
+                object.key, manifest.partition_id, manifest.version, start.version
+            )));
+        }
+        let install = InstallOptions { progress: Arc::clone(&self.progress), ..snapshots.install_options() };
+        cayenne::set_metastore_aside(dir, aside).map_err(failed)?;
+        let installed = Partition::install(dir, &manifest, source, options.clone(), &install).await.map_err(failed)?;
+        let journal = snapshots.files(&snapshot.location, &snapshot.folder)?;
+        let replayed = replay(&installed, &start.journal, &journal, &snapshots.install_options()).await;
+        let rows = installed.summary().rows;
+        let error = match (replayed, start.rows.filter(|committed| *committed != rows)) {
+            (Ok(()), None) => return Ok(installed),
+            (Ok(()), Some(committed)) => {
+                Error::corrupt(format!("{} leads to {rows} rows instead of {committed}", object.key))
+            }
+            (Err(error), _) => error,
+        };
+        // It must not be taken for the partition.
+        let _ = tokio::task::spawn_blocking(move || installed.close()).await;
+        cayenne::set_metastore_aside(dir, aside).map_err(failed)?;
+        Err(error)
     }
 }
 
 /// The version that a restore ends at.
 pub(crate) fn newest_version(snapshot: &proto::PartitionSnapshot) -> u64 {
     snapshot.version + snapshot.journal.len() as u64
-}
-
-async fn install(snapshots: &Snapshots, wanted: &Wanted, progress: &Arc<InstallProgress>) -> Result<Partition> {
-    let Wanted { partition, place, snapshot, dir, aside, options } = wanted;
-    let _one = snapshots.restores.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
-    let store = snapshots.store(&snapshot.location)?;
-    let object = snapshot.manifest.as_ref().ok_or_else(|| Error::internal("a snapshot without a manifest"))?;
-    let bytes = store.read_checked(&stored_object(object)).await?;
-    let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
-    if (manifest.partition_id, manifest.version) != (partition.0, snapshot.version) {
-        return Err(Error::corrupt(format!(
-            "{place}: {} is of partition id {} at version {}, not at version {}",
-            object.key, manifest.partition_id, manifest.version, snapshot.version
-        )));
-    }
-    let install = InstallOptions {
-        limit: Some(snapshots.memory.clone()),
-        progress: Arc::clone(progress),
-        ..InstallOptions::default()
-    };
-    let source = Arc::new(StoredFiles { store, folder: snapshot.folder.clone() });
-    let failed = |e| from_storage("restoring a partition", e);
-    cayenne::set_metastore_aside(dir, aside).map_err(failed)?;
-    let installed = Partition::install(dir, &manifest, Arc::clone(&source) as _, options.clone(), &install)
-        .await
-        .map_err(failed)?;
-    super::replay::replay(&installed, &snapshot.journal, &source, &install).await?;
-    Ok(installed)
 }

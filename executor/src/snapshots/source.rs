@@ -1,5 +1,5 @@
 //! Data files of a store, for an installation.
-use std::{io, ops::Range};
+use std::{io, ops::Range, sync::Arc};
 
 use ancho_common::{
     error::{Error, ErrorKind},
@@ -9,12 +9,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile};
 
+use crate::{copy::Throttle, host::from_storage, metric};
+
 /// The data files of a table's snapshots.
 #[derive(Debug)]
 pub(super) struct StoredFiles {
     pub(super) store: SnapshotStore,
     /// The folder of the table's snapshots.
     pub(super) folder: String,
+    pub(super) throttle: Arc<Throttle>,
 }
 
 #[async_trait]
@@ -23,10 +26,37 @@ impl FileSource for StoredFiles {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let read = self.store.read_range(&names::file(&self.folder, file.id), range).await;
-        read.map_err(|error: Error| match error.kind {
-            ErrorKind::NotFound => io::Error::new(io::ErrorKind::NotFound, error.message),
+        self.throttle.take(range.end - range.start).await;
+        let key = names::file(&self.folder, file.id);
+        let error = match self.store.read_range(&key, range).await {
+            Ok(bytes) => {
+                metrics::counter!(metric::RESTORED_BYTES).increment(bytes.len() as u64);
+                return Ok(bytes);
+            }
+            Err(error) => error,
+        };
+        if error.kind == ErrorKind::NotFound {
+            return Err(io::Error::new(io::ErrorKind::NotFound, error.message));
+        }
+        // Each store has words of its own for a range beyond the end.
+        Err(match self.store.look(&key).await {
+            Ok(Some(found)) if found.bytes < file.bytes => {
+                io::Error::new(io::ErrorKind::UnexpectedEof, format!("it has {} of {} bytes", found.bytes, file.bytes))
+            }
             _ => io::Error::other(error.message),
         })
     }
+}
+
+/// What a failed installation from a store means. What a peer lacks may be there the next time; what is missing or cut short in a
+/// store is damage, and so is a write of a journal that does not fit the files before it.
+pub(super) fn from_store(doing: &str, error: cayenne::Error) -> Error {
+    let damaged = match &error {
+        cayenne::Error::CopyFailed { source, .. } => {
+            matches!(source.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+        }
+        other => matches!(other, cayenne::Error::WriteConflict { .. }),
+    };
+    let error = from_storage(doing, error);
+    if damaged { Error::corrupt(error.message) } else { error }
 }

@@ -14,7 +14,6 @@ use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
-use super::stored_object;
 use crate::host::{PartitionHost, from_storage};
 
 /// Files of a partition that are on their way at a time.
@@ -39,8 +38,8 @@ impl PartitionHost {
         let pin = self.pin(&wanted).await?;
         let _one = self.snapshots().uploads.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
         let manifest = pin.export().await.map_err(|e| from_storage("exporting a partition", e))?;
-        let there = match &request.former_manifest {
-            Some(former) => files_of(&store, &stored_object(former)).await,
+        let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {
+            Some(former) => files_of(&store, &former).await,
             None => BTreeSet::new(),
         };
         let dir = self.partition_dir(partition);
@@ -58,7 +57,7 @@ impl PartitionHost {
             files: manifest.files.iter().map(|file| file.id.to_string()).collect(),
             uploaded_files: uploaded_files + 1,
             uploaded_bytes: data_bytes + object.bytes,
-            manifest: Some(super::message_of(object)),
+            manifest: Some((&object).into()),
         })
     }
 }

@@ -138,7 +138,7 @@ impl ClusterBuilder {
                     local_files: vec![dir.join("files")],
                     transaction_idle: self.transaction_idle,
                     streams: Some(self.streams),
-                    memory_bytes: None,
+                    ..SchedulerOptions::new(dir)
                 })
             })
             .collect()

@@ -238,7 +238,7 @@ pub struct Hindrance {
     /// Epoch of the assignment that could not be carried out.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// For people, at most 300 bytes.
+    /// For people, at most 400 bytes.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
 }
@@ -369,6 +369,15 @@ pub struct PartitionSnapshot {
     /// What made each version after that one. Left out for an executor that serves the partition.
     #[prost(message, repeated, tag = "5")]
     pub journal: ::prost::alloc::vec::Vec<JournalEntry>,
+    /// Other places to begin at if this one cannot be used, the best first. Their entries are in this one's location and folder.
+    #[prost(message, repeated, tag = "7")]
+    pub fallbacks: ::prost::alloc::vec::Vec<PartitionSnapshot>,
+    /// Rows that the partition has in the end; said of fallbacks only.
+    #[prost(uint64, optional, tag = "8")]
+    pub rows: ::core::option::Option<u64>,
+    /// The table's `snapshots_bootstrap_on_failure_behavior`.
+    #[prost(string, tag = "9")]
+    pub on_failure: ::prost::alloc::string::String,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1100,6 +1109,15 @@ pub mod scheduler_server {
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DemandRequest {
+    #[prost(uint64, repeated, tag = "1")]
+    pub partition_ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DemandReply {}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StageRequest {
     #[prost(oneof = "stage_request::Body", tags = "1, 2, 3")]
     pub body: ::core::option::Option<stage_request::Body>,
@@ -1779,6 +1797,25 @@ pub mod executor_client {
                 .insert(GrpcMethod::new("ancho.v1.Executor", "UploadSnapshot"));
             self.inner.unary(req, path, codec).await
         }
+        /// A query waits for these partitions: they are restored before others.
+        pub async fn demand(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/ancho.v1.Executor/Demand");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Demand"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1848,6 +1885,11 @@ pub mod executor_server {
             tonic::Response<super::UploadSnapshotReply>,
             tonic::Status,
         >;
+        /// A query waits for these partitions: they are restored before others.
+        async fn demand(
+            &self,
+            request: tonic::Request<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandReply>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct ExecutorServer<T> {
@@ -2348,6 +2390,49 @@ pub mod executor_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UploadSnapshotSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/ancho.v1.Executor/Demand" => {
+                    #[allow(non_camel_case_types)]
+                    struct DemandSvc<T: Executor>(pub Arc<T>);
+                    impl<T: Executor> tonic::server::UnaryService<super::DemandRequest>
+                    for DemandSvc<T> {
+                        type Response = super::DemandReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DemandRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Executor>::demand(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DemandSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

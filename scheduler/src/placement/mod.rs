@@ -39,13 +39,15 @@ use crate::state::{ClusterState, Command, Liveness, NewPartition, Partition, Pla
 pub struct PlacementPolicy {
     /// Most partitions that one plan places or moves; the next round goes on.
     pub max_placements: usize,
+    /// Executors whose bytes differ by no more than so many per cent of the average count as even.
+    pub tolerance: u8,
     /// Executors that have been down for so long that others may take over what can be restored.
     pub given_up: BTreeSet<ExecutorId>,
 }
 
 impl Default for PlacementPolicy {
     fn default() -> Self {
-        Self { max_placements: 10_000, given_up: BTreeSet::new() }
+        Self { max_placements: 10_000, tolerance: 5, given_up: BTreeSet::new() }
     }
 }
 
@@ -201,6 +203,18 @@ fn is_homeless(state: &ClusterState, table: &Table, partition: &Partition, polic
     let given_up = |owner: &ExecutorId| policy.given_up.contains(owner);
     partition.owners.iter().all(away)
         && (partition.version == 0 || partition.owners.iter().all(given_up) && state.is_restorable(table, partition))
+}
+
+/// Whether nobody will serve a partition again by waiting: each owner says that it is damaged, or is given up while the store
+/// cannot stand in for it.
+#[must_use]
+pub fn is_lost(state: &ClusterState, table: &Table, partition: &Partition, given_up: &BTreeSet<ExecutorId>) -> bool {
+    let hopeless = |owner: &ExecutorId| {
+        state.reports_damage(owner, partition) || (given_up.contains(owner) && !state.is_restorable(table, partition))
+    };
+    partition.version > 0
+        && partition.owners.iter().all(hopeless)
+        && !partition.eligible.iter().any(|id| is_live(state, id))
 }
 
 fn is_live(state: &ClusterState, executor: &ExecutorId) -> bool {

@@ -20,8 +20,6 @@ use crate::state::{ClusterState, Command, NewMove, Relieves};
 
 /// An executor has too little if it has less than this part of what all have on average.
 const TOO_LITTLE: u64 = 4;
-/// A difference of this part of the average is not worth a move.
-const TOLERANCE: u64 = 20;
 
 /// A partition that should move.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,7 +120,7 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     }
     scales.empty_those_that_leave(&mut units);
     // Each round takes something off an uneven family, or leaves them and takes something off uneven executors: it ends.
-    while scales.even_families(&mut units) | scales.even_executors(&mut units) {}
+    while scales.even_families(&mut units, policy.tolerance) | scales.even_executors(&mut units, policy.tolerance) {}
     let mut moves: Vec<PlannedMove> = before
         .iter()
         .zip(&units)
@@ -216,12 +214,12 @@ impl<'a> Scales<'a> {
     }
 
     /// Makes each family even. Answers whether anything was moved.
-    fn even_families(&mut self, units: &mut [Unit]) -> bool {
+    fn even_families(&mut self, units: &mut [Unit], tolerance: u8) -> bool {
         let families: Vec<Family> = self.families.keys().cloned().collect();
         let mut moved = false;
         for family in families {
             while let Some(weights) = self.families.get(&family) {
-                let step = Gap::all(weights, &self.total).into_iter().find_map(|gap| {
+                let step = Gap::all(weights, &self.total, tolerance).into_iter().find_map(|gap| {
                     let unit = gap.choose(units, |unit| {
                         unit.family == family && unit.owner == gap.from && self.keeps_apart(unit, &gap.to)
                     })?;
@@ -236,10 +234,10 @@ impl<'a> Scales<'a> {
     }
 
     /// Makes executors even over all families, as far as no family suffers. Answers whether anything was moved.
-    fn even_executors(&mut self, units: &mut [Unit]) -> bool {
+    fn even_executors(&mut self, units: &mut [Unit], tolerance: u8) -> bool {
         let mut moved = false;
         loop {
-            let step = Gap::all(&self.total, &self.total).into_iter().find_map(|gap| {
+            let step = Gap::all(&self.total, &self.total, tolerance).into_iter().find_map(|gap| {
                 let fits = |unit: &Unit| {
                     let (has, gets) = (self.of_family(&unit.family, &gap.from), self.of_family(&unit.family, &gap.to));
                     unit.owner == gap.from && self.keeps_apart(unit, &gap.to) && has.saturating_sub(gets) >= unit.weight
@@ -266,7 +264,7 @@ struct Gap {
 
 impl Gap {
     /// Those that are worth a move, the widest first. Among equals the total decides, then the id.
-    fn all(weights: &BTreeMap<ExecutorId, u64>, total: &BTreeMap<ExecutorId, u64>) -> Vec<Self> {
+    fn all(weights: &BTreeMap<ExecutorId, u64>, total: &BTreeMap<ExecutorId, u64>, tolerance: u8) -> Vec<Self> {
         let all = |id: &ExecutorId| total.get(id).copied().unwrap_or_default();
         let Some((to, least)) = weights.iter().min_by_key(|&(id, weight)| (*weight, all(id))) else {
             return Vec::new();
@@ -278,7 +276,7 @@ impl Gap {
                 let room = weight.saturating_sub(average).min(average.saturating_sub(*least));
                 Self { from: from.clone(), to: to.clone(), width: weight - least, room }
             })
-            .filter(|gap| gap.width > 0 && gap.width.saturating_mul(TOLERANCE) > average)
+            .filter(|gap| gap.width > 0 && gap.width.saturating_mul(100) > average.saturating_mul(tolerance.into()))
             .collect();
         gaps.sort_by_key(|gap| Reverse((gap.width, all(&gap.from))));
         gaps

@@ -376,6 +376,7 @@ fn publish(state: &mut ClusterState, table: TableId) {
         table_version: known.version,
         rows: known.rows(),
         bytes: known.bytes(),
+        damaged: false,
         uploaded_bytes: 0,
         published_ms: 0,
         partitions: parts.collect(),

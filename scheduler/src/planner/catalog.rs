@@ -113,12 +113,12 @@ struct TableSchema {
 #[async_trait]
 impl SchemaProvider for TableSchema {
     fn table_names(&self) -> Vec<String> {
-        self.state.listed().map(|t| t.name.table.clone()).collect()
+        self.state.listed().filter(|t| !t.name.is_pinned_copy()).map(|t| t.name.table.clone()).collect()
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
         let name = TableName::public(name);
-        let table = self.state.table(&name);
+        let table = self.state.table(&name).map(|table| self.state.pinned_copy(table).unwrap_or(table));
         if let Some(dataset) = self.state.awaited(&name) {
             return Err(awaited(&name, dataset).into());
         }

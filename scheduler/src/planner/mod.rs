@@ -33,6 +33,7 @@
 pub mod catalog;
 pub mod colocate;
 pub mod copies;
+mod demand;
 pub mod each;
 pub mod gather;
 pub mod grouped_subqueries;

@@ -6,6 +6,7 @@ use ancho_common::{
     exact,
     partition::functions,
     plan::{
+        channels::Channels,
         pace::EndOfTask,
         running::{RunningQueries, RunningQuery},
         session::{WorkerParts, apply_safe_defaults, extend, options_header, runtime_with_s3, s3_header},
@@ -50,6 +51,7 @@ pub struct Sessions {
     partitioners: Partitioners,
     streams: Option<usize>,
     running: RunningQueries,
+    channels: Channels,
 }
 
 /// What may differ between two plans of the same statement.
@@ -101,6 +103,7 @@ impl Sessions {
             partitioners: Partitioners::default(),
             streams,
             running: parts.running.clone(),
+            channels: parts.channels.clone(),
         })
     }
 
@@ -178,6 +181,7 @@ impl Sessions {
         let config = session.config_mut();
         config.options_mut().execution.target_partitions = streams;
         config.set_extension(Arc::new(Topology {
+            channels: self.channels.clone(),
             state: Arc::clone(state),
             streams: streams.max(2),
             partitioners: self.partitioners.clone(),

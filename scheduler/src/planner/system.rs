@@ -177,6 +177,7 @@ fn moves(state: &ClusterState) -> Result<RecordBatch> {
         ("rows", number(&|p| p.rows)),
         ("bytes", number(&|p| p.bytes)),
         ("since", Arc::new(TimestampMillisecondArray::from_iter_values(since).with_timezone("UTC"))),
+        ("copied_bytes", Arc::new(UInt64Array::from_iter_values(all.iter().map(|(.., moving)| moving.copied_bytes)))),
     ])
 }
 

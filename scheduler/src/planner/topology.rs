@@ -5,13 +5,14 @@ use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
     plan::{
+        channels::Channels,
         host::ScanPartition,
         scan::{PlacedPartition, Slot},
         session::plan_key,
     },
 };
 
-use super::partitioners::Partitioners;
+use super::{demand::demand, partitioners::Partitioners};
 use crate::{
     placement::readers::{ReadPreference, readers},
     sessions::unserved,
@@ -35,6 +36,8 @@ pub struct Topology {
     pub preference: ReadPreference,
     /// What the transaction that plans has staged, by partition; nothing outside of one.
     pub staged: Arc<StagedWrites>,
+    /// To the executors.
+    pub channels: Channels,
 }
 
 /// The staged write in each partition that a transaction has changed.
@@ -57,7 +60,9 @@ impl Topology {
             self.place_at(table, partition, owner.ok_or_else(|| unserved(&self.state, table, partition))?)
         };
         // An empty partition needs no owner: it has no rows to read.
-        partitions.iter().filter(|p| p.version > 0 || self.staged.contains_key(&p.id)).map(place).collect()
+        let placed: Result<_> =
+            partitions.iter().filter(|p| p.version > 0 || self.staged.contains_key(&p.id)).map(place).collect();
+        placed.inspect_err(|_| demand(&self.channels, &self.state, partitions))
     }
 
     fn place_at(&self, table: &Table, partition: &Partition, owner: &Executor) -> Result<PlacedPartition> {

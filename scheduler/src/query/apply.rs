@@ -15,7 +15,9 @@ use datafusion::{
 };
 use serde_json::{Value, json};
 
-use super::{alter, appended, assigner::propose, attempt::Attempt, ddl, engine::QueryEngine, source, write::WriteKind};
+use super::{
+    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, source, write::WriteKind,
+};
 use crate::{
     frontend::caller::Caller,
     state::{ClusterState, Command, Dataset, NewTable, Table, TableName, fixed_difference},
@@ -87,27 +89,42 @@ impl<'a> Applier<'a> {
                 propose(self.engine.node(), Command::SetSnapshotLocation { location: location.clone() }).await?;
             }
         }
+        for warning in &spec.warnings {
+            tracing::warn!("{warning}");
+        }
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
-            changes.push(self.dataset(dataset).await.unwrap_or_else(|error| failed(dataset, &error)));
+            let applied = self.dataset(dataset, false).await;
+            datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
+            changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
         }
-        Ok(json!({ "changes": changes }))
+        Ok(json!({ "changes": changes, "warnings": spec.warnings }))
     }
 
-    async fn dataset(&self, spec: &DatasetSpec) -> Result<Value> {
+    /// Brings a dataset in line with its declaration; with `refresh`, its rows are loaded also if that has not changed.
+    pub(super) async fn dataset(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
         if spec.source.is_published() {
-            return self.mirror(spec).await;
+            return self.mirror(spec, false).await;
+        }
+        if let Some(done) = Box::pin(self.bootstrap(spec)).await? {
+            return Ok(done);
         }
         let name = TableName::public(&spec.name);
-        let source_schema =
-            self.engine.attempts(|_, attempt| async move { Ok(listing(&attempt, spec).await?.schema()) }).await?;
-        let schema = ddl::dataset_schema(&source_schema, &spec.acceleration.params)?;
+        let schema = self.columns_of(spec).await?;
         let state = self.engine.node().linearizable().await?;
         if spec.appends() {
             appended::check(spec, &schema)?;
         }
         let former = state.table(&name);
-        let change = decide(former, spec, &schema)?;
+        let unserved = |table: &Arc<Table>| self.engine.writer().check_owners(&state, table).is_err();
+        let change = match decide(former, spec, &schema)? {
+            Change::Unchanged if refresh && former.is_some_and(unserved) => Change::Replaced,
+            Change::Unchanged if refresh => Change::Refreshed,
+            change => change,
+        };
+        if let Some(table) = former.filter(|table| change == Change::Replaced && !unserved(table)) {
+            self.keep_last(table, spec).await?;
+        }
         let rows = match (change, former) {
             (Change::Unchanged, Some(table)) => table.rows(),
             (Change::Blocked, Some(table)) => {
@@ -116,7 +133,7 @@ impl<'a> Applier<'a> {
             }
             (Change::Appended, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
-                self.load(spec, table.id).await?
+                self.load(spec, table.id, None).await?
             }
             (Change::Adjusted, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
@@ -124,14 +141,48 @@ impl<'a> Applier<'a> {
             }
             (Change::Refreshed, Some(table)) => {
                 self.adjust(table, spec, None).await?;
-                self.load(spec, table.id).await?
+                self.load(spec, table.id, None).await?
             }
             _ => {
                 let table = table_of(spec, name.clone(), schema, dataset_of(spec))?;
-                self.create(table, former.map(|t| t.id), |id| self.load(spec, id)).await?
+                self.create(table, former.map(|t| t.id), |id| self.load(spec, id, None)).await?
             }
         };
         Ok(done(spec, change.name(), rows))
+    }
+
+    /// The columns that a table gets for the files of a dataset.
+    async fn columns_of(&self, spec: &DatasetSpec) -> Result<SchemaRef> {
+        let source_schema =
+            self.engine.attempts(|_, attempt| async move { Ok(listing(&attempt, spec).await?.schema()) }).await?;
+        ddl::dataset_schema(&source_schema, &spec.acceleration.params)
+    }
+
+    /// A table that has its snapshots made unasked gets a last one before it is replaced.
+    async fn keep_last(&self, table: &Table, spec: &DatasetSpec) -> Result<()> {
+        if table.snapshot_policy()?.automatic.is_none() {
+            return Ok(());
+        }
+        match Box::pin(self.engine.publisher().snapshot(&table.name)).await {
+Err(error) if table.is_reloadable() || spec.acceleration.recreate => {
+tracing::warn!(dataset = spec.name, %error, "a dataset is replaced without a last snapshot");
+Ok(())
+}
+made => made.map(drop).map_err(|e| e.context("it may have rows that its source has not, and is replaced without a last snapshot by `mode: file_create` only")),
+}
+    }
+
+    /// Makes a dataset anew that has lost a partition. All of it: the source may have changed, and a table shows one state of it.
+    pub(super) async fn reload(&self, lost: &Table) -> Result<()> {
+        let spec = &declared(lost)?.spec()?;
+        if spec.source.is_published() {
+            return self.mirror(spec, true).await.map(drop);
+        }
+        if !takes(&lost.schema.0, &*self.columns_of(spec).await?) {
+            return Err(Error::invalid("the columns of the source have changed; apply the dataset again to take them"));
+        }
+        let table = table_of(spec, lost.name.clone(), Arc::clone(&lost.schema.0), dataset_of(spec))?;
+        self.create(table, Some(lost.id), |id| self.load(spec, id, Some(lost))).await.map(drop)
     }
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
@@ -166,7 +217,7 @@ impl<'a> Applier<'a> {
     }
 
     /// Replaces the rows of the table by those of its source, or adds the new ones, in one commit.
-    async fn load(&self, spec: &DatasetSpec, table: TableId) -> Result<u64> {
+    async fn load(&self, spec: &DatasetSpec, table: TableId, lost: Option<&Table>) -> Result<u64> {
         if let Some(rule) = keep_rule(&spec.acceleration.primary_key, spec.table_params().get(TIME_COLUMN)) {
             tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
         }
@@ -181,6 +232,9 @@ impl<'a> Applier<'a> {
                 if spec.appends() && table.load.is_none() {
                     plan = Box::pin(appended::new_rows(&attempt, spec, &table, plan)).await?;
                     kind = WriteKind::Extend(dataset);
+                }
+                if let Some(lost) = lost {
+                    kind = WriteKind::Reload(dataset, lost);
                 }
                 let place = &spec.source.from;
                 let (writer, caller) = (self.engine.writer(), Caller::default());
@@ -235,6 +289,7 @@ pub(super) fn dataset_of(spec: &DatasetSpec) -> Dataset {
         from: spec.source.from.to_string(),
         refresh_mode: spec.acceleration.refresh_mode.clone(),
         refreshed_at_ms: None,
+        loaded_version: 0,
         served: None,
     }
 }

@@ -24,7 +24,7 @@ use super::{
     assigner::propose,
     attempt::{Attempt, bind},
     change::{self, Change, with_typed_parameters},
-    ddl, explain, explained,
+    datasets, ddl, explain, explained,
     load::{Begun, TableLoad, given_up},
     members, optimize,
     recent::{Planned, RecentPlans},
@@ -70,6 +70,8 @@ pub struct QueryEngine {
     within: Option<Arc<Transaction>>,
     /// Folders with local files that statements may read and write.
     local_files: Arc<[PathBuf]>,
+    /// See [`PlacementPolicy::tolerance`](crate::placement::PlacementPolicy::tolerance).
+    pub(super) balance_tolerance: u8,
 }
 
 /// How long statements wait, and how often they say that they go on.
@@ -92,12 +94,24 @@ impl QueryEngine {
         channels: Channels,
         patience: Patience,
         local_files: Arc<[PathBuf]>,
+        balance_tolerance: u8,
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
         let writer = Writer::new(node.clone(), channels);
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
-        Self { node, sessions, writer, publisher, recent, patience, transactions, within: None, local_files }
+        Self {
+            node,
+            sessions,
+            writer,
+            publisher,
+            recent,
+            patience,
+            transactions,
+            within: None,
+            local_files,
+            balance_tolerance,
+        }
     }
 
     /// The same, inside a transaction.
@@ -357,6 +371,10 @@ impl QueryEngine {
             && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
             && one_step
         {
+            if let (Statement::AlterTable(_), Some(table)) = (&statement, written.table) {
+                // The first time its options may have been set, and the upload that they ask for have failed.
+                Box::pin(self.begin_journals(table)).await?;
+            }
             return Ok(written.rows);
         }
         match statement {
@@ -593,6 +611,7 @@ impl QueryEngine {
         let state = self.node.state();
         let mut tables: Vec<TableInfo> = state
             .listed()
+            .filter(|t| !t.name.is_pinned_copy())
             .map(|t| TableInfo {
                 catalog: CATALOG.into(),
                 schema: t.name.schema.clone(),
@@ -633,6 +652,8 @@ impl QueryEngine {
                 Box::pin(Applier::new(self).apply(text)).await?
             }
             "ancho.cluster_status" => status::cluster_status(&self.node).await,
+            "ancho.datasets" => datasets::list(&*self.node.linearizable().await?),
+            "ancho.refresh" => Box::pin(datasets::refresh(self, &body)).await?,
             "ancho.verify" => Box::pin(verify::verify(self, &body)).await?,
             "ancho.snapshots" => Box::pin(snapshots::snapshots(self, &body)).await?,
             "ancho.drain" => members::drain(self, &body, true).await?,

@@ -38,7 +38,7 @@ struct Recover {
     accept_loss: bool,
 }
 
-fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> {
+pub(super) fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> {
     let body = if body.is_empty() { b"{}" } else { body };
     serde_json::from_slice(body).map_err(|e| Error::invalid(format!("{action}: what is asked for cannot be read: {e}")))
 }
@@ -108,7 +108,10 @@ pub(super) async fn rebalance(engine: &QueryEngine, body: &[u8]) -> Result<Value
             state.moves.len()
         )));
     }
-    let plan = moves::rebalance(&state, &PlacementPolicy::default());
+    let plan = moves::rebalance(
+        &state,
+        &PlacementPolicy { tolerance: engine.balance_tolerance, ..PlacementPolicy::default() },
+    );
     let listed: Vec<Value> = plan
         .moves
         .iter()

@@ -10,7 +10,8 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     snapshot::{
-        Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, names,
+        Head, HeadEntry, Served, SnapshotLocation, SnapshotSet, SnapshotStore, names,
+        policy::{OnFailure, SnapshotPolicy},
         reader::{self, Choice},
     },
     spec::DatasetSpec,
@@ -37,18 +38,26 @@ pub(crate) fn mirrored<'a>(engine: &'a QueryEngine, spec: &'a DatasetSpec) -> Bo
 }
 
 async fn mirror(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Value> {
-    Applier::new(engine).mirror(spec).await
+    Applier::new(engine).mirror(spec, false).await
+}
+
+/// What is published of a table.
+struct Published<'a> {
+    location: &'a SnapshotLocation,
+    store: &'a SnapshotStore,
+    folder: &'a str,
+    head: &'a Head,
 }
 
 impl Applier<'_> {
-    /// Brings the table of a dataset to the snapshot that it should show, and says what was done.
+    /// Brings the table of a dataset to the snapshot that it should show, and says what was done. One that is `lost` is made anew.
     ///
     /// # Errors
     /// The store does not answer, or what it has cannot be used; the table has the rows that it had.
-    pub async fn mirror(&self, spec: &DatasetSpec) -> Result<Value> {
-        let name = TableName::public(&spec.name);
+    pub async fn mirror(&self, spec: &DatasetSpec, lost: bool) -> Result<Value> {
+        let name = TableName::of_dataset(&spec.name);
         let location = SnapshotLocation::of(&spec.source).map_err(Error::invalid)?;
-        let (store, folder) = (location.open()?, names::dataset_folder(&name.to_string()));
+        let (store, folder) = (location.open()?, names::dataset_folder(&name.table));
         let state = self.engine().node().linearizable().await?;
         let former = state.table(&name).map(Arc::as_ref);
         let dataset = former.map(declared).transpose()?;
@@ -57,12 +66,16 @@ impl Applier<'_> {
         }
         let head = match head_of(&store, &folder).await {
             // It is tried again by whoever looks for newer snapshots.
-            Err(error) if error.kind == ErrorKind::Unavailable && former.is_none() => {
+            Err(error) if error.kind == ErrorKind::Unavailable && former.is_none() && !name.is_pinned_copy() => {
                 tracing::warn!(table = %name, %error, "what a dataset mirrors cannot be read yet");
                 None
             }
             head => head?,
         };
+        if name.is_pinned_copy() && head.as_ref().is_none_or(|head| head.pinned.is_none()) {
+            propose(self.engine().node(), Command::DropTable { name, if_exists: true }).await?;
+            return Ok(done(spec, "dropped", 0));
+        }
         // What it serves of another place means nothing at this one.
         let served = dataset.filter(|dataset| dataset.from == spec.source.from.to_string());
         let served = served.and_then(|dataset| dataset.served.as_ref());
@@ -74,35 +87,99 @@ impl Applier<'_> {
                 ))),
             };
         };
+        let published = Published { location: &location, store: &store, folder: &folder, head };
+        let Some(table) = former.filter(|_| !lost) else {
+            let rows = self.first_that_loads(spec, &published, entry, former.map(|table| table.id)).await?;
+            return Ok(done(spec, "created", rows));
+        };
         let shown = served.is_some_and(|served| served.id == entry.id);
-        if let (Some(table), Some(dataset)) = (former, dataset)
-            && shown
-            && dataset.definition == spec.definition()
-        {
+        if shown && declared(table)?.definition == spec.definition() {
             return Ok(done(spec, "unchanged", table.rows()));
         }
         let contents = Contents::open(&location, &store, &folder, entry).await?;
         let taken = Dataset { served: Some(Served::of(head, entry)), ..dataset_of(spec) };
         let layout = completed(spec, &contents.set);
-        match former {
-            Some(table) if shown && is_made_for(table, &layout, &contents.schema) => {
-                self.adjust(table, &layout, Some(spec.definition())).await?;
-                Ok(done(spec, "adjusted", table.rows()))
+        if !is_made_for(table, &layout, &contents.schema) {
+            return Ok(done(spec, "replaced", self.make_of(spec, &published, entry, Some(table.id)).await?));
+        }
+        self.adjust(table, &layout, shown.then(|| spec.definition())).await?;
+        if shown {
+            return Ok(done(spec, "adjusted", table.rows()));
+        }
+        let rows = self.load_published(&taken, (table.id, table.version), &contents.rows).await?;
+        tell(&name, entry, rows);
+        Ok(done(spec, "refreshed", rows))
+    }
+
+    /// Gives a new dataset the rows that another cluster has published of it, if it wants that and there are any; otherwise they
+    /// are to come from its source. What this cluster has published itself is of a table that somebody has dropped, and stays away.
+    pub(super) async fn bootstrap(&self, spec: &DatasetSpec) -> Result<Option<Value>> {
+        let policy = policy_of(spec)?;
+        if !policy.bootstraps || spec.acceleration.recreate || spec.acceleration.refresh_mode != "full" {
+            return Ok(None);
+        }
+        let state = self.engine().node().linearizable().await?;
+        let is_new = state.table(&TableName::public(&spec.name)).is_none();
+        let Some(location) = state.snapshots.location_for(&spec.table_params()).filter(|_| is_new) else {
+            return Ok(None);
+        };
+        let restored = async {
+            let (store, folder) = (location.open()?, names::dataset_folder(&spec.name));
+            let Some(head) = head_of(&store, &folder).await?.filter(|head| head.cluster_id != state.cluster_id) else {
+                return Ok(None);
+            };
+            let Choice::Take(entry) = reader::choose(&head, None) else { return Ok(None) };
+            let published = Published { location: &location, store: &store, folder: &folder, head: &head };
+            let rows = self.first_that_loads(spec, &published, entry, None).await?;
+            Ok(Some(done(&DatasetSpec { source: location.as_source(), ..spec.clone() }, "restored", rows)))
+        };
+        restored.await.or_else(|error: Error| {
+            if policy.on_failure == OnFailure::Retry {
+                return Err(error);
             }
-            Some(table) if is_made_for(table, &layout, &contents.schema) => {
-                self.adjust(table, &layout, None).await?;
-                let rows = self.load_published(&taken, (table.id, table.version), &contents.rows).await?;
-                tell(&name, &taken, rows);
-                Ok(done(spec, "refreshed", rows))
-            }
-            _ => {
-                let table = table_of(&layout, name.clone(), Arc::clone(&contents.schema), taken.clone())?;
-                let load = |id| self.load_published(&taken, (id, 0), &contents.rows);
-                let rows = self.create(table, former.map(|table| table.id), load).await?;
-                tell(&name, &taken, rows);
-                Ok(done(spec, if former.is_some() { "replaced" } else { "created" }, rows))
+            tracing::warn!(dataset = spec.name, %error, "no snapshot could be restored; the source is read");
+            Ok(None)
+        })
+    }
+
+    /// Makes a table that has no rows to show of a snapshot, or of an older one if that is damaged and the dataset falls back.
+    async fn first_that_loads(
+        &self,
+        spec: &DatasetSpec,
+        published: &Published<'_>,
+        wanted: &HeadEntry,
+        former: Option<TableId>,
+    ) -> Result<u64> {
+        let falls_back = policy_of(spec)?.on_failure == OnFailure::Fallback;
+        let mut failure = None;
+        for entry in published.head.back_from(wanted.id) {
+            match Box::pin(self.make_of(spec, published, entry, former)).await {
+                Err(error) if error.kind == ErrorKind::Corrupt && falls_back => {
+                    tracing::warn!(dataset = spec.name, snapshot = %entry.id, %error, "a snapshot cannot be used; falling back");
+                    failure.get_or_insert(error);
+                }
+                made => return made,
             }
         }
+        Err(failure.unwrap_or_else(|| published.head.unknown(wanted.id)))
+    }
+
+    /// Makes the table anew, with the rows of a snapshot.
+    async fn make_of(
+        &self,
+        spec: &DatasetSpec,
+        published: &Published<'_>,
+        entry: &HeadEntry,
+        former: Option<TableId>,
+    ) -> Result<u64> {
+        let contents = Contents::open(published.location, published.store, published.folder, entry).await?;
+        let (name, mirrors) = (TableName::of_dataset(&spec.name), spec.source.is_published());
+        let taken = Dataset { served: mirrors.then(|| Served::of(published.head, entry)), ..dataset_of(spec) };
+        let layout = if mirrors { completed(spec, &contents.set) } else { spec.clone() };
+        let table = table_of(&layout, name.clone(), Arc::clone(&contents.schema), taken.clone())?;
+        let rows = self.create(table, former, |id| self.load_published(&taken, (id, 0), &contents.rows)).await?;
+        tell(&name, entry, rows);
+        Ok(rows)
     }
 
     /// Declares a dataset that nothing is published of.
@@ -173,9 +250,13 @@ fn completed(spec: &DatasetSpec, set: &SnapshotSet) -> DatasetSpec {
     completed
 }
 
-fn tell(name: &TableName, taken: &Dataset, rows: u64) {
-    let snapshot = taken.served.as_ref().map(|served| served.id);
-    tracing::info!(table = %name, ?snapshot, rows, from = %taken.from, "a published snapshot is served");
+fn policy_of(spec: &DatasetSpec) -> Result<SnapshotPolicy> {
+    SnapshotPolicy::of(&spec.acceleration.snapshots, true)
+        .map_err(|(option, problem)| Error::invalid(format!("{option}: {problem}")))
+}
+
+fn tell(name: &TableName, entry: &HeadEntry, rows: u64) {
+    tracing::info!(table = %name, snapshot = %entry.id, rows, "a published snapshot is served");
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@
 //! * [`ddl`] – `CREATE TABLE`, and the names of tables
 //! * [`apply`] – datasets: declared tables that mirror files
 //! * [`mirror`] – datasets that mirror what another cluster publishes
+//! * `datasets` – how they stand, and loads after the first; `pinning`: those that show an older snapshot
 //! * [`source`] – the files of a dataset; [`csv_format`]: how those of text are read
 //! * [`assigner`] – changes of the replicated state, and partitions that a write meets for the first time
 //! * `snapshots` – `ancho snapshot`; `snapshot_sql`: the statements
@@ -41,6 +42,7 @@ pub mod change;
 pub mod computed;
 pub mod copy;
 pub mod csv_format;
+pub(crate) mod datasets;
 pub mod ddl;
 pub mod engine;
 pub mod explain;
@@ -54,6 +56,7 @@ mod merged;
 pub mod mirror;
 pub mod names;
 pub(crate) mod optimize;
+mod pinning;
 mod positions;
 mod precedence;
 pub mod recent;

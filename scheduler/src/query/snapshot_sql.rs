@@ -128,8 +128,12 @@ impl SnapshotStatement {
         let publisher = engine.publisher();
         match self.ask {
             Ask::Create => publisher.snapshot(name).await.map(|made| made.snapshot.rows),
-            Ask::Pin(id) => publisher.pin(name, id).await.map(|head| head.entry(id).map_or(0, |entry| entry.rows)),
-            Ask::Unpin => publisher.unpin(name).await.map(|head| head.newest().map_or(0, |entry| entry.rows)),
+            Ask::Pin(id) => super::pinning::choose(engine, name, Some(id))
+                .await
+                .map(|head| head.entry(id).map_or(0, |entry| entry.rows)),
+            Ask::Unpin => {
+                super::pinning::choose(engine, name, None).await.map(|head| head.newest().map_or(0, |entry| entry.rows))
+            }
             Ask::Restore(id) => Box::pin(restore(engine, name, id, caller)).await,
         }
     }

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::{
     ddl,
     engine::{QueryEngine, existing},
+    pinning,
     snapshot_sql::{restore, snapshot_id},
 };
 use crate::{
@@ -50,8 +51,8 @@ pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
             let made = publisher.snapshot(&name).await?;
             json!({ "new": made.new, "snapshot": described(&made.snapshot) })
         }
-        (false, Some(id), false, None) => chosen(&publisher.pin(&name, snapshot_id(id)?).await?),
-        (false, None, true, None) => chosen(&publisher.unpin(&name).await?),
+        (false, Some(id), false, None) => chosen(&pinning::choose(engine, &name, Some(snapshot_id(id)?)).await?),
+        (false, None, true, None) => chosen(&pinning::choose(engine, &name, None).await?),
         (false, None, false, Some(id)) => {
             let rows = restore(engine, &name, snapshot_id(id)?, &Caller::default()).await?;
             json!({ "snapshot_id": id, "rows": rows })
@@ -69,7 +70,9 @@ async fn list(engine: &QueryEngine, name: &crate::state::TableName) -> Result<Va
     let table = existing(&state, name)?;
     let known: Vec<&Arc<PublishedSnapshot>> = state.snapshots.published.get(&table.id).into_iter().flatten().collect();
     let mut answer = json!({ "table": name.to_string(), "version": table.version, "current": null });
-    if let Some(served) = table.dataset.as_ref().and_then(|dataset| dataset.served.as_ref()) {
+    if let Some(served) =
+        state.pinned_copy(&table).unwrap_or(&table).dataset.as_ref().and_then(|dataset| dataset.served.as_ref())
+    {
         answer["served_snapshot_id"] = json!(served.id);
     }
     // Where nothing was published and no place is known there is nothing to be read.
@@ -83,6 +86,10 @@ async fn list(engine: &QueryEngine, name: &crate::state::TableName) -> Result<Va
             answer["snapshots"] = entries.map(|entry| listed(&state, &table, head.as_ref(), entry)).collect();
             if let Some(head) = &head {
                 answer["current"] = json!(head.current);
+                match engine.publisher().incomplete(&state, &table, head).await {
+                    Ok(incomplete) => answer["incomplete"] = json!(incomplete),
+                    Err(error) => answer["store_error"] = json!(error.message),
+                }
                 if let Some(pinned) = head.pinned {
                     answer["pinned_snapshot_id"] = json!(pinned);
                 }

@@ -183,11 +183,7 @@ async fn odd_one(
 }
 
 fn base_url(from: &Location) -> Result<Url> {
-    let text = match from {
-        Location::File(_) => "file:///".to_owned(),
-        Location::S3 { bucket, .. } => format!("s3://{bucket}/"),
-    };
-    Url::parse(&text).map_err(|e| Error::invalid(format!("{from}: {e}")))
+    Url::parse(&from.root()).map_err(|e| Error::invalid(format!("{from}: {e}")))
 }
 
 fn file_url(base: &Url, location: &Path) -> Result<ListingTableUrl> {
@@ -259,8 +255,7 @@ impl Endings {
 
 /// The files that a location names; at least one.
 async fn list(store: &dyn ObjectStore, from: &Location, endings: Endings) -> Result<Vec<ObjectMeta>> {
-    let (Location::File(path) | Location::S3 { key: path, .. }) = from;
-    let path = path.trim_start_matches('/');
+    let path = from.path().trim_start_matches('/');
     let failed = |e: object_store::Error| unreadable(from, &e);
     let usual = endings.usual();
     let (files, missing) = if is_pattern(path) {

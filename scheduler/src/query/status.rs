@@ -10,6 +10,7 @@ use crate::{
     frontend::service::Readiness,
     planner::system::liveness,
     raft::RaftNode,
+    sessions::hindrance,
     state::{ClusterState, Table},
 };
 
@@ -49,6 +50,7 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
         "schedulers": schedulers,
         "executors": executors(&state),
         "moves": moves(&state),
+        "unserved": unserved(&state),
         "tables": state.listed().map(|t| table(&state, t)).collect::<Vec<_>>(),
     });
     if let Some(problem) = problem {
@@ -84,10 +86,19 @@ fn moves(state: &ClusterState) -> Vec<Value> {
         let (table, partition) = state.find_partition(*id)?;
         Some(json!({
             "partition": id, "table": table.name.to_string(), "from": moving.from, "to": moving.to,
-            "phase": moving.phase.as_str(), "bytes": partition.bytes, "since_ms": moving.since_ms,
+            "phase": moving.phase.as_str(), "bytes": partition.bytes, "copied_bytes": moving.copied_bytes, "since_ms": moving.since_ms,
         }))
     });
     moves.collect()
+}
+
+/// Partitions that nobody serves, and why: of one that is being restored, how far that is.
+fn unserved(state: &ClusterState) -> Vec<Value> {
+    let all = state.listed().flat_map(|table| table.partitions.values().map(move |partition| (table, partition)));
+    let lacking = all.filter(|(_, partition)| state.serving_owner(partition).is_none());
+    lacking
+        .map(|(table, p)| json!({ "table": table.name.to_string(), "partition": p.id, "why": hindrance(state, p).1 }))
+        .collect()
 }
 
 fn table(state: &ClusterState, table: &Table) -> Value {

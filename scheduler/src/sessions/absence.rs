@@ -14,15 +14,16 @@ use crate::state::{ClusterState, Liveness};
 #[derive(Debug)]
 pub struct Absence {
     patience: Duration,
+    restart_grace: Duration,
     /// With the start of its process: another one that went down too begins anew.
     seen: BTreeMap<ExecutorId, (String, Instant)>,
 }
 
 impl Absence {
-    /// Gives an executor up that was down for so long.
+    /// Gives an executor up that was down for `patience`; one that was stopped in order not before `restart_grace`.
     #[must_use]
-    pub fn new(patience: Duration) -> Self {
-        Self { patience, seen: BTreeMap::new() }
+    pub fn new(patience: Duration, restart_grace: Duration) -> Self {
+        Self { patience, restart_grace: restart_grace.max(patience), seen: BTreeMap::new() }
     }
 
     /// Looks at a state. Answers the executors that are given up, and when to look again although nothing changes.
@@ -37,7 +38,8 @@ impl Absence {
         let mut given_up = BTreeSet::new();
         let mut next: Option<Instant> = None;
         for (id, (_, since)) in &self.seen {
-            let at = *since + self.patience;
+            let stopped = state.executors.get(id).is_some_and(|e| e.stopped);
+            let at = *since + if stopped { self.restart_grace } else { self.patience };
             if at <= now {
                 given_up.insert(id.clone());
             } else {
@@ -76,7 +78,7 @@ mod tests {
         };
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let mut absence = Absence::new(Duration::from_secs(10));
+        let mut absence = Absence::new(Duration::from_secs(10), Duration::from_secs(60));
         apply(register("a", "1"));
         let both = apply(register("b", "1"));
         assert_eq!(absence.look(&both, at(0)), (BTreeSet::new(), None));

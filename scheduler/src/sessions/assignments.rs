@@ -1,15 +1,12 @@
 //! What an executor is told to hold.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::{
-    ids::ExecutorId,
-    schema::to_ipc,
-    snapshot::{StoredObject, names},
-};
+use ancho_common::{ids::ExecutorId, schema::to_ipc};
 use ancho_proto::v1;
 use bytes::Bytes;
 
-use crate::state::{ClusterState, CommitRecord, Journal, JournalEntry, Move, MovePhase, Partition, Table};
+use super::stored::stored;
+use crate::state::{ClusterState, CommitRecord, Move, MovePhase, Partition, Table};
 
 /// How often the files of a table are looked at although nothing was written.
 const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
@@ -21,7 +18,7 @@ pub struct Digest {
     /// Table, with how often its columns and its parameters have changed; partition, epoch, what is to be done, and whether it
     /// has a journal.
     held: Vec<([u64; 3], u64, u64, Duty, bool)>,
-    /// Committed version of each, its version in the newest snapshot, and whether its journal is needed.
+    /// Committed version of each, the epoch of the newest snapshot that has it, and whether its journal is needed.
     versions: Vec<(u64, Option<u64>, bool)>,
 }
 
@@ -32,7 +29,7 @@ impl Digest {
         let mut digest = Self::default();
         for (table, partition, duty) in duties(state, executor) {
             let definition = [table.id.0, table.schema_version, table.params_version];
-            let snapshot = state.snapshots.part_of(table, partition.id).map(|(_, part)| part.version);
+            let snapshot = state.snapshots.part_of(table, partition.id).map(|(snapshot, _)| snapshot.epoch);
             // What is left does not change any more.
             digest.versions.push(if duty.is_leaving() {
                 (0, None, false)
@@ -74,7 +71,7 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
                 commits: partition.commits.iter().filter(|c| c.version <= version).map(|c| commit(table, c)).collect(),
                 params,
                 primary_key: table.primary_key.clone(),
-                snapshot: snapshot(state, table, partition, replays(state, executor, partition)),
+                snapshot: stored(state, table, partition, replays(state, executor, partition)),
                 schema_version: table.schema_version,
                 duty: duty.to_proto().into(),
                 source: duty.source(),
@@ -92,56 +89,6 @@ pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignmen
 /// Whether an executor may have to replay the journal of a partition.
 fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
     partition.journal.is_some() && state.serving(executor, partition).is_none()
-}
-
-fn snapshot(
-    state: &ClusterState,
-    table: &Table,
-    partition: &Partition,
-    replays: bool,
-) -> Option<v1::PartitionSnapshot> {
-    if let Some(kept) = &partition.journal {
-        return Some(journal(kept, names::journal(&state.cluster_id, partition.id), replays));
-    }
-    let (snapshot, part) = state.snapshots.part_of(table, partition.id)?;
-    Some(v1::PartitionSnapshot {
-        // A location has no part that JSON cannot hold.
-        location: serde_json::to_string(&snapshot.location).unwrap_or_default(),
-        folder: snapshot.folder.clone(),
-        version: part.version,
-        manifest: Some(stored_object(&part.manifest)),
-        journal: Vec::new(),
-        journaled: false,
-    })
-}
-
-fn journal(journal: &Journal, folder: String, replays: bool) -> v1::PartitionSnapshot {
-    let entry = |entry: &JournalEntry| match entry {
-        JournalEntry::Write(id, manifest) => v1::JournalEntry {
-            write_id: id.to_string(),
-            manifest: Some(stored_object(manifest)),
-            column_change: String::new(),
-        },
-        JournalEntry::Alter(id, change) => v1::JournalEntry {
-            write_id: id.to_string(),
-            manifest: None,
-            column_change: serde_json::to_string(change).unwrap_or_default(),
-        },
-    };
-    v1::PartitionSnapshot {
-        location: serde_json::to_string(&journal.location).unwrap_or_default(),
-        folder,
-        version: journal.checkpoint.version,
-        manifest: Some(stored_object(&journal.checkpoint.manifest)),
-        journaled: true,
-        journal: journal.entries.iter().filter(|_| replays).map(entry).collect(),
-    }
-}
-
-/// As messages have it.
-#[must_use]
-pub(crate) fn stored_object(object: &StoredObject) -> v1::StoredObject {
-    v1::StoredObject { key: object.key.clone(), bytes: object.bytes, sha256: object.sha256.clone() }
 }
 
 /// What an executor has to do with a partition.

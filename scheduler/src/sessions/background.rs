@@ -69,7 +69,7 @@ pub(super) async fn mark_down(inner: &Arc<Inner>) {
 pub(super) async fn place(inner: &Inner) {
     let mut states = inner.raft.watch();
     let mut leadership = inner.raft.leadership();
-    let mut absence = Absence::new(inner.options.failover_after);
+    let mut absence = Absence::new(inner.options.failover_after, inner.options.restart_grace);
     let mut former_term = None;
     loop {
         let led = Some(leadership.borrow_and_update()).filter(|now| now.is_leader).map(|now| now.term);
@@ -127,6 +127,8 @@ pub(super) async fn move_partitions(inner: &Inner) {
     // Since when there is something to be moved.
     let mut wanted: Option<Instant> = None;
     let mut looked = None;
+    // The last plan had as many moves as one may have.
+    let mut capped = false;
     loop {
         let led = inner.term_led();
         if led != term {
@@ -139,7 +141,7 @@ pub(super) async fn move_partitions(inner: &Inner) {
             let command = steps(inner, &mut watch, &state).or_else(|| {
                 // Looking at everything takes a while in a large cluster that changes all the time.
                 let due = looked.is_none_or(|at: Instant| at.elapsed() >= MOVE_INTERVAL);
-                if due { due_moves(inner, &state, &mut wanted, &mut looked) } else { None }
+                if due { due_moves(inner, &state, &mut wanted, &mut looked, &mut capped) } else { None }
             });
             if let Some(command) = command
                 && let Err(error) = inner.propose(term, command).await
@@ -174,11 +176,14 @@ fn due_moves(
     state: &ClusterState,
     wanted: &mut Option<Instant>,
     looked: &mut Option<Instant>,
+    capped: &mut bool,
 ) -> Option<Command> {
     let now = Instant::now();
     *looked = Some(now);
-    let plan = placement::moves::due(state, &inner.options.placement);
+    let (policy, goes_on) = (&inner.options.placement, *capped && state.moves.is_empty());
+    let plan = if goes_on { placement::moves::rebalance(state, policy) } else { placement::moves::due(state, policy) };
     if plan.is_empty() {
+        *capped &= !goes_on;
         *wanted = None;
         return None;
     }
@@ -186,6 +191,7 @@ fn due_moves(
         return None;
     }
     *wanted = None;
+    *capped = plan.moves.len() >= policy.max_placements;
     tracing::info!(%plan, "moving partitions");
     Some(plan.into_command())
 }

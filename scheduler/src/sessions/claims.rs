@@ -62,7 +62,7 @@ impl Claims {
     /// The command that says that the process has stopped.
     #[must_use]
     pub fn farewell(&self) -> Command {
-        Command::ExecutorDown { executor: self.id.clone(), incarnation: self.hello.incarnation.clone() }
+        Command::ExecutorStopped { executor: self.id.clone(), incarnation: self.hello.incarnation.clone() }
     }
 
     /// What brings the state in line with a session that is held.

@@ -29,6 +29,7 @@ pub mod ledger;
 pub mod loads;
 pub mod moving;
 mod session;
+mod stored;
 pub mod wait;
 
 #[cfg(test)]
@@ -71,6 +72,8 @@ pub struct SessionOptions {
     pub placement_debounce: Duration,
     /// How long an executor must be down before its partitions are given to others where a snapshot has their rows.
     pub failover_after: Duration,
+    /// The same for one that was stopped in order.
+    pub restart_grace: Duration,
     /// Limits of placement.
     pub placement: PlacementPolicy,
     /// Limits of moves.
@@ -84,11 +87,13 @@ pub struct SessionOptions {
 impl Default for SessionOptions {
     fn default() -> Self {
         Self {
-            ttl: Duration::from_secs(10),
-            margin: Duration::from_secs(2),
+            // With the margin and a sweep, a death is known within ten seconds.
+            ttl: Duration::from_secs(8),
+            margin: Duration::from_millis(1500),
             scheduler_urls: Vec::new(),
             placement_debounce: Duration::from_millis(200),
-            failover_after: Duration::from_secs(60),
+            failover_after: Duration::ZERO,
+            restart_grace: Duration::from_secs(60),
             placement: PlacementPolicy::default(),
             moving: MovingOptions::default(),
             settle: Duration::from_secs(2),

@@ -197,7 +197,9 @@ impl MoveWatch {
             MovePhase::Copying => {
                 let rested = seen.reopened.is_none_or(|at| now.duration_since(at) >= self.options.close_limit);
                 let outrun = said.is_some_and(|(_, copied)| copied.rounds >= ROUNDS_BEFORE_CLOSING);
-                (rested && outrun).then_some(MoveAction::Close)
+                // It changes with the target's beats, and so no more often than these come.
+                let progress = said.map(|(_, copied)| copied.bytes.0).filter(|bytes| *bytes > known.copied_bytes);
+                (rested && outrun).then_some(MoveAction::Close).or(progress.map(MoveAction::Progress))
             }
             _ => None,
         }

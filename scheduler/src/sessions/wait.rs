@@ -87,6 +87,12 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
         .map_or_else(|_| partition.key.display(), |partitioner| partitioner.describe(&partition.key));
     let place = format!("table {}: partition {} ({described})", table.name, partition.id);
     let (damaged, why) = hindrance(state, partition);
+    if damaged && table.is_reloadable() {
+        return match state.troubles.get(&table.name.to_string()) {
+            None => Error::unavailable(format!("{place} is being loaded from its source again: {why}; try again")),
+            Some(trouble) => Error::unavailable(format!("{place} waits for its source ({trouble}): {why}; try again")),
+        };
+    }
     if damaged {
         // Waiting mends nothing.
         return Error::corrupt(format!("{place} is damaged: {why}"));
@@ -104,7 +110,7 @@ pub fn hindrance(state: &ClusterState, partition: &Partition) -> (bool, String) 
             .filter(|e| e.liveness == Liveness::Up)
             .and_then(|e| e.hindered.get(&partition.id))
             .map(|reason| Error::from_text(reason, ErrorKind::Unavailable));
-        damaged &= hindrance.as_ref().is_some_and(|h| h.kind == ErrorKind::Corrupt);
+        damaged &= state.reports_damage(id, partition);
         holders.push(match (executor, hindrance) {
             (Some(e), Some(hindrance)) => format!("executor {} cannot serve it: {}", e.url, hindrance.message),
             (Some(e), None) if state.serving(id, partition).is_some() => format!("executor {} has a replica", e.url),

@@ -39,7 +39,7 @@ impl Due {
             .listed()
             .filter(|table| table.load.is_none())
             .filter_map(|table| {
-                let policy = SnapshotPolicy::of(&table.params, table.dataset.is_some()).ok()?;
+                let policy = table.snapshot_policy().ok()?;
                 let trigger = policy.automatic?;
                 Some((table.id, (table.as_ref(), policy, trigger)))
             })
@@ -48,7 +48,9 @@ impl Due {
         let mut due = Vec::new();
         for (id, (table, policy, trigger)) in wanted {
             let watch = self.tables.entry(id).or_insert(Watch { since: now, failures: 0, not_before: now });
-            let published = state.snapshots.newest(id).map_or(0, |newest| newest.table_version);
+            // One that has a damaged partition counts for nothing.
+            let published =
+                state.snapshots.newest(id).filter(|newest| !newest.damaged).map_or(0, |newest| newest.table_version);
             let missing = table.version.saturating_sub(published);
             let is_due = match trigger {
                 Trigger::RefreshComplete => {
@@ -154,6 +156,7 @@ mod tests {
             from: "f".into(),
             refresh_mode: "full".into(),
             refreshed_at_ms: None,
+            loaded_version: 0,
             served: None,
         };
         cluster.create("silent", &[], None);

@@ -1,19 +1,21 @@
 //! What no journal names any more goes from the object store: former checkpoints and the writes before the newest one, uploads
-//! that were never committed, partitions of tables that were dropped. The leader sees to it.
+//! that were never committed, partitions of tables that were dropped. The leader sees to it, and to the snapshots of such tables.
 use std::{collections::BTreeSet, time::Duration};
 
 use ancho_common::{
-    error::{Error, Result},
-    snapshot::{SnapshotLocation, SnapshotStore, names},
+    error::Result,
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use serde::Deserialize;
-use uuid::Uuid;
 
-use super::cleanup::{GRACE, unnamed};
+use super::{
+    cleanup::{purge, unnamed},
+    inventory::{Inventory, files_of, unless_damaged},
+};
 use crate::{
+    query::assigner::propose,
     raft::RaftNode,
-    state::{ClusterState, JournalEntry},
+    state::{Checkpoint, ClusterState, Command, JournalEntry},
 };
 
 /// Time between two clean-ups.
@@ -37,6 +39,20 @@ pub async fn run(node: RaftNode) {
         if !node.leadership().borrow().is_leader {
             continue;
         }
+        super::metrics::left_behind(state.snapshots.dropped.len());
+        for (table, dropped) in &state.snapshots.dropped {
+            let purged = async {
+                let store = dropped.location.open()?;
+                let now_ms = store.now_ms(&dropped.folder).await?;
+                if purge(&store, &*node.linearizable().await?, (*table, dropped), now_ms).await? {
+                    propose(&node, Command::ForgetDropped { table: *table }).await?;
+                }
+                Result::<()>::Ok(())
+            };
+            if let Err(error) = purged.await {
+                tracing::warn!(folder = dropped.folder, %error, "the snapshots of a dropped table stay for now");
+            }
+        }
         for location in &locations {
             match async { clean(&location.open()?, &*node.linearizable().await?, GRACE).await }.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
@@ -53,31 +69,16 @@ pub async fn run(node: RaftNode) {
 /// A store does not answer, or a manifest cannot be read: then nothing is removed.
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
     let folder = names::journals(&state.cluster_id);
-    let found = store.list(&folder).await?;
-    if found.is_empty() {
+    let found = Inventory::of(store, &folder).await?;
+    if found.0.is_empty() {
         return Ok(0);
     }
-    // Ages are by the store's clock.
-    let clock = format!("{folder}/clock");
-    store.write(&clock, "\n".into()).await?;
-    let now_ms = store.look(&clock).await?.map_or(0, |object| object.modified_ms);
-    let mut named = named(state).await?;
-    named.insert(clock);
-    let gone: Vec<String> = unnamed(&found, &named, now_ms, grace).map(|object| object.key.clone()).collect();
+    let (now_ms, named) = (store.now_ms(&folder).await?, named(state).await?);
+    let gone: Vec<String> =
+        unnamed(&found, &named, now_ms, grace).into_iter().map(|object| object.key.clone()).collect();
     let count = gone.len();
     stream::iter(gone).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await?;
     Ok(count)
-}
-
-/// What manifests of versions and of writes have in common.
-#[derive(Deserialize)]
-struct Manifest {
-    files: Vec<File>,
-}
-
-#[derive(Deserialize)]
-struct File {
-    id: Uuid,
 }
 
 /// Keys that journals name, at whatever location: two spellings may be one place.
@@ -87,18 +88,25 @@ async fn named(state: &ClusterState) -> Result<BTreeSet<String>> {
         for partition in table.partitions.values() {
             let Some(journal) = &partition.journal else { continue };
             let (store, folder) = (journal.location.open()?, names::journal(&state.cluster_id, partition.id));
-            let mut objects = vec![&journal.checkpoint.manifest];
-            objects.extend(journal.entries.iter().filter_map(|entry| match entry {
-                JournalEntry::Write(_, manifest) => Some(manifest),
-                JournalEntry::Alter(..) => None,
-            }));
-            for object in objects {
-                let manifest: Manifest = serde_json::from_slice(&store.read_checked(object).await?)
-                    .map_err(|e| Error::corrupt(format!("{} is no manifest: {e}", object.key)))?;
-                named.extend(manifest.files.iter().map(|file| names::file(&folder, file.id)));
+            let mut objects = manifests(&journal.checkpoint, &journal.entries);
+            let needed = objects.len();
+            objects.extend(journal.former.iter().flat_map(|former| manifests(&former.0, &former.1)));
+            for (position, object) in objects.into_iter().enumerate() {
+                let files = files_of(&store, object).await;
+                // What is only there to fall back on may be what was found damaged.
+                let files = if position < needed { files? } else { unless_damaged(files)?.unwrap_or_default() };
+                named.extend(files.iter().map(|file| names::file(&folder, file.id)));
                 named.insert(object.key.clone());
             }
         }
     }
     Ok(named)
+}
+
+fn manifests<'a>(checkpoint: &'a Checkpoint, entries: &'a [JournalEntry]) -> Vec<&'a StoredObject> {
+    let writes = entries.iter().filter_map(|entry| match entry {
+        JournalEntry::Write(_, manifest) => Some(manifest),
+        JournalEntry::Alter(..) => None,
+    });
+    writes.chain([&checkpoint.manifest]).collect()
 }

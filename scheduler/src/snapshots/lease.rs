@@ -58,10 +58,13 @@ impl Lease {
     /// Gives it back, so that others need not wait for its end.
     pub async fn release(self) {
         self.renewal.abort();
-        let command = Command::ReleaseSnapshotLease { table: self.table, epoch: self.epoch };
-        if let Err(error) = propose(&self.node, command).await {
-            tracing::debug!(table = %self.table, %error, "a lease for a snapshot will end by itself");
-        }
+        release(&self.node, self.table, self.epoch).await;
+    }
+}
+
+pub(super) async fn release(node: &RaftNode, table: TableId, epoch: u64) {
+    if let Err(error) = propose(node, Command::ReleaseSnapshotLease { table, epoch }).await {
+        tracing::debug!(%table, %error, "a lease for a snapshot will end by itself");
     }
 }
 

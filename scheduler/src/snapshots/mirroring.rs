@@ -17,7 +17,7 @@ use tokio::{
 
 use super::mirrors::{Look, Mirrors};
 use crate::{
-    query::{engine::QueryEngine, mirror::mirrored},
+    query::{datasets, engine::QueryEngine, mirror::mirrored},
     raft::RaftNode,
     state::TableName,
 };
@@ -63,7 +63,11 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
         while running.len() < AT_ONCE && !waiting.is_empty() {
             let look = waiting.remove(0);
             let (engine, wanted) = (Arc::clone(&engine), look.clone());
-            let work = compute.run(async move { looked(&engine, &wanted).await });
+            let work = compute.run(async move {
+                let found = looked(&engine, &wanted).await;
+                datasets::note(engine.node(), &wanted.name, found.as_ref().err()).await;
+                found
+            });
             running.spawn(async move { (look, work.await) });
         }
     }
@@ -71,9 +75,9 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
 
 /// Looks at the head of a dataset, and brings its table to the snapshot that it should show if the head is another one.
 async fn looked(engine: &QueryEngine, look: &Look) -> Result<Option<ObjectVersion>> {
-    let name = TableName::public(&look.name);
+    let name = TableName::of_dataset(&look.name);
     let store = SnapshotLocation::of(&look.spec.source).map_err(Error::invalid)?.open()?;
-    let key = names::head(&names::dataset_folder(&name.to_string()));
+    let key = names::head(&names::dataset_folder(&name.table));
     match store.read_if_changed(&key, look.known.as_ref()).await? {
         Found::Same => Ok(look.known.clone()),
         Found::Missing if engine.node().state().table(&name).is_none() => Ok(None),

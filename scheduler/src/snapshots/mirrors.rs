@@ -43,14 +43,14 @@ impl Mirrors {
     /// The datasets that are to be looked at now. They count as running until they have [ended](Self::ended).
     pub fn sweep(&mut self, state: &ClusterState, now: Instant) -> Vec<Look> {
         let served = state.listed().filter(|table| table.is_published_elsewhere() && table.load.is_none());
-        let served = served.filter_map(|table| Some((&table.name.table, &table.dataset.as_ref()?.definition)));
-        let awaited = state.awaited.iter().map(|(name, dataset)| (name, &dataset.definition));
+        let served = served.filter_map(|table| Some((table.name.to_string(), &table.dataset.as_ref()?.definition)));
+        let awaited = state.awaited.iter().map(|(name, dataset)| (name.clone(), &dataset.definition));
         // A table that is there says better what is wanted.
-        let declared: BTreeMap<&String, &String> = awaited.chain(served).collect();
+        let declared: BTreeMap<String, &String> = awaited.chain(served).collect();
         self.watches
             .retain(|name, watch| declared.get(name).is_some_and(|definition| **definition == watch.definition));
         let mut due = Vec::new();
-        for (name, definition) in declared {
+        for (name, &definition) in &declared {
             if !self.watches.contains_key(name) {
                 // One of a newer release is looked at by that.
                 let Ok(spec) = DatasetSpec::from_definition(definition) else { continue };

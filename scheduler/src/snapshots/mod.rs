@@ -14,11 +14,14 @@
 //! * [`automatic`] – snapshots that are made unasked; `due`: when
 //! * [`mirroring`] – what other clusters publish is brought here; `mirrors`: when it is looked for
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
+//! * `inventory` – whether what a snapshot names is there
+//! * [`reloading`] – datasets that have lost a partition are loaded from their source again
 //! * `metrics` – what is counted
 pub mod automatic;
 mod cleanup;
 pub mod contents;
 mod due;
+mod inventory;
 pub mod journals;
 mod lease;
 pub(crate) mod metrics;
@@ -27,6 +30,7 @@ mod mirrors;
 mod pins;
 mod place;
 pub mod publisher;
+pub mod reloading;
 
 pub use self::{
     place::location_of,

@@ -5,22 +5,24 @@ use std::collections::BTreeMap;
 use ancho_common::{
     error::{Error, Result},
     snapshot::{
-        Head, HeadEntry, SnapshotSet, SnapshotStore,
+        Head,
         change::{Change, change_head},
         names,
     },
 };
+use futures::future::try_join_all;
 use uuid::Uuid;
 
 use super::{
     contents::{Contents, head_of},
+    inventory::{AT_ONCE, Inventory},
     lease::Lease,
     place::{listed_in, location_of},
     publisher::Publisher,
 };
 use crate::{
     query::engine::existing,
-    state::{ClusterState, Table, TableName},
+    state::{ClusterState, LISTED_SNAPSHOTS, Table, TableName},
 };
 
 impl Publisher {
@@ -49,6 +51,21 @@ impl Publisher {
     pub async fn listed(&self, state: &ClusterState, table: &Table) -> Result<Option<Head>> {
         let location = listed_in(state, table)?;
         head_of(&location.open()?, &names::dataset_folder(&table.name.to_string())).await
+    }
+
+    /// Which of the newest [`LISTED_SNAPSHOTS`] of a table's head lack objects, each with the first of these.
+    ///
+    /// # Errors
+    /// As [`listed`](Self::listed).
+    pub async fn incomplete(&self, state: &ClusterState, table: &Table, head: &Head) -> Result<BTreeMap<Uuid, String>> {
+        let (store, folder) = (listed_in(state, table)?.open()?, names::dataset_folder(&table.name.to_string()));
+        let there = Inventory::of(&store, &folder).await?;
+        let mut incomplete = BTreeMap::new();
+        for entries in head.snapshots[head.snapshots.len().saturating_sub(LISTED_SNAPSHOTS)..].chunks(AT_ONCE) {
+            let lacking = try_join_all(entries.iter().map(|entry| there.lacks(&store, &folder, &entry.set))).await?;
+            incomplete.extend(entries.iter().zip(lacking).filter_map(|(entry, key)| Some((entry.id, key?))));
+        }
+        Ok(incomplete)
     }
 
     /// A listed snapshot of a table, to be read.
@@ -80,14 +97,20 @@ impl Publisher {
         let head = head_of(&store, &folder).await?.unwrap_or_else(|| new.clone());
         head.check_cluster(&state.cluster_id).map_err(doing)?;
         if let Some(id) = pin {
-            whole(&store, &folder, head.entry(id).ok_or_else(|| head.unknown(id))?).await.map_err(doing)?;
+            let entry = head.entry(id).ok_or_else(|| head.unknown(id))?;
+            if let Some(key) = Inventory::of(&store, &folder).await?.lacks(&store, &folder, &entry.set).await? {
+                return Err(doing(Error::conflict(format!(
+                    "snapshot {id} is listed, but {key} is gone from {}: choose another",
+                    store.place()
+                ))));
+            }
         }
         let change = |head: &mut Head| -> Result<Change> {
             let changed = match pin {
                 Some(id) => head.pin(id)?,
                 None => head.unpin(),
             };
-            Ok(if changed { Change::Made } else { Change::None })
+            Ok(changed.into())
         };
         let head = match state.snapshots.leases.get(&table.id) {
             // Whoever publishes now goes on: pins and snapshots do not undo each other.
@@ -103,31 +126,4 @@ impl Publisher {
         tracing::info!(table = %name, pinned = ?head.pinned, current = ?head.current, "chose the snapshot for readers");
         Ok(head)
     }
-}
-
-/// Whether all objects of a snapshot are there.
-async fn whole(store: &SnapshotStore, folder: &str, entry: &HeadEntry) -> Result<()> {
-    let gone = |what: &str| {
-        Error::conflict(format!(
-            "snapshot {} is listed, but {what} is gone from {}: choose another",
-            entry.id,
-            store.place()
-        ))
-    };
-    let there: BTreeMap<String, u64> =
-        store.list(folder).await?.into_iter().map(|object| (object.key, object.bytes)).collect();
-    if there.get(&entry.set.key) != Some(&entry.set.bytes) {
-        return Err(gone(&entry.set.key));
-    }
-    let set = SnapshotSet::decode(&store.read_checked(&entry.set).await?)?;
-    for part in &set.partitions {
-        if there.get(&part.manifest.key) != Some(&part.manifest.bytes) {
-            return Err(gone(&part.manifest.key));
-        }
-        let files = part.files.iter().map(|id| names::file(folder, *id));
-        if let Some(key) = files.into_iter().find(|key| !there.contains_key(key)) {
-            return Err(gone(&key));
-        }
-    }
-    Ok(())
 }

@@ -7,7 +7,6 @@ use ancho_common::{
         SnapshotLocation, SnapshotStore,
         probe::{Verdict, probe},
     },
-    spec::{DatasetSpec, settings},
 };
 use parking_lot::Mutex;
 
@@ -18,9 +17,7 @@ use crate::state::{ClusterState, Table};
 /// # Errors
 /// `Invalid` where nobody said so.
 pub fn location_of(state: &ClusterState, table: &Table) -> Result<SnapshotLocation> {
-    let own = settings::snapshot_location(&table.params)
-        .map_err(|(option, problem)| Error::invalid(format!("table {}: {option}: {problem}", table.name)))?;
-    own.or_else(|| state.snapshots.location.clone()).ok_or_else(|| {
+    state.snapshots.location_for(&table.params).ok_or_else(|| {
         Error::invalid(format!(
             "no place for snapshots of table {} is known; apply a spec with runtime.state.location, or set the table's \
              option snapshots_location",
@@ -36,11 +33,7 @@ pub fn location_of(state: &ClusterState, table: &Table) -> Result<SnapshotLocati
 pub fn listed_in(state: &ClusterState, table: &Table) -> Result<SnapshotLocation> {
     match table.dataset.as_ref().filter(|_| table.is_published_elsewhere()) {
         None => location_of(state, table),
-        Some(dataset) => {
-            let spec = DatasetSpec::from_definition(&dataset.definition)
-                .map_err(|e| Error::internal(format!("the definition of table {} cannot be read: {e}", table.name)))?;
-            SnapshotLocation::of(&spec.source).map_err(Error::invalid)
-        }
+        Some(dataset) => SnapshotLocation::of(&dataset.spec()?.source).map_err(Error::invalid),
     }
 }
 

@@ -12,10 +12,7 @@ use ancho_common::{
     schema,
     snapshot::{
         ENGINE, FORMAT, Head, HeadEntry, SetPartition, SnapshotLocation, SnapshotSet, SnapshotStore, StoredObject,
-        change::{Change, change_head},
-        names,
-        policy::SnapshotPolicy,
-        set::sha256_hex,
+        change::change_head, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
     },
     spec::settings::is_of_snapshots,
 };
@@ -23,10 +20,13 @@ use ancho_proto::v1::{self, executor_client::ExecutorClient};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{
-    cleanup::{GRACE, clean},
+    cleanup::clean,
+    contents::head_of,
+    inventory::sound_parts,
     lease::Lease,
     metrics,
     place::{Probed, location_of},
@@ -41,7 +41,6 @@ use crate::{
         write::{Writer, routes},
     },
     raft::RaftNode,
-    sessions::assignments::stored_object,
     state::{ClusterState, Command, Partition, PublishedSnapshot, SnapshotPart, Table, TableName},
 };
 
@@ -65,6 +64,7 @@ pub struct Publisher {
     /// over of the table's snapshots was last looked for.
     tables: Arc<Mutex<HashMap<TableId, Arc<tokio::sync::Mutex<Option<Instant>>>>>>,
     partition_wait: Duration,
+    resigned: CancellationToken,
 }
 
 /// A snapshot that holds what a table holds now.
@@ -88,7 +88,15 @@ impl Publisher {
     #[must_use]
     pub fn new(node: RaftNode, channels: Channels, partition_wait: Duration) -> Self {
         let writer = Writer::new(node.clone(), channels.clone());
-        Self { node, channels, writer, probed: Probed::default(), tables: Arc::default(), partition_wait }
+        Self {
+            node,
+            channels,
+            writer,
+            probed: Probed::default(),
+            tables: Arc::default(),
+            partition_wait,
+            resigned: CancellationToken::new(),
+        }
     }
 
     /// Makes a snapshot of a table as it is now, unless the newest one already is that.
@@ -109,6 +117,18 @@ impl Publisher {
         self.counted(name, true).await
     }
 
+    /// Gives back the leases that this scheduler holds, so that others need not wait for their end, and takes no new ones. What
+    /// is being published under them is not recorded.
+    pub async fn resign(&self) {
+        self.resigned.cancel();
+        let (state, holder) = (self.node.state(), Some(self.holder()));
+        for (table, lease) in &state.snapshots.leases {
+            if lease.holder == holder {
+                super::lease::release(&self.node, *table, lease.epoch).await;
+            }
+        }
+    }
+
     pub(super) fn node(&self) -> &RaftNode {
         &self.node
     }
@@ -123,7 +143,8 @@ impl Publisher {
     }
 
     async fn counted(&self, name: &TableName, unasked: bool) -> Result<Made> {
-        let made = self.make(name, unasked).await;
+        let made = self.resigned.run_until_cancelled(Box::pin(self.make(name, unasked))).await;
+        let made = made.unwrap_or_else(|| Err(Error::unavailable("this scheduler is stopping; ask another one")));
         match &made {
             Ok(made) if made.new => metrics::published(name, made.snapshot.published_ms),
             Ok(_) => {}
@@ -142,8 +163,7 @@ impl Publisher {
         if table.load.is_some() {
             return Err(still_loading(&table));
         }
-        let policy = SnapshotPolicy::of(&table.params, table.dataset.is_some())
-            .map_err(|(option, problem)| Error::invalid(format!("table {name}: {option}: {problem}")))?;
+        let policy = table.snapshot_policy()?;
         if !policy.creates {
             return Err(Error::unsupported(format!(
                 "table {name} has no snapshots made of it; change its option `snapshots`"
@@ -154,10 +174,23 @@ impl Publisher {
         if let Some(newest) = former(&state, &table, &location, &folder)
             && newest.table_version == table.version
             && !(unasked && policy.always)
+            && !newest.damaged
+            && is_whole(&location.open()?, newest).await?
         {
             return Ok(Made { snapshot: Arc::clone(newest), new: false });
         }
         let store = self.probed.open(&location).await?;
+        if let Some(head) = head_of(&store, &folder).await? {
+            // Before anything is uploaded in vain.
+            head.check_cluster(&state.cluster_id)?;
+            if let Some(newest) = head.newest().filter(|newest| unasked && !policy.allows(newest.rows, table.rows())) {
+                return Err(Error::invalid(format!(
+                    "table {name} has {} rows and its newest snapshot {}; CREATE SNAPSHOT OF {name} publishes them, as does a greater snapshots_max_shrink",
+                    table.rows(),
+                    newest.rows
+                )));
+            }
+        }
         if policy.compacts {
             optimize(&self.writer, &state, &table).await?;
         }
@@ -213,8 +246,8 @@ impl Publisher {
         let published_ms = written.map(|found| found.modified_ms).ok_or_else(|| {
             Error::unavailable(format!("{}: {} was written and is not there", store.place(), object.key))
         })?;
-        let newest = self.node.state().snapshots.newest(id).map(|newest| newest.id);
-        let before_ms = published_ms.saturating_sub(u64::try_from(policy.retention.as_millis()).unwrap_or(u64::MAX));
+        let needed = self.node.state().snapshots.needed(folder);
+
         let entry = HeadEntry {
             id: snapshot_id,
             engine: ENGINE.to_owned(),
@@ -228,15 +261,7 @@ impl Publisher {
             schema_fingerprint: set.schema_fingerprint.clone(),
         };
         let new = Head::new(&table.name.to_string(), &cluster_id);
-        let publish = |head: &mut Head| -> Result<Change> {
-            if head.entry(entry.id).is_some() {
-                return Ok(Change::None);
-            }
-            head.publish(entry.clone());
-            let dropped = head.prune(before_ms, policy.min_keep, newest.as_slice());
-            tracing::debug!(table = %table.name, dropped, "snapshots that are not listed any more");
-            Ok(Change::Made)
-        };
+        let publish = |head: &mut Head| Ok(head.advance(&entry, policy, &needed).into());
         let head = change_head(store, folder, lease.epoch(), &new, publish).await?;
         if let Some(pinned) = head.pinned {
             tracing::warn!(
@@ -256,6 +281,7 @@ impl Publisher {
             uploaded_bytes,
             published_ms,
             partitions: set.partitions.iter().map(part_of).collect(),
+            damaged: false,
         };
         propose(&self.node, Command::RecordSnapshot { table: id, snapshot: Box::new(snapshot.clone()) }).await?;
         Ok(snapshot)
@@ -275,7 +301,7 @@ impl Publisher {
             .get(&id)
             .ok_or_else(|| Error::not_found("the table was dropped or replaced while its snapshot was made"))?;
         let listed = match former(state, table, location, folder) {
-            Some(newest) => partitions_of(store, &newest.set).await,
+            Some(newest) => sound_parts(store, newest).await?,
             None => HashMap::new(),
         };
         let (same, changed): (Vec<_>, Vec<_>) = table
@@ -293,7 +319,12 @@ impl Publisher {
             let route = by_id.get(&partition.id);
             async move {
                 let route = route.ok_or_else(|| Error::internal("a partition without a route"))?;
-                let uploaded = self.upload_part(route, request?).await;
+                let uploaded = self.upload_part(route, request?).await.and_then(|uploaded| match uploaded.0.rows {
+                    rows if rows == partition.rows => Ok(uploaded),
+                    rows => {
+                        Err(Error::corrupt(format!("it has {rows} rows there, and {} were committed", partition.rows)))
+                    }
+                });
                 uploaded.map_err(|e| e.context(&format!("partition {} on executor {}", route.key, route.executor)))
             }
         });
@@ -318,7 +349,7 @@ impl Publisher {
             .await;
         let reply = reply.map_err(Error::from)?.into_inner();
         let object = reply.manifest.ok_or_else(|| Error::internal("an uploaded partition without a manifest"))?;
-        let manifest = StoredObject { key: object.key, bytes: object.bytes, sha256: object.sha256 };
+        let manifest = StoredObject::from(&object);
         let ids = reply.files.iter().map(|id| Uuid::parse_str(id));
         let files = ids.collect::<Result<_, _>>().map_err(|e| Error::internal(format!("an id of a data file: {e}")))?;
         let (key, rows, bytes) = (route.key.clone(), reply.rows, reply.bytes);
@@ -326,16 +357,10 @@ impl Publisher {
     }
 }
 
-/// The partitions of a set that is listed. None if it cannot be had: then all are uploaded again.
-async fn partitions_of(store: &SnapshotStore, set: &StoredObject) -> HashMap<PartitionId, SetPartition> {
-    let read = async { SnapshotSet::decode(&store.read_checked(set).await?) };
-    match read.await {
-        Ok(set) => set.partitions.into_iter().map(|partition| (partition.partition, partition)).collect(),
-        Err(error) => {
-            tracing::warn!(key = %set.key, %error, "the newest snapshot cannot be read; the next one shares nothing with it");
-            HashMap::new()
-        }
-    }
+/// Whether a snapshot is still listed, and all of it is still there.
+async fn is_whole(store: &SnapshotStore, snapshot: &PublishedSnapshot) -> Result<bool> {
+    let listed = head_of(store, &snapshot.folder).await?.is_some_and(|head| head.entry(snapshot.id).is_some());
+    Ok(listed && sound_parts(store, snapshot).await?.len() == snapshot.partitions.len())
 }
 
 fn part_of(partition: &SetPartition) -> (PartitionId, SnapshotPart) {
@@ -370,7 +395,7 @@ fn request(
         version: partition.version,
         version_write_id: made_by.write_id.to_string(),
         manifest_key: names::manifest(folder, &table.name.to_string(), table.id, place, now_ms(), Uuid::now_v7()),
-        former_manifest: former.map(|part| stored_object(&part.manifest)),
+        former_manifest: former.map(|part| (&part.manifest).into()),
     })
 }
 

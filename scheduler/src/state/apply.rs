@@ -42,8 +42,10 @@ impl ClusterState {
                     loaded: Default::default(),
                     hindered: Default::default(),
                     draining: false,
+                    stopped: false,
                 }),
-            Command::ExecutorDown { executor, incarnation } => self.executor_down(&executor, &incarnation),
+            Command::ExecutorDown { executor, incarnation } => self.executor_down(&executor, &incarnation, false),
+            Command::ExecutorStopped { executor, incarnation } => self.executor_down(&executor, &incarnation, true),
             Command::ReportLoaded { executor, incarnation, loaded, hindered } => {
                 self.report_loaded(&executor, &incarnation, loaded, hindered)
             }
@@ -108,6 +110,11 @@ impl ClusterState {
             }
             Command::ReleaseSnapshotLease { table, epoch } => self.release_snapshot_lease(table, epoch),
             Command::RecordSnapshot { table, snapshot } => self.record_snapshot(table, *snapshot),
+            Command::ForgetDropped { table } => {
+                self.snapshots.dropped.remove(&table);
+                Ok(Outcome::Done)
+            }
+            Command::NoteTrouble { name, trouble } => self.note_trouble(&name, trouble),
             Command::AwaitDataset { name, dataset } => self.await_dataset(name, dataset),
             Command::Named { request, command } => self.define_once(request, *command, now_ms),
             Command::CommitTransaction { parts, request } => self.end_transaction(parts, request, now_ms),

@@ -41,6 +41,9 @@ pub struct ClusterState {
     /// Datasets of the schema `public` that wait for what they mirror, by name.
     #[serde(default)]
     pub awaited: BTreeMap<String, Awaited>,
+    /// Why the latest load of a dataset failed, by its name.
+    #[serde(default)]
+    pub troubles: BTreeMap<String, String>,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.
@@ -170,6 +173,9 @@ pub struct Dataset {
     pub refresh_mode: String,
     /// When the last refresh was committed, milliseconds since the epoch.
     pub refreshed_at_ms: Option<u64>,
+    /// The version of the table that this refresh made: a later one has what the source has not.
+    #[serde(default)]
+    pub loaded_version: u64,
     /// The snapshot whose rows the table has, of one that mirrors such.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
@@ -269,6 +275,9 @@ pub struct Executor {
     /// It is to be emptied, and takes nothing new.
     #[serde(default)]
     pub draining: bool,
+    /// It is down because it was stopped in order, and so is likely to be back soon.
+    #[serde(default)]
+    pub stopped: bool,
 }
 
 impl Executor {

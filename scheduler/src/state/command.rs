@@ -64,6 +64,13 @@ pub enum Command {
         /// Only if it is still this start of the process.
         incarnation: String,
     },
+    /// It was stopped in order, and has said so.
+    ExecutorStopped {
+        /// Which.
+        executor: ExecutorId,
+        /// Only if it is still this start of the process.
+        incarnation: String,
+    },
     /// What an executor can serve changed.
     ReportLoaded {
         /// Which.
@@ -242,6 +249,18 @@ pub enum Command {
         table: TableId,
         /// The snapshot, with the epoch of the lease that it was made under.
         snapshot: Box<PublishedSnapshot>,
+    },
+    /// The snapshots of a table that was dropped have been removed from the store.
+    ForgetDropped {
+        /// Which.
+        table: TableId,
+    },
+    /// Notes why a dataset could not be loaded, or that it could.
+    NoteTrouble {
+        /// Its name.
+        name: TableName,
+        /// For people.
+        trouble: Option<String>,
     },
     /// Declares a dataset that mirrors what is not published yet. It is made by whoever finds that something is.
     AwaitDataset {

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Longest text of a hindrance in bytes: it is in every copy of the state.
-pub(crate) const MAX_HINDRANCE: usize = 300;
+pub(crate) const MAX_HINDRANCE: usize = 400;
 
 impl ClusterState {
     /// Marks an executor up. Another start of its process has loaded nothing yet; the same one keeps its report. One that is
@@ -42,11 +42,12 @@ impl ClusterState {
     }
 
     /// Marks an executor down, unless it has started anew since.
-    pub(super) fn executor_down(&mut self, id: &ExecutorId, incarnation: &str) -> Applied {
+    pub(super) fn executor_down(&mut self, id: &ExecutorId, incarnation: &str, stopped: bool) -> Applied {
         if let Some(executor) = self.executors.get_mut(id)
             && executor.incarnation == incarnation
         {
             executor.liveness = Liveness::Down;
+            executor.stopped |= stopped;
         }
         Ok(Outcome::Done)
     }
@@ -68,6 +69,7 @@ impl ClusterState {
             executor.loaded = owned;
             executor.hindered = hindered;
         }
+        self.release_former_owners();
         Ok(Outcome::Done)
     }
 

@@ -24,6 +24,24 @@ pub struct Journal {
     pub checkpoint: Checkpoint,
     /// One for each version after the checkpoint's, up to the committed one.
     pub entries: Vec<JournalEntry>,
+    /// The checkpoint before, and what leads from there to this one: to fall back on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former: Option<Arc<(Checkpoint, Vec<JournalEntry>)>>,
+}
+
+impl Journal {
+    /// The oldest version that it leads on from.
+    #[must_use]
+    pub fn first_version(&self) -> u64 {
+        self.former.as_ref().map_or(self.checkpoint.version, |former| former.0.version)
+    }
+
+    /// What leads from a version to the committed one; `None` if it does not reach back so far.
+    #[must_use]
+    pub fn since(&self, version: u64) -> Option<Vec<&JournalEntry>> {
+        let skipped = usize::try_from(version.checked_sub(self.first_version())?).ok()?;
+        Some(self.former.iter().flat_map(|former| &former.1).chain(&self.entries).skip(skipped).collect())
+    }
 }
 
 /// The manifest of a version in the store, with all its data files.
@@ -87,12 +105,12 @@ impl Partition {
         let Some(Uploaded { location, checkpoint, write }) = uploaded else { return };
         let mut journal = match former.filter(|journal| journal.location == location) {
             Some(journal) => Arc::unwrap_or_clone(journal),
-            None => Journal { location, checkpoint: checkpoint.clone(), entries: Vec::new() },
+            None => Journal { location, checkpoint: checkpoint.clone(), entries: Vec::new(), former: None },
         };
         if checkpoint.is_newer_than(&journal.checkpoint) {
             let covered = usize::try_from(checkpoint.version - journal.checkpoint.version).unwrap_or(usize::MAX);
-            journal.entries.drain(..covered.min(journal.entries.len()));
-            journal.checkpoint = checkpoint;
+            let covered = journal.entries.drain(..covered.min(journal.entries.len())).collect();
+            journal.former = Some(Arc::new((std::mem::replace(&mut journal.checkpoint, checkpoint), covered)));
         }
         journal.entries.push(JournalEntry::Write(write_id, write));
         self.journal = Some(Arc::new(journal));

@@ -9,6 +9,7 @@ mod command;
 
 mod alter;
 mod apply;
+mod datasets;
 mod executors;
 mod history;
 mod journal;
@@ -44,7 +45,7 @@ pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
 pub use replicas::ReplicaChange;
-pub use snapshots::{LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
+pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use writes::{KEEP_COMMITS, read_only};
 pub use written::{Written, WrittenRecord};

@@ -42,6 +42,9 @@ pub struct Move {
     pub version: u64,
     /// When it was asked for, milliseconds since the epoch.
     pub since_ms: u64,
+    /// Bytes that the target has of the version that it fetches, as of a moment ago.
+    #[serde(default)]
+    pub copied_bytes: u64,
 }
 
 /// How far a move is.
@@ -115,6 +118,8 @@ pub struct MoveStep {
 pub enum MoveAction {
     /// It is its turn.
     Copy,
+    /// The target has so many bytes by now.
+    Progress(u64),
     /// Commits wait.
     Close,
     /// Commits go on, the copy with them.
@@ -156,7 +161,7 @@ impl ClusterState {
                 continue;
             }
             let phase = MovePhase::Waiting;
-            self.moves.insert(id, Move { from, to, adds, epoch, phase, version: 0, since_ms: now_ms });
+            self.moves.insert(id, Move { from, to, adds, epoch, phase, version: 0, since_ms: now_ms, copied_bytes: 0 });
         }
         Ok(Outcome::Done)
     }
@@ -164,11 +169,12 @@ impl ClusterState {
     /// Carries moves on. A step that does not fit is skipped.
     pub(super) fn advance_moves(&mut self, steps: Vec<MoveStep>) -> Applied {
         for MoveStep { partition, epoch, action } in steps {
-            let Some(known) = self.moves.get(&partition).filter(|m| m.epoch == epoch) else { continue };
+            let Some(known) = self.moves.get_mut(&partition).filter(|m| m.epoch == epoch) else { continue };
             match (action, known.phase) {
                 (MoveAction::Copy, MovePhase::Waiting) | (MoveAction::Reopen, MovePhase::Closing) => {
                     self.set_phase(partition, MovePhase::Copying);
                 }
+                (MoveAction::Progress(bytes), MovePhase::Copying) => known.copied_bytes = bytes,
                 (MoveAction::Close, MovePhase::Copying) => self.set_phase(partition, MovePhase::Closing),
                 (MoveAction::Switch { version, incarnation }, MovePhase::Copying | MovePhase::Closing) => {
                     self.switch(partition, version, &incarnation);
@@ -203,11 +209,13 @@ impl ClusterState {
         if !ready || partition.version != version || !partition.owners.contains(&from) {
             return;
         }
+        let bytes = partition.bytes;
         let epoch = self.give(id, (!adds).then_some(&from), to);
         if adds {
             self.moves.remove(&id);
         } else if let Some(known) = self.moves.get_mut(&id) {
             (known.epoch, known.phase, known.version) = (epoch, MovePhase::Leaving, version);
+            known.copied_bytes = bytes;
         }
     }
 

@@ -2,16 +2,16 @@
 //! staged it. An owner leaves the set when another one can go on without it. It joins by a move that copies
 //! ([`moves`](super::moves)), or at once if there is nothing to copy.
 //!
-//! One that left because it was down stays *eligible* until the next write: it keeps its rows, and may come back as it is. That
-//! matters when the owner that was left alone turns out to be the one that is gone for good.
+//! One that left because it was down stays *eligible* until the next write, or until enough others serve: it keeps its rows, and may
+//! come back as it is. That matters when the owner that was left alone turns out to be the one that is gone for good, and when the
+//! snapshot from which another one was to restore the partition turns out to be damaged.
 use std::sync::Arc;
 
 use ancho_common::{
     durability::{self, Durability},
-    error::Error,
+    error::{Error, ErrorKind},
     ids::{ExecutorId, PartitionId},
     snapshot::SnapshotLocation,
-    spec::settings::snapshot_location,
 };
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +70,17 @@ impl ClusterState {
         (executor.liveness == Liveness::Up && loaded).then_some(executor)
     }
 
+    /// Whether an executor is up and says that it cannot serve a partition for a reason that does not pass.
+    #[must_use]
+    pub fn reports_damage(&self, executor: &ExecutorId, partition: &Partition) -> bool {
+        let said = self
+            .executors
+            .get(executor)
+            .filter(|e| e.liveness == Liveness::Up)
+            .and_then(|e| e.hindered.get(&partition.id));
+        said.is_some_and(|reason| Error::from_text(reason, ErrorKind::Unavailable).kind == ErrorKind::Corrupt)
+    }
+
     /// The owner that takes the writes of a partition, if it can now.
     #[must_use]
     pub fn serving_primary(&self, partition: &Partition) -> Option<&Executor> {
@@ -87,8 +98,7 @@ impl ClusterState {
         if Durability::of(params, false) != Durability::ObjectStore {
             return Ok(None);
         }
-        let own = snapshot_location(params).ok().flatten();
-        own.or_else(|| self.snapshots.location.clone()).map(Some).ok_or_else(|| {
+        self.snapshots.location_for(params).map(Some).ok_or_else(|| {
             Error::invalid(
                 "durability `object_store` needs an object store, and none is known; apply a spec with \
                  runtime.state.location, or set the table's option snapshots_location",
@@ -123,13 +133,18 @@ impl ClusterState {
     /// Changes sets of replicas. Skipped is a decision on another epoch, and one that is not safe (any more).
     pub(super) fn change_replicas(&mut self, changes: Vec<ReplicaChange>) -> Applied {
         for ReplicaChange { partition: id, epoch, owners } in changes {
-            let Some((_, partition)) = self.find_partition(id) else { continue };
+            let Some((table, partition)) = self.find_partition(id) else { continue };
             if partition.epoch != epoch || !self.may_be_owners(partition, &owners) {
                 continue;
             }
             let is_sound =
                 |owner: &&ExecutorId| self.executors.get(*owner).is_some_and(|e| !e.hindered.contains_key(&id));
             let away: Vec<ExecutorId> = partition.owners.iter().filter(is_sound).cloned().collect();
+            let fails = |owner: &ExecutorId| !owners.contains(owner) && self.reports_damage(owner, partition);
+            if partition.owners.len() > table.replicas() && partition.owners.iter().any(fails) {
+                // An owner is back for what could not be restored: the next snapshot takes nothing over from that.
+                self.snapshots.distrust(id);
+            }
             self.moves.remove(&id);
             self.change_owners(id, |partition| {
                 partition.owners = owners;
@@ -149,15 +164,36 @@ impl ClusterState {
             && (all_stay || owners.iter().any(|id| self.serving(id, partition).is_some()))
     }
 
+    /// Those who were away need not keep their rows any longer where enough others serve them.
+    pub(super) fn release_former_owners(&mut self) {
+        let is_whole = |table: &Table, p: &Partition| {
+            p.owners.iter().filter_map(|id| self.serving(id, p)).count() >= table.replicas()
+        };
+        let all = self.tables.values().flat_map(|table| table.partitions.values().map(move |p| (table, p)));
+        let whole: Vec<_> = all
+            .filter(|(table, p)| !p.eligible.is_empty() && is_whole(table, p))
+            .map(|(table, p)| (table.id, p.id))
+            .collect();
+        for (table, id) in whole {
+            if let Some(partition) =
+                self.tables.get_mut(&table).and_then(|table| Arc::make_mut(table).partitions.get_mut(&id))
+            {
+                partition.eligible.clear();
+            }
+        }
+    }
+
     /// Gives a partition other owners under a new epoch, which is answered.
     pub(super) fn change_owners(&mut self, id: PartitionId, change: impl FnOnce(&mut Partition)) -> u64 {
+        let served = self.find_partition(id).is_some_and(|(_, partition)| self.serving_owner(partition).is_some());
         self.forget_loaded(&[id]);
         let home = self.tables.values_mut().find(|table| table.partitions.contains_key(&id));
         let Some(table) = home.map(Arc::make_mut) else { return 0 };
+
         let wanted = table.replicas();
         let Some(partition) = table.partitions.get_mut(&id) else { return 0 };
         change(partition);
-        let needed = partition.version > 0 && partition.owners.len() < wanted;
+        let needed = partition.version > 0 && (partition.owners.len() < wanted || !served);
         partition.eligible.retain(|id| needed && !partition.owners.contains(id));
         partition.epoch += 1;
         partition.epoch

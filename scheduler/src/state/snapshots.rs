@@ -3,12 +3,13 @@
 //! The right to publish is a lease with an epoch and an end. Epochs grow over all tables and are never used twice; the head of
 //! a table's snapshots in the store refuses a lower one. So the end of a lease only saves work: whoever goes on under a
 //! lease that is over is refused, here and there.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::Error,
     ids::{PartitionId, TableId},
     snapshot::{SnapshotLocation, StoredObject, policy::SnapshotPolicy},
+    spec::settings::snapshot_location,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -35,6 +36,20 @@ pub struct Snapshots {
     pub leases: BTreeMap<TableId, SnapshotLease>,
     /// What was published of each table, oldest first.
     pub published: BTreeMap<TableId, Vec<Arc<PublishedSnapshot>>>,
+    /// Tables that are gone, and whose snapshots are not yet.
+    #[serde(default)]
+    pub dropped: BTreeMap<TableId, Dropped>,
+}
+
+/// The snapshots of a table that is gone. They can be restored into a new one until their time is over.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Dropped {
+    /// Where they are.
+    pub location: SnapshotLocation,
+    /// The folder of the table there.
+    pub folder: String,
+    /// How long they outlive it.
+    pub retention: Duration,
 }
 
 /// The right to publish snapshots of a table.
@@ -46,6 +61,27 @@ pub struct SnapshotLease {
     pub epoch: u64,
     /// When it ends, milliseconds since the epoch of the leader's clock.
     pub ends_ms: u64,
+    /// When it was taken or renewed last, by the same clock.
+    #[serde(default)]
+    pub renewed_ms: u64,
+}
+
+impl SnapshotLease {
+    /// It lasts as long before its renewal as after it: a clock that is set back does not keep a dead holder's lease alive.
+    fn lasts_at(&self, now_ms: u64) -> bool {
+        now_ms.abs_diff(self.renewed_ms) < self.ends_ms.saturating_sub(self.renewed_ms)
+    }
+}
+
+impl Table {
+    /// What its options say about its snapshots.
+    ///
+    /// # Errors
+    /// `Invalid`, naming an option that this release does not understand.
+    pub fn snapshot_policy(&self) -> Result<SnapshotPolicy, Error> {
+        SnapshotPolicy::of(&self.params, self.dataset.is_some())
+            .map_err(|(option, problem)| Error::invalid(format!("table {}: {option}: {problem}", self.name)))
+    }
 }
 
 /// A snapshot that is in the store, complete and listed.
@@ -73,6 +109,9 @@ pub struct PublishedSnapshot {
     pub published_ms: u64,
     /// Its partitions; kept for the newest snapshot of a table only.
     pub partitions: BTreeMap<PartitionId, SnapshotPart>,
+    /// One of them could not be restored, and is left out there.
+    #[serde(default)]
+    pub damaged: bool,
 }
 
 /// A partition in a snapshot.
@@ -97,14 +136,45 @@ impl Snapshots {
     pub fn part_of(&self, table: &Table, partition: PartitionId) -> Option<(&PublishedSnapshot, &SnapshotPart)> {
         let newest = self.newest(table.id)?;
         let part = newest.partitions.get(&partition)?;
-        let policy = SnapshotPolicy::of(&table.params, table.dataset.is_some());
-        policy.is_ok_and(|policy| policy.restores).then_some((newest.as_ref(), part))
+        table.snapshot_policy().is_ok_and(|policy| policy.restores).then_some((newest.as_ref(), part))
+    }
+
+    /// The snapshots in a folder that partitions would be restored from: also of a table that has another name by now.
+    #[must_use]
+    pub fn needed(&self, folder: &str) -> Vec<Uuid> {
+        self.published
+            .values()
+            .filter_map(|all| all.last())
+            .filter(|newest| newest.folder == folder)
+            .map(|newest| newest.id)
+            .collect()
+    }
+
+    /// Where snapshots and journals go of a table with these options, which have been checked.
+    #[must_use]
+    pub fn location_for(&self, params: &BTreeMap<String, String>) -> Option<SnapshotLocation> {
+        snapshot_location(params).ok()?.or_else(|| self.location.clone())
+    }
+
+    /// What the newest snapshot has of a partition is not offered again, and not shared with the next one.
+    pub(super) fn distrust(&mut self, partition: PartitionId) {
+        let mut newest = self.published.values_mut().filter_map(|published| published.last_mut());
+        if let Some(newest) = newest.find(|newest| newest.partitions.contains_key(&partition)) {
+            let newest = Arc::make_mut(newest);
+            newest.partitions.remove(&partition);
+            newest.damaged = true;
+        }
     }
 
     /// A table is gone, and what was published of it is nobody's here.
-    pub(super) fn forget(&mut self, table: TableId) {
-        self.leases.remove(&table);
-        self.published.remove(&table);
+    pub(super) fn forget(&mut self, table: &Table) {
+        self.leases.remove(&table.id);
+        if let Some(newest) = self.published.remove(&table.id).and_then(|mut published| published.pop())
+            && let Ok(policy) = table.snapshot_policy()
+        {
+            let (location, folder) = (newest.location.clone(), newest.folder.clone());
+            self.dropped.insert(table.id, Dropped { location, folder, retention: policy.retention });
+        }
     }
 
     /// Every broken invariant.
@@ -151,7 +221,7 @@ impl ClusterState {
         let table = self.existing_table(id)?;
         if let Some(lease) = self.snapshots.leases.get(&id)
             && let Some(other) = lease.holder.as_ref().filter(|other| **other != holder)
-            && now_ms < lease.ends_ms
+            && lease.lasts_at(now_ms)
         {
             return Err(Error::conflict(format!(
                 "{other} is making a snapshot of table {}; another takes over if it is silent for {} s more",
@@ -162,7 +232,7 @@ impl ClusterState {
         self.snapshots.last_epoch += 1;
         let epoch = self.snapshots.last_epoch;
         let ends_ms = now_ms.saturating_add(length_ms.min(LONGEST_LEASE_MS));
-        self.snapshots.leases.insert(id, SnapshotLease { holder: Some(holder), epoch, ends_ms });
+        self.snapshots.leases.insert(id, SnapshotLease { holder: Some(holder), epoch, ends_ms, renewed_ms: now_ms });
         Ok(Outcome::Lease { epoch })
     }
 
@@ -170,7 +240,7 @@ impl ClusterState {
     pub(super) fn renew_snapshot_lease(&mut self, id: TableId, epoch: u64, length_ms: u64, now_ms: u64) -> Applied {
         self.check_lease(id, epoch)?;
         if let Some(lease) = self.snapshots.leases.get_mut(&id) {
-            lease.ends_ms = lease.ends_ms.max(now_ms.saturating_add(length_ms.min(LONGEST_LEASE_MS)));
+            (lease.renewed_ms, lease.ends_ms) = (now_ms, now_ms.saturating_add(length_ms.min(LONGEST_LEASE_MS)));
         }
         Ok(Outcome::Done)
     }
@@ -210,6 +280,10 @@ impl ClusterState {
         if let Some(newest) = published.last_mut() {
             Arc::make_mut(newest).partitions.clear();
         }
+        // This table's retention sees to whatever its namesakes have left there.
+        self.snapshots
+            .dropped
+            .retain(|_, left| (&left.location, &left.folder) != (&snapshot.location, &snapshot.folder));
         published.push(Arc::new(snapshot));
         let surplus = published.len().saturating_sub(LISTED_SNAPSHOTS);
         published.drain(..surplus);

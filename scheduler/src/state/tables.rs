@@ -263,6 +263,7 @@ impl ClusterState {
         let awaited = self.awaited(name).is_some();
         if name.schema == "public" {
             self.awaited.remove(&name.table);
+            self.forget_dataset(name);
         }
         match self.table(name).map(|t| t.id) {
             Some(id) => {
@@ -338,29 +339,21 @@ impl ClusterState {
     }
 
     /// Gives partitions new owners. A decision on another epoch than the current one is skipped, as is one that names
-    /// no executor or an unknown one, or changes nothing.
+    /// no executor or an unknown one, changes nothing, or would leave rows behind: a write may have been committed since it was made.
     pub(super) fn place(&mut self, placements: Vec<Placement>) -> Applied {
-        let homes: BTreeMap<PartitionId, TableId> =
-            self.tables.values().flat_map(|t| t.partitions.keys().map(|p| (*p, t.id))).collect();
-        let mut moved = Vec::new();
-        for placement in placements {
-            let owners = self.known_owners(placement.owners.clone());
-            let table = homes.get(&placement.partition).and_then(|table| self.tables.get_mut(table));
-            let Some(table) = table else { continue };
-            let Some(partition) = table.partitions.get(&placement.partition) else { continue };
-            let sound = !owners.is_empty() && owners == placement.owners && owners != partition.owners;
-            if partition.epoch != placement.epoch || !sound {
+        for Placement { partition: id, epoch, owners } in placements {
+            let Some((table, partition)) = self.find_partition(id) else { continue };
+            let sound = !owners.is_empty() && self.known_owners(owners.clone()) == owners && owners != partition.owners;
+            let follows = partition.version == 0 || self.is_restorable(table, partition);
+            if partition.epoch != epoch || !sound || !follows {
                 continue;
             }
-            if let Some(partition) = Arc::make_mut(table).partitions.get_mut(&placement.partition) {
-                partition.eligible.retain(|id| !owners.contains(id));
-                partition.owners = owners;
-                partition.epoch += 1;
-                moved.push(partition.id);
-                self.moves.remove(&placement.partition);
-            }
+            self.moves.remove(&id);
+            self.change_owners(id, |partition| {
+                let former = std::mem::replace(&mut partition.owners, owners);
+                partition.eligible.extend(former);
+            });
         }
-        self.forget_loaded(&moved);
         Ok(Outcome::Done)
     }
 
@@ -393,10 +386,7 @@ impl ClusterState {
             owners: p.owners.clone(),
         });
         // What a snapshot has of it is of another past than the empty one's.
-        let newest = self.snapshots.published.get_mut(&table.id).and_then(|published| published.last_mut());
-        if let Some(newest) = newest {
-            Arc::make_mut(newest).partitions.remove(&id);
-        }
+        self.snapshots.distrust(id);
         self.tables.insert(table.id, table);
         self.moves.remove(&id);
         self.forget_loaded(&[id]);
@@ -441,7 +431,7 @@ impl ClusterState {
             for partition in partitions {
                 self.moves.remove(&partition);
             }
-            self.snapshots.forget(id);
+            self.snapshots.forget(&table);
         }
     }
 }

@@ -76,6 +76,7 @@ fn dataset(from: &str) -> Dataset {
         from: from.into(),
         refresh_mode: "full".into(),
         refreshed_at_ms: None,
+        loaded_version: 0,
         served: None,
     }
 }
@@ -575,7 +576,11 @@ fn an_overwrite_replaces_every_row_of_the_table() {
     let state = &cluster.0.tables[&table];
     assert_eq!((state.rows(), state.bytes(), state.version), (1, 10, 2));
     assert_eq!(state.columns[0], ColumnSummary { nulls: Some(0), min: Some("0".into()), max: Some("1".into()) });
-    let expected = Dataset { refreshed_at_ms: Some(77), ..dataset("file:///e") };
+    let expected = Dataset {
+        refreshed_at_ms: Some(77),
+        loaded_version: cluster.0.tables.values().map(|t| t.version).sum(),
+        ..dataset("file:///e")
+    };
     assert_eq!(state.dataset.as_ref(), Some(&expected), "the definition changes with the rows");
     assert_eq!(cluster.partition(table, 2).version, 0);
     let emptied = vec![cluster.part(table, 0, 0)];

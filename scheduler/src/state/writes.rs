@@ -83,7 +83,8 @@ impl ClusterState {
                 table.name
             )));
         }
-        if refreshed.is_none() && table.is_published_elsewhere() {
+        let changes_rows = overwrite || parts.iter().any(|part| part.rows + part.deleted > 0);
+        if refreshed.is_none() && table.is_published_elsewhere() && changes_rows {
             return Err(read_only(table));
         }
         if let Some((source, version)) = based_on {
@@ -111,8 +112,8 @@ impl ClusterState {
         table.version += 1;
         table.load = None;
         table.columns = merged_columns(table);
-        if refreshed.is_some() {
-            table.dataset = refreshed;
+        if let Some(dataset) = refreshed {
+            table.dataset = Some(Dataset { loaded_version: table.version, ..dataset });
             self.awaited.remove(&table.name.table);
         }
         Ok(Outcome::Committed { parts: committed })

@@ -34,6 +34,8 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
         (END_TRANSACTION, "commits a transaction or rolls it back; ActionEndTransactionRequest in, nothing out"),
         ("ancho.apply", "applies a cluster specification; YAML in, JSON out"),
         ("ancho.cluster_status", "schedulers, executors and tables; nothing in, JSON out"),
+        ("ancho.datasets", "whether each table is ready, and what is wrong with it; nothing in, JSON out"),
+        ("ancho.refresh", "a dataset is loaded from its source now; {\"table\": name} in, JSON out"),
         ("ancho.drain", "an executor gives all its partitions to others; {\"executor\": id or url} in, JSON out"),
         ("ancho.undrain", "an executor takes partitions again; {\"executor\": id or url} in, JSON out"),
         (

@@ -6,6 +6,8 @@
 //! * `POST /v1/cluster/drain`, `undrain`, `remove` with `{"executor": id or url}`, `POST /v1/cluster/rebalance` with
 //!   `{"dry_run": true}` or nothing, `POST /v1/partitions/recover` with `{"partition": id, "accept_loss": true}` – what
 //!   the commands of the same names do.
+//! * `GET /v1/datasets` – whether each table is ready, and what is wrong with it.
+//! * `POST /v1/datasets/NAME/acceleration/refresh` – loads a dataset from its source; 201 once that is done.
 //! * `GET /v1/datasets/NAME/acceleration/snapshots` – the snapshots of a table as JSON; `POST` makes one. Below it, with
 //!   `{"snapshot_id": id}`: `PUT …/pin` and `POST …/current` choose the one that readers are given, `DELETE …/pin` gives them the
 //!   newest again, `POST …/restore` puts the rows of one in the place of the table's.
@@ -59,7 +61,9 @@ pub fn router(service: SharedService) -> Router {
     Router::new()
         .route("/health", get(async || "ok"))
         .route("/v1/ready", get(ready))
-        .route("/v1/cluster", get(cluster))
+        .route("/v1/cluster", show("ancho.cluster_status"))
+        .route("/v1/datasets", show("ancho.datasets"))
+        .route("/v1/datasets/{name}/acceleration/refresh", post(refresh))
         .route("/v1/cluster/drain", act("ancho.drain"))
         .route("/v1/cluster/undrain", act("ancho.undrain"))
         .route("/v1/cluster/remove", act("ancho.remove_executor"))
@@ -150,14 +154,23 @@ async fn ready(State(statements): State<Arc<Statements>>) -> Response {
 /// A route that hands its body to a management action.
 fn act(action: &'static str) -> MethodRouter<Arc<Statements>> {
     post(async move |State(statements): State<Arc<Statements>>, WholeBody(body): WholeBody| {
-        let answer = statements.service().action(action, body).await?;
-        Ok::<_, HttpError>(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
+        acted(&statements, action, body).await
     })
 }
 
-async fn cluster(State(statements): State<Arc<Statements>>) -> Result<Response, HttpError> {
-    let status = statements.service().action("ancho.cluster_status", Bytes::new()).await?;
-    Ok(([(header::CONTENT_TYPE, "application/json")], status).into_response())
+/// A route to an action that only looks.
+fn show(action: &'static str) -> MethodRouter<Arc<Statements>> {
+    get(async move |State(statements): State<Arc<Statements>>| acted(&statements, action, Bytes::new()).await)
+}
+
+async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Response, HttpError> {
+    let answer = statements.service().action(action, body).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
+}
+
+async fn refresh(State(statements): State<Arc<Statements>>, Path(name): Path<String>) -> Result<Response, HttpError> {
+    let done = acted(&statements, "ancho.refresh", json!({ "table": name }).to_string().into()).await?;
+    Ok((StatusCode::CREATED, done).into_response())
 }
 
 async fn list_snapshots(
@@ -214,8 +227,7 @@ async fn restore_snapshot(
 }
 
 async fn snapshots(statements: &Statements, wanted: &Value) -> Result<Response, HttpError> {
-    let answer = statements.service().action("ancho.snapshots", Bytes::from(wanted.to_string())).await?;
-    Ok(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
+    acted(statements, "ancho.snapshots", wanted.to_string().into()).await
 }
 
 #[derive(Deserialize)]

@@ -70,10 +70,7 @@ impl Target {
     /// # Errors
     /// `AlreadyExists`; `Invalid` for a folder or a pattern.
     async fn new(session: &dyn Session, location: &Location) -> Result<Self> {
-        let (url, path) = match location {
-            Location::File(path) => ("file:///".to_owned(), path.trim_start_matches('/')),
-            Location::S3 { bucket, key } => (format!("s3://{bucket}/"), key.as_str()),
-        };
+        let (url, path) = (location.root(), location.path().trim_start_matches('/'));
         if path.is_empty() || path.ends_with('/') || path.contains(['*', '?', '[']) {
             return Err(Error::invalid(format!("{location} is not the name of one file; COPY TO writes one")));
         }

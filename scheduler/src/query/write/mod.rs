@@ -55,6 +55,8 @@ pub enum WriteKind<'a> {
     Overwrite,
     /// As `Overwrite`, and ends a load of a dataset under this definition.
     Refresh(&'a Dataset),
+    /// As `Refresh`, unasked, in the place of this table, which has lost a partition.
+    Reload(&'a Dataset, &'a Table),
     /// Adds what is new in the source of a dataset, which was found by comparing it with the table.
     Extend(&'a Dataset),
     /// Rows go, and others may take their place.
@@ -63,7 +65,7 @@ pub enum WriteKind<'a> {
 
 impl WriteKind<'_> {
     fn overwrites(self) -> bool {
-        matches!(self, Self::Overwrite | Self::Refresh(_))
+        matches!(self, Self::Overwrite | Self::Refresh(_) | Self::Reload(..))
     }
 
     fn form(self) -> WriteForm {
@@ -78,14 +80,14 @@ impl WriteKind<'_> {
     fn key_rule(self) -> KeyRule {
         match self {
             Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
-            Self::Refresh(_) | Self::Extend(_) => KeyRule::Newest,
+            Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
             Self::Change(_) => KeyRule::Unique,
         }
     }
 
     /// It may be the first write of a table.
     fn fills(self) -> bool {
-        matches!(self, Self::Fill | Self::Refresh(_))
+        matches!(self, Self::Fill | Self::Refresh(_) | Self::Reload(..))
     }
 }
 
@@ -306,6 +308,15 @@ impl Writer {
             }
         }
         staged.touch(sent.values().map(|s| s.route.url.clone()));
+        if let WriteKind::Reload(_, lost) = commit.kind
+            && !lost.snapshot_policy()?.allows(lost.rows(), rows)
+        {
+            return Err(Error::invalid(format!(
+                "the source has only {rows} of {} rows left; `ancho refresh {}` takes them",
+                lost.rows(),
+                lost.name
+            )));
+        }
         if sent.is_empty() && !commit.kind.fills() {
             staged.settle();
             return self.found_nothing(target, &commit, caller).await;
@@ -353,11 +364,13 @@ impl Writer {
         let lacks = |id: &PartitionId| {
             table.partitions.get(id).is_some_and(|p| p.version > 0 && p.journal_at(&location).is_none())
         };
-        if table.is_published_elsewhere() || !table.partitions.keys().any(lacks) {
+        if !table.partitions.keys().any(lacks) {
             return Ok(());
         }
         let (kind, caller) = (WriteKind::Append, Caller::default());
-        let target = target(state, table, kind)?;
+        check_followers(state, table)?;
+        // It changes no row, so tables that are read-only take it, too.
+        let target = target_with(table, kind, routes(state, table)?);
         let routes = target.routes.iter().filter(|route| lacks(&route.partition));
         let sent = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
         let commit = |rows| Commit { kind, based_on: None, request: asked_by(&caller, rows) };

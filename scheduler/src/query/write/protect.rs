@@ -107,9 +107,7 @@ impl Writer {
 }
 
 fn object(message: Option<proto::StoredObject>) -> Result<StoredObject> {
-    let proto::StoredObject { key, bytes, sha256 } =
-        message.ok_or_else(|| Error::internal("an executor does not say what it has uploaded"))?;
-    Ok(StoredObject { key, bytes, sha256 })
+    message.as_ref().map(Into::into).ok_or_else(|| Error::internal("an executor does not say what it has uploaded"))
 }
 
 /// Whether a write that begins now could be committed, as far as replicas are concerned.

@@ -26,6 +26,14 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
     if table.is_published_elsewhere() && !matches!(kind, WriteKind::Refresh(_)) {
         return Err(read_only(table));
     }
+    if state.pinned_copy(table).is_some()
+        && matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(_))
+    {
+        return Err(Error::unsupported(format!(
+            "dataset {0} shows a pinned snapshot, and would not show this write; UNPIN SNAPSHOT OF {0} first",
+            table.name
+        )));
+    }
     let routes = routes(state, table)?;
     check_followers(state, table)?;
     Ok(Arc::new(target_with(table, kind, routes)))
@@ -75,6 +83,10 @@ pub(super) fn based_on(
     if matches!(kind, WriteKind::Refresh(dataset) if dataset.served.is_some()) && table.load.is_none() {
         // Of two who bring snapshots, the one that comes later must not put an older one in the place of a newer one.
         return Ok(Some((table.id, table.version)));
+    }
+    if let WriteKind::Reload(_, lost) = kind {
+        // Its owner may be back, and have taken a write.
+        return Ok(Some((lost.id, lost.version)));
     }
     if matches!(kind, WriteKind::Extend(_)) {
         // Of two who find the same new rows, one adds them.

@@ -194,6 +194,7 @@ fn command(state: &ClusterState, step: &Step) -> Command {
         from: "file:///d".into(),
         refresh_mode: "full".into(),
         refreshed_at_ms: None,
+        loaded_version: 0,
         served: None,
     };
     match step {

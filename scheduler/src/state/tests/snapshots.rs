@@ -34,6 +34,7 @@ fn snapshot(epoch: u64, table_version: u64, parts: &[(PartitionId, u64)]) -> Pub
         table_version,
         rows: 1,
         bytes: 1,
+        damaged: false,
         uploaded_bytes: 1,
         published_ms: 0,
         partitions: parts.iter().map(|(id, version)| (*id, part(*version))).collect(),
