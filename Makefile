@@ -45,6 +45,7 @@ demo: build
 
 # Tests start the binary as processes, so it is built first.
 test: build
+	@sh deploy/setup.sh tests
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	  echo "cargo nextest run --workspace --cargo-profile $(PROFILE) $(TEST_ARGS)"; \
 	  cargo nextest run --locked --workspace --cargo-profile $(PROFILE) $(TEST_ARGS); \

@@ -3,7 +3,7 @@
 # (as root, or through sudo). Otherwise it says exactly what to install, and fails.
 #
 # Needed: cargo, a C compiler, libclang (a build dependency binds C headers with it), and for the tests and the DuckDB
-# comparison Python 3 with its venv module.
+# comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need.
 set -eu
 
 missing=""    # packages by their Debian names
@@ -56,6 +56,11 @@ if ! have python3; then
     need python3-venv "its venv module"
 elif ! python3 -c 'import venv, ensurepip' >/dev/null 2>&1; then
     need python3-venv "Python's venv module, for the tests with a real client and the DuckDB comparison"
+fi
+
+if [ "${1:-}" = tests ]; then
+    exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
+        need libfaketime "lets the clocks of single processes jump in the tests"
 fi
 
 [ -z "$missing" ] && exit 0

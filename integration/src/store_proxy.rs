@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, bail};
-use futures::future::try_join;
+
 use std::sync::{
     Mutex, PoisonError,
     atomic::{AtomicUsize, Ordering},
@@ -36,6 +36,18 @@ pub enum Fault {
     IgnoresConditions,
     /// It makes conditional writes and hangs up before it says so, until so many answers are lost.
     LosesAnswers(usize),
+    /// It answers everything with this status.
+    Answers(u16),
+    /// It answers every second conditional write with this status, without making it.
+    Stumbles(u16),
+    /// It says with this status that a condition does not hold.
+    RefusesWith(u16),
+    /// It takes so many writes, and then forbids them.
+    ForbidsWritesAfter(usize),
+    /// It hangs up in the middle of each write.
+    HalvesUploads,
+    /// It tells no versions of objects.
+    HidesVersions,
 }
 
 /// The proxy. Ends when dropped.
@@ -51,6 +63,8 @@ struct Shared {
     fault: Mutex<Fault>,
     lost: AtomicUsize,
     puts: AtomicUsize,
+    /// Requests that the present fault has counted.
+    counted: AtomicUsize,
     server: String,
 }
 
@@ -74,6 +88,7 @@ impl StoreProxy {
             fault: Mutex::new(Fault::None),
             lost: AtomicUsize::new(0),
             puts: AtomicUsize::new(0),
+            counted: AtomicUsize::new(0),
             server: server.to_owned(),
         });
         let serve = Arc::clone(&shared);
@@ -96,6 +111,7 @@ impl StoreProxy {
     /// How the store behaves from now on.
     pub fn set(&self, fault: Fault) {
         self.shared.lost.store(0, Ordering::SeqCst);
+        self.shared.counted.store(0, Ordering::SeqCst);
         *self.shared.fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
     }
 
@@ -125,59 +141,73 @@ impl Shared {
 
     async fn handle(&self, mut client: TcpStream) -> anyhow::Result<()> {
         let (head, rest) = read_head(&mut client).await?;
+        // The XML interface of Google Cloud Storage is that of S3 with generations in the place of tags.
+        let head = head
+            .replace("x-goog-if-generation-match: 0\r\n", "if-none-match: *\r\n")
+            .replace("x-goog-if-generation-match:", "if-match:");
         let lower = head.to_ascii_lowercase();
         let is_write = head.starts_with("PUT ");
         let conditional = is_write && (lower.contains("\r\nif-match:") || lower.contains("\r\nif-none-match:"));
         if is_write {
             self.puts.fetch_add(1, Ordering::SeqCst);
         }
-        let fault = self.fault();
+        let length = header(&lower, "content-length").map_or(Ok(0), str::parse::<usize>)?;
+        let mut body = rest;
+        (&mut client).take(length.saturating_sub(body.len()) as u64).read_to_end(&mut body).await?;
+        let (fault, count) = (self.fault(), || self.counted.fetch_add(1, Ordering::SeqCst));
         match fault {
             Fault::Down => return Ok(()),
             Fault::Slow(time) => tokio::time::sleep(time).await,
-            Fault::RefusesConditions if conditional => {
-                let answer = "HTTP/1.1 501 Not Implemented\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-                return Ok(client.write_all(answer.as_bytes()).await?);
-            }
+            Fault::RefusesConditions if conditional => return say(client, 501).await,
+            Fault::Answers(status) => return say(client, status).await,
+            Fault::Stumbles(status) if conditional && count() % 2 == 0 => return say(client, status).await,
+            Fault::ForbidsWritesAfter(writes) if is_write && count() >= writes => return say(client, 403).await,
+            Fault::HalvesUploads => body.truncate(length / 2),
             _ => {}
         }
         let mut server = TcpStream::connect(&self.server).await?;
         // One request per connection: the server ends it, and thereby the answer.
         let (line, headers) = head.split_once("\r\n").context("a request line")?;
-        let kept = headers.split("\r\n").filter(|header| !header.to_ascii_lowercase().starts_with("connection:"));
+        let dropped = ["connection:", "authorization: bearer"];
+        let kept = headers
+            .split("\r\n")
+            .filter(|header| !dropped.iter().any(|start| header.to_ascii_lowercase().starts_with(start)));
         let kept: Vec<&str> = kept.collect();
         let forwarded = format!("{line}\r\nConnection: close\r\n{}", kept.join("\r\n"));
         server.write_all(forwarded.as_bytes()).await?;
-        server.write_all(&rest).await?;
-        let length = header(&lower, "content-length").map_or(Ok(0), str::parse::<u64>)?;
-        let missing = length.saturating_sub(rest.len() as u64);
-        if conditional && matches!(fault, Fault::IgnoresConditions | Fault::LosesAnswers(_)) {
-            copy(&mut (&mut client).take(missing), &mut server).await?;
-            let mut answer = Vec::new();
-            server.read_to_end(&mut answer).await?;
-            let refused = [&b"HTTP/1.1 412"[..], b"HTTP/1.1 409"].iter().any(|start| answer.starts_with(start));
-            match fault {
-                Fault::LosesAnswers(most) if !refused && self.lost.load(Ordering::SeqCst) < most => {
-                    self.lost.fetch_add(1, Ordering::SeqCst);
-                    return Ok(());
-                }
-                Fault::IgnoresConditions if refused => {
-                    let lie = "HTTP/1.1 200 OK\r\nETag: \"lie\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-                    return Ok(client.write_all(lie.as_bytes()).await?);
-                }
-                _ => return Ok(client.write_all(&answer).await?),
-            }
+        server.write_all(&body).await?;
+        if body.len() < length {
+            return Ok(());
         }
-        let (mut from_client, mut to_client) = client.split();
-        let (mut from_server, mut to_server) = server.split();
-        let mut body = (&mut from_client).take(missing);
-        try_join(copy(&mut body, &mut to_server), copy(&mut from_server, &mut to_client)).await?;
-        to_client.shutdown().await?;
-        Ok(())
+        let (answer, rest) = read_head(&mut server).await?;
+        let refused = conditional && ["HTTP/1.1 412", "HTTP/1.1 409"].iter().any(|start| answer.starts_with(start));
+        match fault {
+            Fault::LosesAnswers(most) if conditional && !refused && self.lost.load(Ordering::SeqCst) < most => {
+                self.lost.fetch_add(1, Ordering::SeqCst);
+                return Ok(());
+            }
+            Fault::IgnoresConditions if refused => return say(client, 200).await,
+            Fault::RefusesWith(status) if refused => return say(client, status).await,
+            _ => {}
+        }
+        let lines = answer.split_inclusive("\r\n").map(|line| match line.to_ascii_lowercase().strip_prefix("etag:") {
+            Some(_) if fault == Fault::HidesVersions && !is_write => String::new(),
+            Some(tag) => format!("{line}x-goog-generation:{tag}"),
+            None => line.to_owned(),
+        });
+        client.write_all(&[lines.collect::<String>().into_bytes(), rest].concat()).await?;
+        copy(&mut server, &mut client).await?;
+        Ok(client.shutdown().await?)
     }
 }
 
-/// Head of a request, without the empty line's first half, and what came behind it already.
+/// Answers in the server's place.
+async fn say(mut client: TcpStream, status: u16) -> anyhow::Result<()> {
+    let answer = format!("HTTP/1.1 {status} Fault\r\nETag: \"lie\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    Ok(client.write_all(answer.as_bytes()).await?)
+}
+
+/// Head of a request or an answer, and what came behind it already.
 async fn read_head(client: &mut TcpStream) -> anyhow::Result<(String, Vec<u8>)> {
     let mut read = Vec::new();
     loop {

@@ -10,6 +10,7 @@ use crate::{
     disk::ExecutorDisk,
     message::{Answer, Call, Message, Node},
     oracle::Oracle,
+    store::Store,
 };
 
 /// Something that a process wants to be reminded of.
@@ -39,6 +40,8 @@ pub enum Timer {
     Commit(u64),
     /// A copy that failed is to be tried again.
     Copy(PartitionId),
+    /// The next request of a publication reaches the store.
+    Head(u64),
     /// The next operation of a client.
     Operate,
 }
@@ -70,6 +73,8 @@ pub struct Context<'a> {
     pub oracle: &'a mut Oracle,
     /// The disks of all executors.
     pub disks: &'a mut Vec<ExecutorDisk>,
+    /// The object store.
+    pub store: &'a mut Store,
     /// Collects what is to happen.
     pub out: Vec<Output>,
     /// Numbers given out.

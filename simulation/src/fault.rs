@@ -16,6 +16,8 @@ pub enum Fault {
     Cut(Vec<(Node, Node)>, Duration),
     /// Messages are lost, late and doubled.
     Weather { loss: f64, twice: f64, delay: Duration, lasts: Duration },
+    /// This share of the requests to the object store fails, or is not answered.
+    Store(f64, Duration),
     /// A wall clock is set by so many milliseconds.
     ClockJump(usize, i64),
     /// An executor is asked to stop, and started again later.
@@ -33,6 +35,7 @@ pub struct Weights {
     weather: u32,
     clock: u32,
     stop: u32,
+    store: u32,
     wipe: u32,
 }
 
@@ -40,12 +43,21 @@ impl Weights {
     /// Some runs have everything, others few kinds, which meet each other more often.
     pub fn draw(rng: &mut StdRng) -> Self {
         let mut some = |most: u32| if rng.random_bool(0.7) { rng.random_range(1..=most) } else { 0 };
-        Self { crash: some(4), pause: some(3), cut: some(4), weather: some(3), clock: some(1), stop: some(2), wipe: 0 }
-            .with_wipe(rng)
+        Self {
+            crash: some(4),
+            pause: some(3),
+            cut: some(4),
+            weather: some(3),
+            clock: some(1),
+            stop: some(2),
+            store: some(3),
+            wipe: 0,
+        }
+        .with_wipe(rng)
     }
 
     fn with_wipe(self, rng: &mut StdRng) -> Self {
-        Self { wipe: u32::from(rng.random_bool(0.15)), ..self }
+        Self { wipe: u32::from(rng.random_bool(0.3)), ..self }
     }
 }
 
@@ -57,8 +69,8 @@ pub fn draw(
     leader: Option<usize>,
     rng: &mut StdRng,
 ) -> Option<Fault> {
-    let Weights { crash, pause, cut, weather, clock, stop, wipe } = *weights;
-    let kinds = [crash, pause, cut, weather, clock, stop, wipe];
+    let Weights { crash, pause, cut, weather, clock, stop, store, wipe } = *weights;
+    let kinds = [crash, pause, cut, weather, clock, stop, store, wipe];
     let total: u32 = kinds.iter().sum();
     if total == 0 {
         return None;
@@ -102,6 +114,7 @@ pub fn draw(
             Fault::ClockJump(rng.random_range(0..schedulers), *[-hour, -1_000, 1_000, hour].choose(rng)?)
         }
         5 => Fault::Stop(rng.random_range(0..executors), lasts),
+        6 => Fault::Store(*[0.2, 0.5, 1.0].choose(rng)?, lasts),
         _ => Fault::Wipe { executor: rng.random_range(0..executors), identity: rng.random_bool(0.5), down: lasts },
     })
 }

@@ -9,9 +9,10 @@
 //! | of the product | in the simulation |
 //! |---|---|
 //! | `ClusterState::apply`, its stored form, `violations`, the memory of requests | applied by each scheduler from its own log |
-//! | `placement::{plan, stamp, moves}` | the leader, before it writes |
+//! | `placement::{plan, stamp, moves, replicas}`, `sessions::absence` | the leader, before it writes |
 //! | `sessions::moving` | the leader, who carries moves on |
 //! | `sessions::{ledger, claims, assignments}` | the leader's end of a session |
+//! | `snapshot::{change::step, Head}` | any scheduler, when it publishes or pins in the simulated [`store`] |
 //! | `Lease`, `Unacknowledged`, `Assignments`, `host::tenure` | the executor's end of it, and its partitions |
 //!
 //! The log under it is a model ([`raft`]) with the rules of the library, as are the steps of a write and of a read between these
@@ -34,6 +35,7 @@ pub mod raft;
 pub mod run;
 pub mod scheduler;
 pub mod settings;
+pub mod store;
 pub mod world;
 
 pub use run::{Report, run};

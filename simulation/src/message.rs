@@ -6,10 +6,10 @@ use std::{
 
 use ancho_common::{
     error::ErrorKind,
-    ids::{PartitionId, WriteId},
+    ids::{ExecutorId, PartitionId, WriteId},
 };
 use ancho_proto::v1;
-use ancho_scheduler::state::{Request, Response, TableName};
+use ancho_scheduler::state::{Request, Response, TableName, Uploaded};
 
 use crate::{
     disk::{Change, Operation, Version},
@@ -115,6 +115,8 @@ pub struct Stage {
     pub epoch: u64,
     /// What it does.
     pub change: Change,
+    /// It goes into the journal, too, with a checkpoint of at least this version.
+    pub journal: Option<u64>,
 }
 
 /// What a client asks for.
@@ -163,7 +165,7 @@ pub enum Answer {
     /// All versions of a partition.
     Exported(Vec<Version>),
     /// The part is durable.
-    Sealed { incarnation: String },
+    Sealed { executor: ExecutorId, incarnation: String, uploaded: Option<Box<Uploaded>> },
     /// The version that the part may be committed on.
     Rebased { base: u64 },
     /// Done.

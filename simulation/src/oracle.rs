@@ -4,20 +4,25 @@
 //! |---|---|
 //! | `STATE` | the state machine's own invariants ([`violations`]) hold after every entry; versions and epochs never go back |
 //! | `AGREE` | all schedulers apply the same entries and get the same state, also from a stored copy |
-//! | `DURABLE` | when a write is committed, every part of it is on the disk of the owner that the state names |
+//! | `DURABLE` | when a write is committed, every part of it is on the disk of each owner that the state names |
 //! | `ONCE` | an operation is applied once, whatever its request goes through, and a row is deleted once |
 //! | `ANSWER` | what a client was told is so: done is applied, failed never is |
 //! | `READ` | a read shows exactly the rows committed up to its versions, and all that was acknowledged before it began |
 //! | `LEASE` | an executor that is given up serves nothing any more, by its own clock |
 //! | `FENCE` | partitions are taken only from executors that serve nothing any more, or that hand them over |
 //! | `MOVE` | who a partition is handed over to has every committed row of it |
+//! | `PUBLISH` | a head never goes back, lists each snapshot once and in order, and keeps its pin and what restores need |
+//! | `SNAPSHOT` | a snapshot holds exactly what its table held at one commit |
+//! | `RESTORE` | a partition is failed over only if the store has every committed row, from each place that a restore may begin at |
 //! | `SETTLE` | once faults stop, everything is up, placed and served again, and nothing is left staged |
+mod snapshots;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use ancho_common::ids::{ExecutorId, PartitionId, RequestId, WriteId};
+use ancho_common::ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId};
 use ancho_executor::session::Lease;
 use ancho_scheduler::state::{
     ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response, TableName, violations,
@@ -26,6 +31,7 @@ use ancho_scheduler::state::{
 use crate::{
     clock::{Clock, Time},
     disk::{Change, ExecutorDisk, Operation, rows},
+    store::Store,
 };
 
 /// States are compared between schedulers at every so many entries.
@@ -67,6 +73,16 @@ pub struct Counts {
     pub placed: u64,
     /// Partitions with rows that were handed over.
     pub moved: u64,
+    /// Snapshots noted.
+    pub snapshots: u64,
+    /// Changes of a head that came with an epoch that was over.
+    pub fenced: u64,
+    /// Changes of a head that were made and not answered.
+    pub answers_lost: u64,
+    /// Partitions that came back from the store.
+    pub restored: u64,
+    /// Changes of sets of replicas.
+    pub replica_changes: u64,
 }
 
 /// See the module's description.
@@ -74,7 +90,7 @@ pub struct Counts {
 pub struct Oracle {
     /// The newest applied state.
     pub state: Arc<ClusterState>,
-    /// Partitions whose only copy is gone for good.
+    /// Partitions of which a copy was lost with a disk.
     pub lost: BTreeSet<PartitionId>,
     /// Counts.
     pub counts: Counts,
@@ -92,6 +108,8 @@ pub struct Oracle {
     floors: BTreeMap<PartitionId, u64>,
     running: BTreeMap<ExecutorId, Running>,
     newest_term: u64,
+    /// The versions of its partitions at each version of a table.
+    cuts: BTreeMap<(TableId, u64), BTreeMap<PartitionId, u64>>,
 }
 
 impl Oracle {
@@ -149,7 +167,7 @@ impl Oracle {
         request: Option<&Request>,
         response: Option<&Response>,
         state: &Arc<ClusterState>,
-        disks: &[ExecutorDisk],
+        (disks, store): (&[ExecutorDisk], &Store),
         time: Time,
     ) {
         let (index, term) = entry;
@@ -180,7 +198,7 @@ impl Oracle {
             if !self.requests.insert(request.id) {
                 self.fail("ONCE", format!("request {} is applied again by entry {index}", request.id));
             }
-            self.command(&before, request, response, disks, time);
+            self.command(&before, request, response, (disks, store), time);
         }
         if let Some(violation) = violations(state).first() {
             self.fail("STATE", format!("after entry {index}: {violation}"));
@@ -192,7 +210,7 @@ impl Oracle {
         before: &ClusterState,
         request: &Request,
         response: &Response,
-        disks: &[ExecutorDisk],
+        (disks, store): (&[ExecutorDisk], &Store),
         time: Time,
     ) {
         let state = Arc::clone(&self.state);
@@ -217,7 +235,12 @@ impl Oracle {
                     }
                 }
             }
+            (Command::RecordSnapshot { table, snapshot }, Ok(_)) => self.recorded(*table, snapshot, store),
             _ => {}
+        }
+        for table in state.tables.values() {
+            let cut = table.partitions.values().filter(|p| p.version > 0).map(|p| (p.id, p.version));
+            self.cuts.entry((table.id, table.version)).or_insert_with(|| cut.collect());
         }
         for (table, partition) in state.tables.values().flat_map(|t| t.partitions.values().map(move |p| (t, p))) {
             let Some(former) = before.tables.get(&table.id).and_then(|t| t.partitions.get(&partition.id)) else {
@@ -234,8 +257,16 @@ impl Oracle {
                 self.fail("FENCE", format!("partition {} has other owners under the same epoch", partition.id));
             }
             if matches!(request.command, Command::AdvanceMoves { .. }) {
-                self.handed_over(partition, disks);
+                self.handed_over(partition, former, disks);
                 continue;
+            }
+            if matches!(request.command, Command::ChangeReplicas { .. }) {
+                // Those who go are fenced by the epoch; that those who stay have everything, `DURABLE` has seen to.
+                self.counts.replica_changes += 1;
+                continue;
+            }
+            if partition.version > 0 {
+                self.failed_over(partition, store);
             }
             if matches!(request.command, Command::StartMoves { .. }) && partition.version == 0 {
                 // Whatever is read or staged there under the former epoch is nothing, and never committed.
@@ -249,10 +280,10 @@ impl Oracle {
         }
     }
 
-    fn handed_over(&mut self, partition: &Partition, disks: &[ExecutorDisk]) {
+    fn handed_over(&mut self, partition: &Partition, former: &Partition, disks: &[ExecutorDisk]) {
         self.counts.moved += 1;
         let (id, version) = (partition.id, partition.version);
-        let owner = partition.owners.first();
+        let owner = partition.owners.iter().find(|owner| !former.owners.contains(owner));
         // One that it gets back it has in its place.
         let disk = disks.iter().find(|disk| Some(&disk.id) == owner);
         let copy = disk.and_then(|disk| disk.copies.get(&id).or_else(|| disk.partitions.get(&id)));
@@ -314,10 +345,11 @@ impl Oracle {
             if let Some(row) = twice {
                 self.fail("ONCE", format!("row {row} of partition {id} is deleted again by write {write}"));
             }
-            let owner = partition.owners.first();
-            let disk = disks.iter().find(|disk| Some(&disk.id) == owner).and_then(|disk| disk.partitions.get(&id));
-            let held = disk.is_some_and(|disk| {
-                disk.staged.contains_key(&write) || disk.versions.iter().any(|version| version.write == write)
+            let disk = |owner: &ExecutorId| disks.iter().find(|disk| disk.id == *owner)?.partitions.get(&id);
+            let held = partition.owners.iter().all(|owner| {
+                disk(owner).is_some_and(|disk| {
+                    disk.staged.contains_key(&write) || disk.versions.iter().any(|version| version.write == write)
+                })
             });
             if !held && !self.lost.contains(&id) {
                 self.fail("DURABLE", format!("write {write} is committed and not on the owner of partition {id}"));

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use ancho_scheduler::{
     placement::{PlacementPolicy, plan},
-    state::Liveness,
+    state::{Liveness, Partition},
 };
 
 use crate::{oracle::Counts, world::World};
@@ -69,7 +69,12 @@ fn check_settled(world: &mut World) {
         world.oracle.fail("SETTLE", format!("partitions still move: {:?}", state.moves));
     }
     for table in state.tables.values() {
-        for partition in table.partitions.values().filter(|p| !lost.contains(&p.id)) {
+        let holds = |p: &Partition| {
+            world.disks.iter().any(|disk| disk.partitions.get(&p.id).is_some_and(|copy| copy.version() == p.version))
+        };
+        for partition in
+            table.partitions.values().filter(|p| !lost.contains(&p.id) || state.is_restorable(table, p) || holds(p))
+        {
             if state.serving_owner(partition).is_none() {
                 world.oracle.fail(
                     "SETTLE",

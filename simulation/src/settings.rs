@@ -2,9 +2,13 @@
 use std::time::Duration;
 
 /// Length of a session.
-pub const TTL: Duration = Duration::from_secs(10);
+pub const TTL: Duration = Duration::from_secs(8);
 /// How much longer the leader waits.
-pub const MARGIN: Duration = Duration::from_secs(2);
+pub const MARGIN: Duration = Duration::from_millis(1500);
+/// How long an executor that was stopped in order is waited for; shorter than the product's, to fit into a run.
+pub const RESTART_GRACE: Duration = Duration::from_secs(2);
+/// Length of a lease for snapshots; shorter likewise.
+pub const SNAPSHOT_LEASE_MS: u64 = 3_000;
 /// How long an executor waits for its welcome.
 pub const WELCOME_LIMIT: Duration = Duration::from_secs(5);
 /// Stillness of the state before partitions are placed.

@@ -42,6 +42,11 @@ fn add(total: &mut Counts, counts: Counts) {
     total.given_up += counts.given_up;
     total.placed += counts.placed;
     total.moved += counts.moved;
+    total.snapshots += counts.snapshots;
+    total.fenced += counts.fenced;
+    total.answers_lost += counts.answers_lost;
+    total.restored += counts.restored;
+    total.replica_changes += counts.replica_changes;
 }
 
 #[test]
@@ -88,6 +93,8 @@ fn no_seed_breaks_an_invariant() {
     println!("{runs} seeds in {:.1?}: {total:?}", began.elapsed());
     // A simulation in which nothing happens shows nothing.
     assert!(total.commits > 20 * runs && total.reads > 10 * runs && total.given_up > runs / 2, "{total:?}");
+    let rare = [total.fenced, total.answers_lost, total.restored, total.replica_changes];
+    assert!(total.snapshots > 5 * runs && rare.iter().all(|count| *count >= runs / 20), "{total:?}");
     assert!(total.moved > runs / 2, "{total:?}");
     assert!(total.placed > 0 && total.unknown > 0 && total.failed > 0, "{total:?}");
 }

@@ -58,6 +58,9 @@ struct Listed {
     snapshots: Vec<Snapshot>,
     pinned_snapshot_id: Option<String>,
     store_error: Option<String>,
+    /// Ids of snapshots, each with an object that it lacks.
+    #[serde(default)]
+    incomplete: std::collections::BTreeMap<String, String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -194,6 +197,9 @@ fn print(name: &str, listed: &Listed, out: &mut dyn Write) -> anyhow::Result<()>
     }
     if listed.pinned_snapshot_id.is_some() {
         writeln!(out, "readers are given the pinned one until `ancho snapshot unpin {name}`")?;
+    }
+    for (id, key) in &listed.incomplete {
+        writeln!(out, "snapshot {id} cannot be restored: {key} is gone")?;
     }
     if let Some(error) = &listed.store_error {
         writeln!(out, "this is what the schedulers remember, since the store does not answer: {error}")?;

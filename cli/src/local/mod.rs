@@ -27,7 +27,7 @@ use anyhow::Context;
 pub use self::{
     file::{ClusterFile, ExecutorEntry, SchedulerEntry},
     start::{Started, UpOptions, up},
-    stop::{How, Stopped, down},
+    stop::{How, Stopped, down, down_some},
 };
 
 /// Why a cluster did not start: with the end of the log of the process that is to blame.

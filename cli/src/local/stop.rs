@@ -44,12 +44,20 @@ pub enum How {
 /// # Errors
 /// The directory's file cannot be read or written.
 pub async fn down(dir: &Path, kill: bool) -> anyhow::Result<Vec<Stopped>> {
+    down_some(dir, None, kill).await
+}
+
+/// The same for the named processes, or all.
+///
+/// # Errors
+/// As [`down`].
+pub async fn down_some(dir: &Path, only: Option<&[&str]>, kill: bool) -> anyhow::Result<Vec<Stopped>> {
     if !dir.exists() {
         return Ok(Vec::new());
     }
     let _lock = DirectoryLock::take(dir)?;
     let Some(mut cluster) = ClusterFile::read(dir)? else { return Ok(Vec::new()) };
-    let stopped = stop(&mut cluster, None, kill).await;
+    let stopped = stop(&mut cluster, only, kill).await;
     cluster.write(dir)?;
     Ok(stopped)
 }

@@ -230,7 +230,13 @@ impl SnapshotStore {
         let found = match &self.backend {
             Backend::Folder(folder) => self.on_disk(folder, key, |folder, key| folder.look(key)).await,
             Backend::Bucket { store, .. } => {
-                let meta = async { store.head(&self.path(key)?).await };
+                let meta = async {
+                    match store.head(&self.path(key)?).await {
+                        // Only an answer with a body says why.
+                        Err(StoreError::PermissionDenied { .. }) => Ok(store.get(&self.path(key)?).await?.meta),
+                        meta => meta,
+                    }
+                };
                 let listed = |meta: object_store::ObjectMeta| Listed {
                     key: key.to_owned(),
                     bytes: meta.size,
@@ -364,6 +370,9 @@ impl SnapshotStore {
             StoreError::NotSupported { .. } | StoreError::NotImplemented { .. } => {
                 Error::unsupported(format!("{what}: {error}"))
             }
+            skewed if skewed.to_string().contains("RequestTimeTooSkewed") => Error::unavailable(format!(
+                "{what}: this machine's clock is too far off the store's; set it, and try again"
+            )),
             StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. } => {
                 Error::invalid(format!("{what} is not allowed with these credentials: {error}"))
             }

@@ -333,6 +333,33 @@ fn what_another_cluster_publishes_is_a_source() {
     }
     let pattern = published("", "").replace("snapshots/", "*/");
     assert!(only_problem(&pattern).contains("is a pattern"), "{}", only_problem(&pattern));
-    assert!(only_problem(&with("", "refresh_mode: snapshot")).contains("file_format: snapshot"));
+    assert!(only_problem(&with("", "refresh_mode: snapshot")).contains("snapshots: bootstrap_only"));
     assert!(SourceSpec::of("file:///a", [("file_format".to_owned(), "snapshot".to_owned())]).is_err());
+}
+
+#[test]
+fn the_older_section_fills_in_what_datasets_leave_open_and_is_told_to_be_the_older_one() {
+    let read = |section: &str, own: &str| {
+        let mut spec =
+            ClusterSpec::parse(&format!("snapshots: {{{section}}}\n{}", with("ready_state: on_load", own))).unwrap();
+        assert_eq!(spec.warnings.len(), 1);
+        spec.datasets.remove(0).acceleration.snapshots.into_values().collect::<Vec<_>>()
+    };
+    let section = "location: 'file:///s', bootstrap_on_failure_behavior: retry";
+    assert_eq!(read(section, ""), ["retry"]);
+    assert_eq!(read(section, "snapshots_bootstrap_on_failure_behavior: warn"), ["warn"]);
+    assert_eq!(read("enabled: false", "snapshots: enabled"), ["disabled"]);
+    assert!(only_problem(&with("ready_state: on_registration", "")).contains("never answered by the source"));
+}
+
+#[test]
+fn a_dataset_that_follows_snapshots_never_looks_at_its_source() {
+    let yaml = "datasets: [{from: 'postgres:t', name: t, params: {pg_host: h}, acceleration: {refresh_mode: snapshot, snapshots: enabled}}]";
+    assert!(only_problem(yaml).contains("no place of snapshots"));
+    let dataset = ClusterSpec::parse(&format!("runtime: {{state: {{location: 'gs://b/x'}}}}\n{yaml}"))
+        .unwrap()
+        .datasets
+        .remove(0);
+    assert_eq!(dataset.source.from.to_string(), "gs://b/x/snapshots");
+    assert_eq!(DatasetSpec::from_definition(&dataset.definition()).unwrap(), dataset);
 }

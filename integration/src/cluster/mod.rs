@@ -4,8 +4,10 @@
 //! [`processes`] runs the `ancho` binary, so that nodes can be killed and paused.
 pub mod in_process;
 mod metrics;
+pub mod namespaces;
 pub mod network;
 pub mod processes;
+pub mod relays;
 
 use std::time::Duration;
 

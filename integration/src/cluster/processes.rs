@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::{leader, metrics, network::Network, wait_serving};
-use crate::{client::Client, ports::free_port, wait::wait_until};
+use crate::{client::Client, object_store::S3Server, ports::free_port, wait::wait_until};
 
 /// Longest time for one node to be ready after its start.
 const READY_LIMIT: Duration = Duration::from_secs(60);
@@ -41,6 +41,9 @@ pub struct ProcessBuilder {
     session_ttl: Duration,
     network: Option<Arc<Network>>,
     failover_after: Duration,
+    scheduler_flags: Vec<String>,
+    executor_flags: Vec<String>,
+    clock_library: Option<PathBuf>,
     environment: Vec<(String, String)>,
 }
 
@@ -54,6 +57,9 @@ impl Default for ProcessBuilder {
             session_ttl: Duration::from_secs(10),
             failover_after: Duration::from_secs(60),
             network: None,
+            scheduler_flags: Vec::new(),
+            executor_flags: Vec::new(),
+            clock_library: None,
             environment: Vec::new(),
         }
     }
@@ -109,6 +115,55 @@ impl ProcessBuilder {
         self
     }
 
+    /// More of the command line of each scheduler.
+    #[must_use]
+    pub fn scheduler_flags(mut self, flags: &str) -> Self {
+        self.scheduler_flags.extend(flags.split_whitespace().map(str::to_owned));
+        self
+    }
+
+    /// More of the command line of each executor.
+    #[must_use]
+    pub fn executor_flags(mut self, flags: &str) -> Self {
+        self.executor_flags.extend(flags.split_whitespace().map(str::to_owned));
+        self
+    }
+
+    /// All nodes find this S3 server, at this URL: its own or that of a proxy.
+    #[must_use]
+    pub fn s3(self, server: &S3Server, endpoint: &str) -> Self {
+        server
+            .environment()
+            .iter()
+            .fold(self, |builder, (name, value)| builder.env(name, value))
+            .env("AWS_ENDPOINT", endpoint)
+    }
+
+    /// Each node has a wall clock of its own: see [`Processes::set_clock`].
+    ///
+    /// # Errors
+    /// libfaketime is not installed.
+    pub fn own_clocks(mut self) -> anyhow::Result<Self> {
+        let folders = [
+            format!("/usr/lib/{}-linux-gnu", env::consts::ARCH),
+            "/usr/lib64".into(),
+            "/usr/lib".into(),
+            "/usr/local/lib".into(),
+        ];
+        let library = folders
+            .iter()
+            .map(|folder| Path::new(folder).join("faketime/libfaketimeMT.so.1"))
+            .find(|path| path.exists());
+        self.clock_library = Some(library.context("clocks are set with libfaketime: install that package")?);
+        Ok(self.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_CACHE_DURATION", "1"))
+    }
+
+    /// The URL at which other nodes reach a port of a host.
+    fn advertise(&self, host: usize, port: u16) -> anyhow::Result<String> {
+        let direct = (Ipv4Addr::LOCALHOST, port).into();
+        Ok(format!("http://{}", self.network.as_ref().map_or(Ok(direct), |network| network.advertise(host, port))?))
+    }
+
     fn address(&self, host: usize) -> Ipv4Addr {
         self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |network| network.address(host))
     }
@@ -117,7 +172,12 @@ impl ProcessBuilder {
     fn hosted(&self, host: usize, mut node: Node) -> Node {
         node.address = self.address(host);
         node.arguments.extend(["--bind".to_owned(), node.address.to_string()]);
-        if let Some(network) = &self.network {
+        node.host = self.network.clone().map(|network| (network, host));
+        if let Some(library) = &self.clock_library {
+            let clock = [("LD_PRELOAD", library.clone()), ("FAKETIME_TIMESTAMP_FILE", node.clock_file())];
+            node.environment.extend(clock.map(|(name, path)| (name.to_owned(), path.display().to_string())));
+        }
+        if let Some(Network::Namespaces(network)) = self.network.as_deref() {
             node.arguments.splice(..0, network.launching(host, &node.binary));
             node.binary = "ip".into();
         }
@@ -142,8 +202,11 @@ impl ProcessBuilder {
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
         let mut cluster = Processes { schedulers: Vec::new(), executors: Vec::new(), logs, finished: false, dir };
         let ports = (0..self.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
-        let internal: Vec<String> =
-            ports.iter().enumerate().map(|(host, p)| format!("http://{}:{}", self.address(host), p.internal)).collect();
+        let internal: Vec<String> = ports
+            .iter()
+            .enumerate()
+            .map(|(host, p)| self.advertise(host, p.internal))
+            .collect::<anyhow::Result<_>>()?;
         for (index, ports) in ports.into_iter().enumerate() {
             let node = cluster.node(&binary, &format!("scheduler-{}", index + 1), &self.environment);
             let arguments = self.scheduler_arguments(index, &ports, &internal, &node.data_dir);
@@ -153,8 +216,10 @@ impl ProcessBuilder {
         for number in 1..=self.executors {
             let node = cluster.node(&binary, &format!("executor-{number}"), &self.environment);
             let metrics_port = free_port()?;
-            let arguments = self.executor_arguments(free_port()?, metrics_port, &internal, &node.data_dir);
-            cluster.executors.push(self.hosted(self.schedulers + number - 1, Node { arguments, metrics_port, ..node }));
+            let (host, port) = (self.schedulers + number - 1, free_port()?);
+            let mut arguments = self.executor_arguments(port, metrics_port, &internal, &node.data_dir);
+            arguments.extend(["--advertise-url".to_owned(), self.advertise(host, port)?]);
+            cluster.executors.push(self.hosted(host, Node { arguments, metrics_port, ..node }));
         }
         for scheduler in &mut cluster.schedulers {
             scheduler.node.spawn()?;
@@ -173,9 +238,10 @@ impl ProcessBuilder {
         internal: &[String],
         data_dir: &Path,
     ) -> Vec<String> {
-        let mut arguments = vec!["scheduler".to_owned()];
+        let mut arguments = [vec!["scheduler".to_owned()], self.scheduler_flags.clone()].concat();
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("data-dir", data_dir.display().to_string());
+        flag("advertise-url", internal[index].clone());
         flag("node-id", (index + 1).to_string());
         flag("flight-port", ports.flight.to_string());
         flag("http-port", ports.http.to_string());
@@ -193,7 +259,7 @@ impl ProcessBuilder {
     }
 
     fn executor_arguments(&self, port: u16, metrics_port: u16, internal: &[String], data_dir: &Path) -> Vec<String> {
-        let mut arguments = vec!["executor".to_owned()];
+        let mut arguments = [vec!["executor".to_owned()], self.executor_flags.clone()].concat();
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("scheduler-address", internal.join(","));
         flag("data-dir", data_dir.display().to_string());
@@ -253,15 +319,28 @@ struct Node {
     address: Ipv4Addr,
     metrics_port: u16,
     log: PathBuf,
+    host: Option<(Arc<Network>, usize)>,
     child: Option<Child>,
 }
 
 impl Node {
+    /// Says how far its wall clock is off, if it has one of its own.
+    fn clock_file(&self) -> PathBuf {
+        self.data_dir.with_extension("clock")
+    }
+
+    fn set_clock(&self, seconds: i64) -> anyhow::Result<()> {
+        let whole = self.data_dir.with_extension("next");
+        fs::write(&whole, format!("{seconds:+}\n"))?;
+        Ok(fs::rename(whole, self.clock_file())?)
+    }
+
     fn spawn(&mut self) -> anyhow::Result<()> {
         ensure!(self.child.is_none(), "{} runs already", self.name);
         let mut log = File::options().create(true).append(true).open(&self.log);
         let log = log.as_mut().map_err(|e| anyhow::anyhow!("open {}: {e}", self.log.display()))?;
         writeln!(log, "==== started: ancho {}", self.arguments.join(" "))?;
+        self.set_clock(0)?;
         let child = Command::new(&self.binary)
             .args(&self.arguments)
             .envs(self.environment.iter().map(|(k, v)| (k, v)))
@@ -270,6 +349,9 @@ impl Node {
             .stderr(log.try_clone()?)
             .spawn()
             .with_context(|| format!("start {}", self.name))?;
+        if let Some((network, host)) = &self.host {
+            network.started(*host, child.id());
+        }
         self.child = Some(child);
         Ok(())
     }
@@ -285,6 +367,12 @@ impl Node {
         if let Some(mut child) = self.child.take() {
             child.wait()?;
         }
+        Ok(())
+    }
+
+    async fn stop(&mut self) -> anyhow::Result<()> {
+        self.signal(Signal::SIGTERM)?;
+        ensure!(self.ends_within(STOP_LIMIT).await?, "{} does not end:\n{}", self.name, tail(&self.log));
         Ok(())
     }
 
@@ -336,6 +424,7 @@ impl Processes {
             address: Ipv4Addr::LOCALHOST,
             metrics_port: 0,
             log: self.logs.join(format!("{name}.log")),
+            host: None,
             child: None,
         }
     }
@@ -366,6 +455,50 @@ impl Processes {
         &self.executors[executor].data_dir
     }
 
+    /// What a node has logged; they are named `scheduler-1`, `executor-1` and so on.
+    ///
+    /// # Errors
+    /// There is no such node.
+    pub fn log(&self, name: &str) -> anyhow::Result<String> {
+        Ok(fs::read_to_string(self.logs.join(format!("{name}.log")))?)
+    }
+
+    /// Whether an executor (from 0) says by HTTP that it is ready.
+    ///
+    /// # Errors
+    /// It does not answer.
+    pub async fn executor_is_ready(&self, executor: usize) -> anyhow::Result<bool> {
+        let Node { address, metrics_port, .. } = self.executors[executor];
+        Ok(tokio::task::spawn_blocking(move || http_get(address, metrics_port, "/v1/ready")).await??.0 == 200)
+    }
+
+    /// Within two seconds the wall clock of a host is off by so many seconds, in a cluster with [`ProcessBuilder::own_clocks`].
+    ///
+    /// # Errors
+    /// There is no such host.
+    pub fn set_clock(&self, host: usize, seconds: i64) -> anyhow::Result<()> {
+        self.schedulers
+            .iter()
+            .map(|s| &s.node)
+            .chain(&self.executors)
+            .nth(host)
+            .context("no such host")?
+            .set_clock(seconds)
+    }
+
+    /// Adds to the command line of an executor (from 0) from its next start on.
+    pub fn add_executor_flags(&mut self, executor: usize, flags: &str) {
+        self.executors[executor].arguments.extend(flags.split_whitespace().map(str::to_owned));
+    }
+
+    /// Asks a scheduler (from 0) to end (SIGTERM) and waits until it has.
+    ///
+    /// # Errors
+    /// It does not run, or does not end in time.
+    pub async fn stop_scheduler(&mut self, scheduler: usize) -> anyhow::Result<()> {
+        self.schedulers[scheduler].node.stop().await
+    }
+
     /// The sum of a metric over all running nodes.
     ///
     /// # Errors
@@ -386,10 +519,7 @@ impl Processes {
     /// # Errors
     /// It does not run, or does not end in time.
     pub async fn stop_executor(&mut self, executor: usize) -> anyhow::Result<()> {
-        let node = &mut self.executors[executor];
-        node.signal(Signal::SIGTERM)?;
-        ensure!(node.ends_within(STOP_LIMIT).await?, "{} does not end:\n{}", node.name, tail(&node.log));
-        Ok(())
+        self.executors[executor].stop().await
     }
 
     /// Kills a scheduler (from 0) with SIGKILL.

@@ -1,6 +1,7 @@
 //! Cases of the collected catalogue that have no other home, named by their ids.
 use std::{
     collections::BTreeSet,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -10,13 +11,17 @@ use ancho_integration::{
     client::single_integer,
     cluster::{
         in_process::ClusterBuilder,
+        network::Network,
         processes::{ProcessBuilder, Processes},
+        relays::Relays,
     },
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
-use futures::future::join_all;
+use arrow_flight::sql::client::FlightSqlServiceClient;
+use futures::{TryStreamExt, future::join_all};
 use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
 
 /// Names of tables that are names of files, folders and devices elsewhere, or differ in little.
 fn odd_names() -> Vec<String> {
@@ -209,6 +214,116 @@ fn k11_nodes_start_in_any_order() {
             ensure!(client.update(&format!("DELETE FROM t WHERE id = {round} AND v = 0 AND id < 7")).await? >= 1);
             ensure!(single_integer(&client.query("SELECT count(*) FROM t").await?)? == ROWS, "order {order:?}");
         }
+        cluster.stop().await
+    });
+}
+
+/// Through relays, which the series of faults uses only where there are no namespaces.
+#[test]
+fn k05_an_executor_behind_a_black_hole_is_replaced_and_joins_once() {
+    run(async {
+        let _turn = turns::alone().await?;
+        let (store, network) = (tempfile::tempdir()?, Arc::new(Network::Relays(Relays::default())));
+        let builder =
+            ProcessBuilder::default().session_ttl(Duration::from_secs(4)).failover_after(Duration::from_millis(1));
+        let mut cluster = builder.network(Some(Arc::clone(&network))).start().await?;
+        let client = cluster.client(0)?;
+        let options = format!("durability = 'object_store', snapshots_location = 'file://{}'", store.path().display());
+        client.update(&format!("CREATE TABLE t (k BIGINT) WITH ({options}) PARTITION BY (bucket(4, k))")).await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 100)").await?;
+        network.cut(0, 2).and(network.cut(2, 0))?;
+        ensure!(client.update("UPDATE t SET k = k + 1").await? == 100);
+        ensure!(!cluster.executor_is_ready(1).await?, "it serves without a session");
+        network.heal()?;
+        cluster.wait_ready().await?;
+        ensure!(single_integer(&client.query("SELECT sum(k) FROM t").await?)? == 5050);
+        ensure!(cluster.log("scheduler-1")?.matches("marked down").count() == 1);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn k28_a_burst_is_answered_or_refused_and_memory_returns() {
+    run(async {
+        let _turn = turns::alone().await?;
+        let cluster = ProcessBuilder::default().executor_flags("--memory 48MiB").start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(4, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        // Five megabytes of groups each.
+        let groups = "SELECT count(*) FROM (SELECT repeat('x', 500) || CAST(k AS VARCHAR) AS g, sum(k) AS s FROM t GROUP BY g) WHERE s >= 0";
+        let small = async {
+            sleep(Duration::from_secs(2)).await;
+            single_integer(&client.query("SELECT 1").await?)
+        };
+        let (outcomes, one) = tokio::join!(join_all((0..50).map(|_| client.query(groups))), small);
+        ensure!(one? == 1);
+        for outcome in outcomes {
+            match outcome {
+                Ok(answer) => ensure!(single_integer(&answer)? == 10_000),
+                Err(failure) => ensure!(failure.kind() == ErrorKind::Exhausted, "{failure}"),
+            }
+        }
+        wait_until("memory returns", Duration::from_secs(60), || async {
+            Ok((cluster.metric("cayenne_memory_account_bytes{kind=\"pool\"}").await? == 0.0).then_some(()))
+        })
+        .await?;
+        ensure!(single_integer(&client.query(groups).await?)? == 10_000);
+        ensure!(!cluster.log("scheduler-1")?.contains("marked down"));
+        cluster.stop().await
+    });
+}
+
+/// No results are cached; plans, footers, segments and sets of files are.
+#[test]
+fn k29_a_query_that_outlasts_a_write_leaves_nothing_old_behind() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().start().await?;
+        let client = cluster.client()?;
+        client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        let (slow, sum) = (client.begin().await?, "SELECT sum(k) FROM t");
+        slow.query("SELECT 1").await?;
+        client.update("UPDATE t SET k = 5000 WHERE k = 0").await?;
+        for (reader, expected) in [(&slow, 49_995_000), (&client, 50_000_000)] {
+            ensure!(single_integer(&reader.query(sum).await?)? == expected);
+        }
+        cluster.stop().await
+    });
+}
+
+/// Of an executor that has crashed before.
+#[test]
+fn k26_a_query_that_runs_outlasts_the_drain_of_its_executor() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = ProcessBuilder::default().start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(0, 10000)").await?;
+        cluster.kill_executor(1).and_then(|()| cluster.start_executor(1))?;
+        // The answer is too long for all buffers: it stands still for as long as nobody reads on.
+        let mut reader =
+            FlightSqlServiceClient::new(Channel::from_shared(client.url().replace("grpc", "http"))?.connect().await?);
+        let long = reader.execute("SELECT k, repeat('x', 1000) FROM t, range(0, 30)".into(), None).await?;
+        let mut batches = reader.do_get(long.endpoint[0].ticket.clone().context("a ticket")?).await?;
+        let mut rows = batches.try_next().await?.context("a batch")?.num_rows();
+
+        let log = cluster.log("executor-2")?;
+        let id = log.split("executor ready: ").nth(1).and_then(|rest| rest.split(' ').next()).context("its id")?;
+        client.action("ancho.drain", format!(r#"{{"executor": "{id}"}}"#)).await?;
+        let owners =
+            async || single_integer(&client.query("SELECT count(DISTINCT owners) FROM system.partitions").await?);
+        wait_until("it is empty", Duration::from_secs(60), || async { Ok((owners().await? == 1).then_some(())) })
+            .await?;
+        ensure!(client.query("SELECT 1 FROM system.moves WHERE copied_bytes = bytes").await?.rows() == 1);
+        while let Some(batch) = batches.try_next().await? {
+            rows += batch.num_rows();
+        }
+        ensure!(rows == 300_000, "{rows} rows");
+        cluster.stop_executor(1).await?;
+        ensure!(single_integer(&client.query("SELECT sum(k) FROM t").await?)? == 49_995_000);
         cluster.stop().await
     });
 }

@@ -132,6 +132,13 @@ pub fn plan(state: &ClusterState, policy: &PlacementPolicy) -> PlacementPlan {
     PlacementPlan { placements }
 }
 
+/// What the leader proposes next: owners for partitions that have none, then what [`replicas::repair`] finds.
+#[must_use]
+pub fn next(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
+    let plan = plan(state, policy);
+    if plan.is_empty() { replicas::repair(state, policy) } else { Some(Command::Place { placements: plan.placements }) }
+}
+
 /// Chooses owners for the new partitions of a request that names none. Owners that are given stay.
 ///
 /// A new table that has neither a source nor replicas to fall back on gets its durability from the cluster's object store, if

@@ -18,6 +18,7 @@ use datafusion::{
 };
 
 use super::{catalog::table_name, table::AnchoTable, topology::Topology};
+use crate::state::Partition;
 
 /// A table at a version: `table_at_version('name', 5)`.
 pub const AT_VERSION: &str = "table_at_version";
@@ -69,6 +70,14 @@ impl TimeTravel {
             Self::Time => table.version_at(millis(wanted)?)?,
         };
         let former = table.as_of(version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
+        let joined_at =
+            |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
+        if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {
+            return Err(Error::not_found(format!(
+                "version {version} of table {name} is not kept: partition {} has changed hands since; read a later one",
+                moved.id
+            )));
+        }
         Ok(Arc::new(AnchoTable::new(Arc::new(former))))
     }
 }

@@ -78,6 +78,7 @@ pub(super) async fn place(inner: &Inner) {
             former_term = led;
         }
         let mut look_again = None;
+        let live = states.borrow().live_executors().count();
         if let Some(term) = led {
             let state = Arc::clone(&states.borrow_and_update());
             let (given_up, next) = absence.look(&state, Instant::now());
@@ -99,17 +100,16 @@ pub(super) async fn place(inner: &Inner) {
         if changed.is_err() {
             return;
         }
-        tokio::time::sleep(inner.options.placement_debounce).await;
+        // Executors that come together are waited for; after one that has gone, queries wait.
+        if states.borrow().live_executors().count() >= live {
+            tokio::time::sleep(inner.options.placement_debounce).await;
+        }
     }
 }
 
 fn next_placement(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
-    let plan = placement::plan(state, policy);
-    if !plan.is_empty() {
-        tracing::info!(%plan, "placing partitions");
-        return Some(Command::Place { placements: plan.placements });
-    }
-    placement::replicas::repair(state, policy).inspect(|command| match command {
+    placement::next(state, policy).inspect(|command| match command {
+        Command::Place { placements } => tracing::info!(partitions = placements.len(), "placing partitions"),
         Command::ChangeReplicas { changes } => tracing::info!(partitions = changes.len(), "changing sets of replicas"),
         Command::StartMoves { moves } => tracing::info!(partitions = moves.len(), "rebuilding replicas"),
         _ => {}

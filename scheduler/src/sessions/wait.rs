@@ -168,12 +168,12 @@ mod tests {
         let partition = *sender.borrow().tables[&TableId(2)].partitions.keys().next().unwrap();
         let report =
             |loaded, hindered| Command::ReportLoaded { executor: id("a"), incarnation: "1".into(), loaded, hindered };
-        let hindered = BTreeMap::from([(partition, "no room".repeat(50)), (PartitionId(99), "not owned".into())]);
+        let hindered = BTreeMap::from([(partition, "no room".repeat(80)), (PartitionId(99), "not owned".into())]);
         apply(&sender, report(BTreeMap::new(), hindered));
         let hindered = served(soon()).await.unwrap_err();
         assert!(hindered.message.contains("executor http://a cannot serve it: no room"), "{hindered}");
         let kept = sender.borrow().executors[&id("a")].hindered.clone();
-        assert_eq!((kept.len(), kept[&partition].len()), (1, 300), "only what it owns, and short");
+        assert_eq!((kept.len(), kept[&partition].len()), (1, 400), "only what it owns, and short");
 
         let waiting = tokio::spawn(wait_served(receiver.clone(), TableId(2), |_| true, later()));
         tokio::task::yield_now().await;

@@ -204,6 +204,9 @@ pub struct Partition {
     /// Former owners that were down and have missed no write since.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub eligible: Vec<ExecutorId>,
+    /// Owners that came when it had rows, with its version then: they have no older one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub joined_at: BTreeMap<ExecutorId, u64>,
     /// What the object store has of it, if that is everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal: Option<Arc<Journal>>,

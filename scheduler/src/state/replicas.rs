@@ -192,7 +192,11 @@ impl ClusterState {
 
         let wanted = table.replicas();
         let Some(partition) = table.partitions.get_mut(&id) else { return 0 };
+        let known = [partition.owners.clone(), partition.eligible.clone()].concat();
         change(partition);
+        let newcomers = partition.owners.iter().filter(|id| partition.version > 0 && !known.contains(id));
+        partition.joined_at.extend(newcomers.map(|id| (id.clone(), partition.version)));
+        partition.joined_at.retain(|id, _| partition.owners.contains(id) || partition.eligible.contains(id));
         let needed = partition.version > 0 && (partition.owners.len() < wanted || !served);
         partition.eligible.retain(|id| needed && !partition.owners.contains(id));
         partition.epoch += 1;

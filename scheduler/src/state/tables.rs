@@ -402,6 +402,7 @@ impl ClusterState {
             epoch: 1,
             owners: self.known_owners(new.owners),
             eligible: Vec::new(),
+            joined_at: BTreeMap::new(),
             journal: None,
             version: 0,
             rows: 0,

@@ -42,7 +42,14 @@ impl Executor {
                 wanted.extend(assignment.to_copy().map(|copy| (*id, copy)));
             }
         }
-        disk.copies.retain(|id, _| wanted.contains_key(id));
+        // One that is whole is about to take its place.
+        let held = |id: &PartitionId| {
+            assignments
+                .partitions
+                .get(id)
+                .is_some_and(|entry| entry.assignment.as_ref().is_ok_and(|a| a.duty == Duty::Hold))
+        };
+        disk.copies.retain(|id, _| wanted.contains_key(id) || held(id));
         self.copies.retain(|id, _| wanted.contains_key(id));
         for (id, wanted) in wanted {
             let fresh = Copying { wanted: wanted.clone(), rounds: 0, asked: None };
@@ -102,6 +109,7 @@ impl Executor {
         let disk = &mut context.disks[self.index];
         let needed = assignment.source.as_ref().map_or(assignment.version, |source| source.version);
         if needed == 0 || disk.partitions.get(&id).is_some_and(|here| here.version() >= needed) {
+            disk.copies.remove(&id);
             return Ok(());
         }
         if disk.copies.get(&id).is_some_and(|copy| copy.version() >= needed)

@@ -10,13 +10,16 @@ use ancho_executor::host::{
     tenure::{Fit, Standing},
 };
 use ancho_proto::v1;
+use ancho_scheduler::state::{Checkpoint, Uploaded};
+use rand::seq::IteratorRandom;
 
 use super::Executor;
 use crate::{
     context::{Context, Timer},
-    disk::PartitionDisk,
+    disk::{PartitionDisk, Version},
     message::{Answer, Node, Read, Stage},
     settings::UNASSIGNED_GRACE,
+    store,
 };
 
 pub(super) type Checked<T> = Result<T, Answer>;
@@ -71,6 +74,7 @@ impl Executor {
             return Ok(());
         }
         self.adopt(assignment, context)?;
+        self.restore(assignment, context)?;
         let Some(slot) = self.slots.get_mut(&id) else { return Ok(()) };
         let partitions = &mut context.disks[self.index].partitions;
         if let Entry::Vacant(missing) = partitions.entry(id) {
@@ -94,6 +98,45 @@ impl Executor {
             slot.tenure.discarded(write);
         }
         Ok(())
+    }
+
+    /// Takes a partition from the store whose committed version cannot be made here, if the store has it.
+    fn restore(&mut self, assignment: &Assignment, context: &mut Context<'_>) -> Result<(), (String, bool)> {
+        let id = assignment.partition;
+        let on_disk = self.advance(id, assignment.version, None, context);
+        let (Some(slot), Some(stored)) = (self.slots.get_mut(&id), &assignment.snapshot) else { return Ok(()) };
+        if on_disk >= assignment.version
+            || !slot.tenure.is_reached_from(stored.version + stored.journal.len() as u64, |_| false)
+        {
+            return Ok(());
+        }
+        // Any of them may be the first that can be used.
+        let start = std::iter::once(stored).chain(&stored.fallbacks).choose(context.rng);
+        let Some(start) = start.filter(|_| context.store_answers()) else {
+            return Err(("the store does not answer".into(), true));
+        };
+        context.disks[self.index]
+            .partitions
+            .insert(id, PartitionDisk { versions: context.store.replayed(start), ..PartitionDisk::default() });
+        slot.tenure.opened([]);
+        context.oracle.counts.restored += 1;
+        Ok(())
+    }
+
+    /// Brings a staged write into the journal, where that is asked for. A checkpoint serves a few versions.
+    fn journal(&mut self, stage: &Stage, context: &mut Context<'_>) -> Checked<Option<Box<Uploaded>>> {
+        let Some(least) = stage.journal else { return Ok(None) };
+        self.reach(stage.partition, least, None, context)?;
+        let disk = &context.disks[self.index].partitions[&stage.partition];
+        let version = least.max(disk.version() / 4 * 4);
+        let versions = disk.versions.iter().take(usize::try_from(version).unwrap_or(usize::MAX)).cloned().collect();
+        let own = vec![Version { write: stage.write, change: stage.change.clone() }];
+        let (manifest, write) = context
+            .upload(versions)
+            .zip(context.upload(own))
+            .ok_or_else(|| refused(ErrorKind::Unavailable, "the store does not answer"))?;
+        let checkpoint = Checkpoint { version, epoch: stage.epoch, generation: 0, manifest };
+        Ok(Some(Box::new(Uploaded { location: store::location(), checkpoint, write })))
     }
 
     /// Publishes what may be, up to a version. Answers the version on disk.
@@ -200,12 +243,16 @@ impl Executor {
             return context.answer(from, call, refused(ErrorKind::StaleRoute, "not here"));
         };
         let (write, epoch) = (stage.write, stage.epoch);
-        disk.staged.insert(write, stage.change);
+        disk.staged.insert(write, stage.change.clone());
         if let Some(slot) = self.slots.get_mut(&id) {
             slot.tenure.staged(write, epoch);
         }
-        let answer = match self.check_held(id, epoch, context) {
-            Ok(()) => Answer::Sealed { incarnation: self.incarnation.clone() },
+        let answer = match self.check_held(id, epoch, context).and_then(|()| self.journal(&stage, context)) {
+            Ok(uploaded) => Answer::Sealed {
+                executor: context.disks[self.index].id.clone(),
+                incarnation: self.incarnation.clone(),
+                uploaded,
+            },
             Err(answer) => {
                 self.discard(write, context);
                 answer

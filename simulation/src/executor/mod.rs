@@ -49,6 +49,8 @@ pub struct Executor {
     /// Index of the last set of assignments that was worked off.
     applied: Option<u64>,
     newest: Option<Arc<v1::Assignments>>,
+    /// The set that was worked off last, to try again what failed.
+    last: Option<Arc<v1::Assignments>>,
     reconciling: bool,
     connection: Option<Connection>,
     /// Scheduler to turn to next.
@@ -82,6 +84,7 @@ impl Executor {
             slots,
             applied: None,
             newest: None,
+            last: None,
             reconciling: false,
             connection: None,
             scheduler: index % schedulers,
@@ -136,6 +139,7 @@ impl Executor {
                 self.reconciling = false;
                 if let Some(newest) = self.newest.take() {
                     self.reconcile(&newest, context);
+                    self.last = Some(newest);
                     self.report(context);
                 }
             }
@@ -143,6 +147,12 @@ impl Executor {
             Timer::Copy(id) => self.copy_on(id, context),
             Timer::Staged(number) => self.staged(number, context),
             Timer::Tick => {
+                if let Some(last) =
+                    self.last.clone().filter(|_| self.slots.values().any(|slot| slot.hindrance.is_some()))
+                {
+                    self.reconcile(&last, context);
+                    self.report(context);
+                }
                 self.sweep(context);
                 context.after(SWEEP, Timer::Tick);
             }

@@ -15,6 +15,7 @@ const PAUSE: Duration = Duration::from_millis(25);
 #[derive(Debug, Clone)]
 pub(super) enum AfterIndex {
     Statement(u64),
+    Publication(u64),
     /// An acknowledgement of a beat in a connection.
     Ack(u64, u64),
     /// Another scheduler asked; it waits by itself until its state is there.
@@ -121,6 +122,7 @@ impl Scheduler {
                     self.acknowledge(connection, sequence, context);
                 }
             }
+            AfterIndex::Publication(number) => self.upload(number, index.is_some(), context),
             AfterIndex::Statement(statement) => self.statement_indexed(statement, index.is_some(), context),
         }
     }

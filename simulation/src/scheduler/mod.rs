@@ -3,6 +3,7 @@
 mod index;
 mod moving;
 mod propose;
+mod publish;
 mod session;
 mod statement;
 mod write;
@@ -17,6 +18,7 @@ use ancho_common::ids::{ExecutorId, PartitionId};
 use ancho_scheduler::{
     placement::{self, PlacementPolicy},
     sessions::{
+        absence::Absence,
         ledger::Ledger,
         moving::{Copies, MoveWatch, MovingOptions},
         sweep_interval,
@@ -28,6 +30,7 @@ use self::{
     index::{AfterIndex, Asked},
     moving::LEAVE_GRACE,
     propose::{Proposal, Then},
+    publish::Publication,
     session::Session,
     statement::Statement,
 };
@@ -35,7 +38,7 @@ use crate::{
     context::{Context, Timer},
     message::{Answer, Call, Message, Node},
     raft::{Raft, Stored},
-    settings::{DEBOUNCE, MARGIN, TTL},
+    settings::{DEBOUNCE, MARGIN, RESTART_GRACE, TTL},
 };
 
 /// Time between two looks at the clock.
@@ -47,6 +50,7 @@ enum Waiting {
     Proposal(u64),
     Index(u64),
     Statement(u64, PartitionId),
+    Publication(u64, PartitionId),
 }
 
 /// One start of a scheduler's process.
@@ -67,6 +71,10 @@ pub struct Scheduler {
     statements: BTreeMap<u64, Statement>,
     calls: BTreeMap<u64, Waiting>,
     verdicts: BTreeSet<ExecutorId>,
+    publications: BTreeMap<u64, Publication>,
+    absence: Absence,
+    /// When the next executor that is away is given up.
+    look_again: Option<Instant>,
     placing: bool,
     watch: MoveWatch,
     /// What executors said of their copies since this one leads.
@@ -97,6 +105,9 @@ impl Scheduler {
             statements: BTreeMap::new(),
             calls: BTreeMap::new(),
             verdicts: BTreeSet::new(),
+            publications: BTreeMap::new(),
+            absence: Absence::new(Duration::ZERO, RESTART_GRACE),
+            look_again: None,
             placing: false,
             watch: MoveWatch::new(MovingOptions { leave_grace: LEAVE_GRACE, ..MovingOptions::default() }),
             copied: Copies::default(),
@@ -150,6 +161,7 @@ impl Scheduler {
     fn answered(&mut self, id: u64, answer: Option<Answer>, context: &mut Context<'_>) {
         match self.calls.remove(&id) {
             Some(Waiting::Proposal(proposal)) => self.proposal_answered(proposal, answer, context),
+            Some(Waiting::Publication(number, partition)) => self.uploaded(number, partition, answer, context),
             Some(Waiting::Index(asked)) => self.index_answered(asked, answer, context),
             Some(Waiting::Statement(statement, partition)) => {
                 self.statement_answered(statement, partition, answer, context);
@@ -166,11 +178,16 @@ impl Scheduler {
                 self.sweep(context);
                 self.tend_sessions(context);
                 self.move_on(context);
+                self.begin_publication(context);
+                if self.look_again.take_if(|at| *at <= context.now).is_some() {
+                    self.plan_placement(context);
+                }
                 context.after(TICK, Timer::Tick);
             }
             Timer::Call(id) => self.answered(id, None, context),
             Timer::Proposal { id, attempt } => self.proposal_due(id, attempt, context),
             Timer::Index(id) => self.index_due(id, context),
+            Timer::Head(number) => self.change_head(number, context),
             Timer::Commit(id) => self.commit(id, context),
             Timer::Place => {
                 self.placing = false;
@@ -210,7 +227,14 @@ impl Scheduler {
             let response = entry.request.as_ref().map(|r| Arc::make_mut(&mut self.state).apply((**r).clone()));
             let request = entry.request.as_deref();
             let at = (index, entry.term);
-            context.oracle.applied(at, request, response.as_ref(), &self.state, context.disks, context.time);
+            context.oracle.applied(
+                at,
+                request,
+                response.as_ref(),
+                &self.state,
+                (context.disks, context.store),
+                context.time,
+            );
             self.entry_applied(index, entry.term, response, context);
         }
         self.raft.cut_log(&self.state);
@@ -224,6 +248,7 @@ impl Scheduler {
         self.led = term;
         self.end_all_sessions(context);
         self.verdicts.clear();
+        self.absence.clear();
         self.forget_moves();
         if let Some(term) = term {
             context.oracle.leads(term);
@@ -245,9 +270,12 @@ impl Scheduler {
 
     fn place(&mut self, context: &mut Context<'_>) {
         let Some(term) = self.led else { return };
-        let plan = placement::plan(&self.state, &PlacementPolicy::default());
-        if !plan.is_empty() {
-            self.propose_in_term(term, Command::Place { placements: plan.placements }, Then::Nothing, context);
+        let (given_up, next) = self.absence.look(&self.state, context.now.into());
+        self.look_again = next.map(Into::into);
+        if let Some(command) = placement::next(&self.state, &PlacementPolicy { given_up, ..PlacementPolicy::default() })
+        {
+            self.placing = true;
+            self.propose_in_term(term, command, Then::Placed, context);
         }
     }
 

@@ -27,6 +27,9 @@ pub(super) enum Then {
     Verdict(ExecutorId),
     Moved,
     Statement(u64),
+    Leased(u64),
+    Recorded(u64),
+    Placed,
 }
 
 /// How a request ended.
@@ -209,6 +212,12 @@ impl Scheduler {
             }
             (Then::Moved, _) => self.moving = false,
             (Then::Statement(statement), Ok(outcome)) => self.proposed(statement, outcome, context),
+            (Then::Leased(number), Ok(outcome)) => self.leased(number, &outcome, context),
+            (Then::Leased(number) | Then::Recorded(number), _) => self.end_publication(number, context),
+            (Then::Placed, _) => {
+                self.placing = false;
+                self.plan_placement(context);
+            }
             (Then::Nothing | Then::Registered(_) | Then::Statement(_), _) => {}
         }
     }

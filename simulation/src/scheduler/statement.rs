@@ -6,15 +6,15 @@ use std::{
 
 use ancho_common::{
     error::ErrorKind,
-    ids::{ExecutorId, PartitionId, TableId, WriteId},
+    ids::{PartitionId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
 };
 use ancho_scheduler::state::{
-    ClusterState, Command, CommittedPart, NewPartition, NewTable, Outcome as Applied, Partition, Schema, Table,
-    TableName,
+    ClusterState, Command, CommittedPart, Executor, NewPartition, NewTable, Outcome as Applied, Partition, Schema,
+    Table, TableName,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
-use rand::Rng;
+use rand::{Rng, seq::IndexedRandom};
 
 use super::{
     AfterIndex, Scheduler, Then, Waiting,
@@ -26,6 +26,7 @@ use crate::{
     disk::Operation,
     message::{Answer, Ask, Call, Message, Node, Read, Shape, Stage, Told},
     settings::{EXECUTOR_LIMIT, INDEX_LIMIT},
+    store,
 };
 
 const MOST_REBASES: u32 = 16;
@@ -51,7 +52,7 @@ impl Scheduler {
         let id = context.number();
         let (work, command) = match ask {
             Ask::Create { table, buckets, replace } => {
-                (Work::Definition, Some(Command::CreateTable(Box::new(new_table(table, buckets, replace)))))
+                (Work::Definition, Some(Command::CreateTable(Box::new(new_table(table, buckets, replace, context)))))
             }
             Ask::Drop { table } => (Work::Definition, Some(Command::DropTable { name: table, if_exists: true })),
             Ask::Rename { table, to } => {
@@ -100,7 +101,7 @@ impl Scheduler {
 
     fn discard(&mut self, id: u64, context: &mut Context<'_>) {
         let Some(Statement { work: Work::Write(write), .. }) = self.statements.get(&id) else { return };
-        let nodes: BTreeSet<usize> = write.parts.values().map(|part| part.node).collect();
+        let nodes: BTreeSet<usize> = write.parts.values().flat_map(|part| part.nodes.clone()).collect();
         for node in nodes {
             let call = context.number();
             context.send(Node::Executor(node), Message::Call(call, Call::Discard { write: write.write }));
@@ -131,8 +132,10 @@ impl Scheduler {
             Work::Definition => {}
             Work::Read { open, .. } => {
                 open.extend(table.partitions.values().map(|p| (p.id, p.version)));
-                for (partition, (node, _)) in routes {
-                    if let Some(partition) = table.partitions.get(&partition) {
+                for (partition, nodes) in routes {
+                    if let (Some(partition), Some(&node)) =
+                        (table.partitions.get(&partition), nodes.choose(context.rng))
+                    {
                         self.read(id, node, partition, context);
                     }
                 }
@@ -146,9 +149,7 @@ impl Scheduler {
                 write.plan(&table, &routes);
                 match write.victim_in(&table) {
                     Some(partition) => {
-                        let Some((node, _)) = routes.get(&partition.id) else { return };
-                        let node = *node;
-                        self.read(id, node, partition, context);
+                        self.read(id, routes[&partition.id][0], partition, context);
                     }
                     None => self.stage(id, context),
                 }
@@ -157,9 +158,7 @@ impl Scheduler {
     }
 
     fn read(&mut self, id: u64, node: usize, partition: &Partition, context: &mut Context<'_>) {
-        let made_by = partition.commits.last().map(|c| c.write_id);
-        let read = Read { partition: partition.id, epoch: partition.epoch, version: partition.version, made_by };
-        let call = context.call(Node::Executor(node), Call::Read(read), EXECUTOR_LIMIT);
+        let call = context.call(Node::Executor(node), Call::Read(read_of(partition)), EXECUTOR_LIMIT);
         self.calls.insert(call, Waiting::Statement(id, partition.id));
     }
 
@@ -170,10 +169,13 @@ impl Scheduler {
         let changes = write.parts.iter().map(|(id, part)| (*id, part.change.clone())).collect();
         context.oracle.intends(write.write, write.operation, changes);
         for (partition, part) in &write.parts {
-            let (epoch, change) = (part.epoch, part.change.clone());
-            let stage = Stage { write: write.write, partition: *partition, epoch, change };
-            let call = context.call(Node::Executor(part.node), Call::Stage(stage), EXECUTOR_LIMIT);
-            self.calls.insert(call, Waiting::Statement(id, *partition));
+            for node in &part.nodes {
+                let (epoch, change, journal) =
+                    (part.epoch, part.change.clone(), part.journal.filter(|_| *node == part.nodes[0]));
+                let stage = Stage { write: write.write, partition: *partition, epoch, change, journal };
+                let call = context.call(Node::Executor(*node), Call::Stage(stage), EXECUTOR_LIMIT);
+                self.calls.insert(call, Waiting::Statement(id, *partition));
+            }
         }
     }
 
@@ -199,11 +201,16 @@ impl Scheduler {
                 write.choose_victim(partition, &found);
                 self.stage(id, context);
             }
-            (Work::Write(write), Some(Answer::Sealed { incarnation })) => {
-                if let Some(part) = write.parts.get_mut(&partition) {
-                    part.incarnation = incarnation;
+            (Work::Write(write), Some(Answer::Sealed { executor, incarnation, uploaded })) => {
+                let Some(part) = write.parts.get_mut(&partition) else { return };
+                if executor == part.owner {
+                    (part.incarnation, part.protection.uploaded) = (incarnation, uploaded.map(|uploaded| *uploaded));
+                } else {
+                    part.protection.followers.insert(executor, incarnation);
                 }
-                self.part_ready(id, partition, context);
+                if !part.incarnation.is_empty() && part.protection.followers.len() + 1 == part.nodes.len() {
+                    self.part_ready(id, partition, context);
+                }
             }
             (Work::Write(write), Some(Answer::Rebased { base })) => {
                 if let Some(part) = write.parts.get_mut(&partition) {
@@ -269,11 +276,11 @@ impl Scheduler {
     fn tell_owners(&mut self, id: u64, parts: &[CommittedPart], context: &mut Context<'_>) {
         let Some(Statement { work: Work::Write(write), .. }) = self.statements.get(&id) else { return };
         for committed in parts {
-            if let Some(part) = write.parts.get(&committed.partition) {
+            for node in write.parts.get(&committed.partition).into_iter().flat_map(|part| &part.nodes) {
                 let (partition, version, write) = (committed.partition, committed.version, write.write);
                 let call = context.number();
                 let publish = Call::Publish { partition, version, write };
-                context.send(Node::Executor(part.node), Message::Call(call, publish));
+                context.send(Node::Executor(*node), Message::Call(call, publish));
             }
         }
     }
@@ -293,7 +300,7 @@ impl Scheduler {
             });
             let read = Read { partition, epoch: part.epoch, version, made_by };
             let rebase = Call::Rebase { write: write.write, read };
-            let call = context.call(Node::Executor(part.node), rebase, EXECUTOR_LIMIT);
+            let call = context.call(Node::Executor(part.nodes[0]), rebase, EXECUTOR_LIMIT);
             self.calls.insert(call, Waiting::Statement(id, partition));
         }
     }
@@ -309,14 +316,24 @@ impl Work {
     }
 }
 
-/// Serving owner of each partition; none if one of them has none.
-fn routes(state: &ClusterState, table: &Table) -> Option<BTreeMap<PartitionId, (usize, ExecutorId)>> {
+/// The owners of each partition, the primary first; none if one of them does not serve.
+fn routes(state: &ClusterState, table: &Table) -> Option<BTreeMap<PartitionId, Vec<usize>>> {
     let route = |partition: &Partition| {
-        let owner = state.serving_owner(partition)?;
-        let node = owner.url.strip_prefix("http://e")?.parse().ok()?;
-        Some((partition.id, (node, owner.id.clone())))
+        state.serving_primary(partition)?;
+        let nodes = partition.owners.iter().map(|id| node_of(state.serving(id, partition)?));
+        Some((partition.id, nodes.collect::<Option<_>>()?))
     };
     table.partitions.values().map(route).collect()
+}
+
+pub(super) fn node_of(executor: &Executor) -> Option<usize> {
+    executor.url.strip_prefix("http://e")?.parse().ok()
+}
+
+/// Of its committed version.
+pub(super) fn read_of(partition: &Partition) -> Read {
+    let made_by = partition.commits.last().map(|c| c.write_id);
+    Read { partition: partition.id, epoch: partition.epoch, version: partition.version, made_by }
 }
 
 /// A partition whose owner the leader chooses.
@@ -324,7 +341,16 @@ fn unplaced(value: u32) -> NewPartition {
     NewPartition { key: PartitionKey(vec![Some(value.to_string())]), owners: Vec::new() }
 }
 
-fn new_table(name: TableName, buckets: u32, or_replace: bool) -> NewTable {
+fn new_table(name: TableName, buckets: u32, or_replace: bool, context: &mut Context<'_>) -> NewTable {
+    let replicas = if context.rng.random_ratio(1, 3) { "2" } else { "1" };
+    let durability = if context.rng.random_ratio(1, 3) { "object_store" } else { "local" };
+    let params = [
+        ("replicas", replicas),
+        ("durability", durability),
+        ("snapshots_location", store::URL),
+        ("snapshots_retention", "2s"),
+        ("snapshots_min_keep", "1"),
+    ];
     let expression = if buckets == 0 { "k".to_owned() } else { format!("bucket({buckets}, k)") };
     NewTable {
         name,
@@ -333,7 +359,7 @@ fn new_table(name: TableName, buckets: u32, or_replace: bool) -> NewTable {
         schema: Schema(Arc::new(ArrowSchema::new(vec![Field::new("k", DataType::Int64, false)]))),
         partition_spec: PartitionSpec::new(vec![expression]),
         primary_key: Vec::new(),
-        params: BTreeMap::new(),
+        params: params.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         dataset: None,
         loading: false,
         partitions: (0..buckets).map(unplaced).collect(),

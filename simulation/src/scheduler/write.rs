@@ -1,8 +1,13 @@
 //! The plan of a write: which partitions it touches and how, and the command that commits it.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::ids::{ExecutorId, PartitionId, TableId, WriteId};
-use ancho_scheduler::state::{Command, Partition, StagedPart, Table, TableName, TransactionPart, WriteRequest};
+use ancho_common::{
+    durability::Durability,
+    ids::{ExecutorId, PartitionId, TableId, WriteId},
+};
+use ancho_scheduler::state::{
+    Command, Partition, Protection, StagedPart, Table, TableName, TransactionPart, WriteRequest,
+};
 
 use crate::{
     disk::{Change, Operation},
@@ -27,17 +32,21 @@ pub(super) struct Write {
 /// Its part in one partition.
 #[derive(Debug, Clone)]
 pub(super) struct Part {
-    pub(super) node: usize,
+    /// Of its owners, the primary first.
+    pub(super) nodes: Vec<usize>,
     pub(super) owner: ExecutorId,
     pub(super) epoch: u64,
     pub(super) change: Change,
     pub(super) base: Option<u64>,
     pub(super) incarnation: String,
+    /// As in [`Stage`](crate::message::Stage).
+    pub(super) journal: Option<u64>,
+    pub(super) protection: Protection,
 }
 
 impl Write {
     /// Which partitions the write touches, and how.
-    pub(super) fn plan(&mut self, table: &Table, routes: &BTreeMap<PartitionId, (usize, ExecutorId)>) {
+    pub(super) fn plan(&mut self, table: &Table, routes: &BTreeMap<PartitionId, Vec<usize>>) {
         let all: Vec<&Partition> = table.partitions.values().collect();
         let at = |n: u64| usize::try_from(n % all.len().max(1) as u64).ok().and_then(|n| all.get(n).copied());
         let adds = BTreeSet::from([self.operation]);
@@ -67,10 +76,13 @@ impl Write {
         self.parts = changes
             .into_iter()
             .filter_map(|(id, change)| {
-                let (partition, (node, owner)) = (table.partitions.get(&id)?, routes.get(&id)?);
+                let (partition, nodes) = (table.partitions.get(&id)?, routes.get(&id)?);
                 let part = Part {
-                    node: *node,
-                    owner: owner.clone(),
+                    nodes: nodes.clone(),
+                    owner: partition.owners.first()?.clone(),
+                    journal: (table.durability() == Durability::ObjectStore)
+                        .then_some(if partition.journal.is_some() { 0 } else { partition.version }),
+                    protection: Protection::default(),
                     epoch: partition.epoch,
                     change,
                     base: None,
@@ -103,7 +115,7 @@ impl Write {
 
     pub(super) fn commit(&self) -> Command {
         let parts = self.parts.iter().map(|(id, part)| StagedPart {
-            protection: Default::default(),
+            protection: part.protection.clone(),
             partition: *id,
             epoch: part.epoch,
             executor: part.owner.clone(),

@@ -26,6 +26,7 @@ use crate::{
     oracle::Oracle,
     raft::Stored,
     scheduler::Scheduler,
+    store::Store,
 };
 
 /// Lines of a trace that are kept.
@@ -58,6 +59,7 @@ pub struct World {
     pub disks: Vec<ExecutorDisk>,
     /// Knows everything.
     pub oracle: Oracle,
+    store: Store,
     weights: Weights,
     trace: Option<Vec<String>>,
 }
@@ -93,6 +95,7 @@ impl World {
                 })
                 .collect(),
             oracle: Oracle::default(),
+            store: Store::default(),
             weights,
             trace: traced.then(Vec::new),
         };
@@ -295,6 +298,7 @@ impl World {
             rng: &mut self.rng,
             oracle: &mut self.oracle,
             disks: &mut self.disks,
+            store: &mut self.store,
             out: Vec::new(),
             numbers: &mut self.numbers,
         };

@@ -32,6 +32,7 @@ impl World {
                 (self.network.loss, self.network.twice, self.network.delay) = (loss, twice, delay);
                 self.push(self.now + lasts, Event::Clear);
             }
+            Fault::Store(share, lasts) => self.store.trouble = (share, self.now + lasts),
             Fault::ClockJump(scheduler, by) => self.schedulers[scheduler].clock.wall_offset_ms += by,
             Fault::Stop(executor, down) => {
                 self.with(Node::Executor(executor), |node, context| {
@@ -46,7 +47,7 @@ impl World {
                 let disk = &mut self.disks[executor];
                 let owned = self.oracle.state.tables.values().flat_map(|t| t.partitions.values());
                 self.oracle.lost.extend(owned.filter(|p| p.owners.contains(&disk.id)).map(|p| p.id));
-                self.oracle.lost.extend(disk.partitions.keys().copied());
+                self.oracle.lost.extend(disk.partitions.keys().chain(disk.copies.keys()).copied());
                 disk.partitions.clear();
                 disk.copies.clear();
                 if identity {
@@ -61,6 +62,7 @@ impl World {
     pub fn heal(&mut self) {
         self.say(|| "--- all faults end".into());
         self.network.cut.clear();
+        self.store.trouble.1 = self.now;
         self.network.clear();
         for at in 0..self.schedulers.len() {
             self.schedulers[at].paused_until = self.now;

@@ -1,5 +1,6 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
 mod peers;
+mod recovery;
 mod storage;
 
 use std::{
@@ -33,6 +34,8 @@ pub enum BenchCommand {
     Tpch(TpchArgs),
     /// Loads, upserts, deletes, single-row inserts and look-ups by key, beside DuckDB and SQLite
     Storage(StorageArgs),
+    /// Snapshots, the loss of an executor and growth under TPC-H, beside plain downloads from the same store
+    Recovery(recovery::Args),
 }
 
 /// Systems to run the same queries on.
@@ -95,6 +98,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
     }
     match command {
         BenchCommand::Tpch(args) => tpch(args).await,
+        BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
             storage::run(args, &dir).await
@@ -135,23 +139,29 @@ struct Cluster<'a> {
     keep: bool,
 }
 
+impl Cluster<'_> {
+    fn options(&self) -> UpOptions {
+        let streams = u32::try_from(cores().div_ceil(self.executors)).unwrap_or(1);
+        UpOptions {
+            data_dir: self.dir.join(format!("cluster-{}", std::process::id())),
+            schedulers: 1,
+            executors: self.executors,
+            base_port: None,
+            streams: Some(self.streams.unwrap_or(streams)),
+            timeout: Duration::from_secs(60),
+            program: None,
+        }
+    }
+}
+
 /// Starts a cluster of processes, measures it by its Flight SQL address and the executors' directories, and stops it
 /// whatever happens.
 async fn with_cluster(
     cluster: &Cluster<'_>,
     measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let cluster_dir = cluster.dir.join(format!("cluster-{}", std::process::id()));
-    let streams = u32::try_from(cores().div_ceil(cluster.executors)).unwrap_or(1);
-    let options = UpOptions {
-        data_dir: cluster_dir.clone(),
-        schedulers: 1,
-        executors: cluster.executors,
-        base_port: None,
-        streams: Some(cluster.streams.unwrap_or(streams)),
-        timeout: Duration::from_secs(60),
-        program: None,
-    };
+    let options = cluster.options();
+    let cluster_dir = options.data_dir.clone();
     let started = local::up(&options, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();

@@ -16,9 +16,7 @@ fn every_acknowledged_write_comes_back_from_s3() {
     run(async {
         let _turn = turns::shared().await?;
         let server = S3Server::start().await?;
-        let builder =
-            server.environment().iter().fold(cluster_of(2), |builder, (name, value)| builder.env(name, value));
-        let mut cluster = builder.start().await?;
+        let mut cluster = cluster_of(2).s3(&server, &server.endpoint()).start().await?;
         let clients = [cluster.client(0)?];
         clients[0]
             .apply(&format!("runtime:\n  state:\n    location: s3://{}/state\ndatasets: []\n", S3Server::BUCKET))

@@ -74,6 +74,9 @@ fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
         .await?;
         wait_whole(&client).await?;
 
+        let former = client.query("SELECT count(*) FROM t FOR VERSION AS OF 1").await;
+        ensure!(former.as_ref().is_err_and(|f| f.kind() == ErrorKind::NotFound), "no retry brings it back: {former:?}");
+
         // Sooner than the cluster knows of the death.
         cluster.kill_executor(0)?;
         ensure!(sum().await? == 50_000_000);

@@ -1,15 +1,19 @@
 //! One fault after the other in a cluster of three schedulers and three executors, each on a host of its own, with S3.
 //! `ANCHO_FAULT_ROUNDS` repeats the series with other victims.
-use std::{net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
+use ancho_common::snapshot::{Head, SnapshotSet};
 use ancho_integration::{
+    Client,
+    client::single_integer,
     cluster::{network::Network, processes::Processes},
     object_store::S3Server,
     run,
     store_proxy::{Fault as StoreFault, StoreProxy},
-    turns,
+    turns, wait_until,
 };
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
 use super::{cluster_of, delete, ledger::Ledger, wait_whole};
@@ -26,6 +30,10 @@ enum Fault {
     KillAllExecutors,
     PauseExecutor,
     WipeUnderOldName,
+    CorruptNewestSnapshot,
+    AllPublishAtOnce,
+    /// The leader's clock is set by so many seconds, and an executor's the other way.
+    ClockJump(i64),
     Store(StoreFault),
     Link(Link),
 }
@@ -38,8 +46,17 @@ enum Link {
     Slow,
 }
 
-const SERIES: [Fault; 10] = [
+const SERIES: [Fault; 18] = [
     Fault::KillLeader,
+    // With it each scheduler has tried the store out before that begins to lie.
+    Fault::AllPublishAtOnce,
+    Fault::Store(StoreFault::LosesAnswers(3)),
+    Fault::Store(StoreFault::RefusesConditions),
+    Fault::Store(StoreFault::IgnoresConditions),
+    Fault::Store(StoreFault::HalvesUploads),
+    Fault::ClockJump(3600),
+    Fault::ClockJump(-3600),
+    Fault::CorruptNewestSnapshot,
     Fault::Link(Link::IsolateExecutor),
     Fault::Store(StoreFault::Down),
     Fault::PauseExecutor,
@@ -73,8 +90,8 @@ impl Fault {
     async fn strike(
         self,
         cluster: &mut Processes,
-        network: Option<&Network>,
-        store: &StoreProxy,
+        network: &Network,
+        (server, store): (&S3Server, &StoreProxy),
         victim: usize,
     ) -> anyhow::Result<()> {
         let leader = cluster.wait_leader(Duration::from_secs(30)).await?;
@@ -93,40 +110,70 @@ impl Fault {
                 sleep(LONG).await;
                 cluster.pause_executor(victim, false)
             }
-            Self::WipeUnderOldName => {
+            Self::AllPublishAtOnce => {
+                try_join_all((0..EACH).map(async |scheduler| publish(&cluster.client(scheduler)?).await))
+                    .await
+                    .map(drop)
+            }
+            Self::ClockJump(seconds) => {
+                cluster.set_clock(leader, seconds).and(cluster.set_clock(EACH + victim, -seconds))?;
+                sleep(SHORT).await;
+                let theirs = single_integer(&cluster.client(leader)?.query("SELECT to_unixtime(now())").await?)?;
+                let ours = i64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_secs())?;
+                ensure!((theirs - ours - seconds).abs() < 60, "the clock has not jumped");
+                cluster.set_clock(leader, 0).and(cluster.set_clock(EACH + victim, 0))
+            }
+            Self::WipeUnderOldName | Self::CorruptNewestSnapshot => {
+                if matches!(self, Self::CorruptNewestSnapshot) {
+                    let set = head(server).await?.newest().context("a snapshot")?.set.key.clone();
+                    for part in SnapshotSet::decode(&server.read(&format!("faults/{set}")).await?)?.partitions {
+                        server.write(&format!("faults/{}", part.manifest.key), "{}".into()).await?;
+                    }
+                }
                 cluster.kill_executor(victim)?;
                 delete(&cluster.executor_dir(victim).join("partitions"))?;
                 cluster.start_executor(victim)
             }
             Self::Store(fault) => {
                 store.set(fault);
+                // A publication meets it for certain, however that ends.
+                let client = cluster.client(leader)?;
+                tokio::spawn(async move { client.update("CREATE SNAPSHOT OF journaled").await });
                 sleep(SHORT).await;
                 store.set(StoreFault::None);
                 Ok(())
             }
-            Self::Link(link) => match network {
-                Some(network) => link.strike(network, leader, EACH + victim).await,
-                None => Ok(()),
-            },
+            Self::Link(link) => link.strike(network, leader, EACH + victim).await,
         }
     }
+}
+
+async fn head(server: &S3Server) -> anyhow::Result<Head> {
+    Ok(Head::decode(&server.read("faults/v1/dataset=journaled/metadata.json").await?)?)
+}
+
+/// As soon as nobody else has the lease.
+async fn publish(client: &Client) -> anyhow::Result<i64> {
+    wait_until("a snapshot", Duration::from_secs(90), || async {
+        Ok(Some(client.update("CREATE SNAPSHOT OF journaled").await?))
+    })
+    .await
 }
 
 #[test]
 fn no_fault_costs_a_write_or_makes_a_read_wrong() {
     run(async {
         let _turn = turns::alone().await?;
-        let network =
-            Network::new(2 * EACH).inspect_err(|why| println!("no link is cut or slowed: {why:#}")).ok().map(Arc::new);
+        let network = Arc::new(Network::new(2 * EACH));
         let server = S3Server::start().await?;
-        let reached = network.as_ref().map_or(Ipv4Addr::LOCALHOST, |network| network.outside());
+        let reached = network.outside();
         let store = StoreProxy::start_at(reached, &server.address()).await?;
         let builder =
-            server.environment().iter().fold(cluster_of(EACH), |builder, (name, value)| builder.env(name, value));
-        let builder = builder.env("AWS_ENDPOINT", &store.endpoint()).env("NO_PROXY", &reached.to_string());
-        let mut cluster = builder.schedulers(EACH).network(network.clone()).start().await?;
+            cluster_of(EACH).s3(&server, &store.endpoint()).own_clocks()?.env("NO_PROXY", &reached.to_string());
+        let mut cluster = builder.schedulers(EACH).network(Some(Arc::clone(&network))).start().await?;
         let clients = (0..EACH).map(|scheduler| cluster.client(scheduler)).collect::<anyhow::Result<Vec<_>>>()?;
         let stored = format!("durability = 'object_store', snapshots_location = 's3://{}/faults'", S3Server::BUCKET);
+        let stored = format!("{stored}, snapshots = 'enabled', snapshots_trigger_threshold = '3s'");
         let mut ledgers = [
             Ledger::start(&clients, "replicated", "PRIMARY KEY", "replicas = 3", true).await?,
             Ledger::start(&clients, "journaled", "", &stored, true).await?,
@@ -135,7 +182,7 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
         let rounds: usize = std::env::var("ANCHO_FAULT_ROUNDS").map_or(Ok(1), |rounds| rounds.parse())?;
         for (number, fault) in SERIES.repeat(rounds).into_iter().enumerate() {
             let begun = Instant::now();
-            fault.strike(&mut cluster, network.as_deref(), &store, number % EACH).await?;
+            fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
             for ledger in &mut ledgers {
                 ledger.advance(2).await.with_context(|| format!("after {fault:?}"))?;
             }
@@ -145,6 +192,14 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
         for ledger in &mut ledgers {
             ledger.check().await?;
         }
+        // No publisher has written over its successor, and what was published last holds every write.
+        publish(&clients[0]).await?;
+        let listed = head(&server).await?.snapshots;
+        ensure!(listed.is_sorted_by(|a, b| a.epoch < b.epoch && a.table_version <= b.table_version), "{listed:?}");
+        clients[0]
+            .update(&format!("RESTORE TABLE journaled FROM SNAPSHOT '{}'", listed.last().context("a snapshot")?.id))
+            .await?;
+        ledgers[1].check().await?;
         cluster.stop().await
     });
 }

@@ -31,9 +31,7 @@ fn a_failing_store_costs_no_snapshot_and_no_write() {
         let server = S3Server::start().await?;
         let proxy = StoreProxy::start(&server.address()).await?;
         let mut builder = ProcessBuilder::default().executors(1).partition_wait(Duration::from_secs(5));
-        for (name, value) in server.environment() {
-            builder = builder.env(name, if name == "AWS_ENDPOINT" { proxy.endpoint() } else { value }.as_str());
-        }
+        builder = builder.s3(&server, &proxy.endpoint());
         let cluster = builder.start().await?;
         let client = cluster.client(0)?;
         let bucket = S3Server::BUCKET;
@@ -83,9 +81,7 @@ fn a_store_that_does_not_keep_conditions_is_not_published_in() {
         let server = S3Server::start().await?;
         let proxy = StoreProxy::start(&server.address()).await?;
         let mut builder = ProcessBuilder::default().executors(1).partition_wait(Duration::from_secs(5));
-        for (name, value) in server.environment() {
-            builder = builder.env(name, if name == "AWS_ENDPOINT" { proxy.endpoint() } else { value }.as_str());
-        }
+        builder = builder.s3(&server, &proxy.endpoint());
         let cluster = builder.start().await?;
         let client = cluster.client(0)?;
         let bucket = S3Server::BUCKET;

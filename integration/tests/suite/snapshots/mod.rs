@@ -1,5 +1,8 @@
 //! Snapshots of tables in folders and on S3: what is published, and what comes back.
 mod automatic;
+mod bootstrap;
+mod datasets;
+mod dialects;
 mod faults;
 mod mirroring;
 mod pinning;
@@ -7,10 +10,68 @@ mod publishing;
 mod restoring;
 mod taken_over;
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
-use ancho_integration::{Client, client::first_column};
+use ancho_integration::{
+    Client,
+    client::{first_column, single_integer},
+    cluster::processes::Processes,
+    wait_until,
+};
 use anyhow::Context;
+
+/// For whatever is to happen by itself.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Kills an executor, takes its partitions away, and starts it again.
+async fn wipe(cluster: &mut Processes, executor: usize) -> anyhow::Result<()> {
+    cluster.kill_executor(executor)?;
+    fs::remove_dir_all(cluster.executor_dir(executor).join("partitions"))?;
+    cluster.start_executor(executor)?;
+    wait_until("the executor listens", PATIENCE, || async { cluster.executor_is_ready(executor).await.map(Some) })
+        .await
+        .map(drop)
+}
+
+async fn number(client: &Client, sql: &str) -> anyhow::Result<i64> {
+    single_integer(&client.query(sql).await?)
+}
+
+/// Waits until so many rows are `FROM` there.
+async fn wait_for_rows(client: &Client, count: i64, from: &str) -> anyhow::Result<()> {
+    wait_until(from, PATIENCE, || async {
+        let found = number(client, &format!("SELECT count(*) FROM {from}")).await?;
+        anyhow::ensure!(found == count, "{found} rows instead of {count}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// What happens to objects.
+#[derive(Debug, Clone, Copy)]
+enum Damage {
+    Flipped,
+    Cut,
+    Removed,
+}
+
+/// Damages the files below a folder whose names end so.
+fn damage(dir: &Path, ending: &str, how: Damage) -> anyhow::Result<()> {
+    let paths: Vec<_> =
+        files(dir)?.into_keys().filter(|name| name.ends_with(ending)).map(|name| dir.join(name)).collect();
+    anyhow::ensure!(!paths.is_empty(), "no {ending} below {}", dir.display());
+    for path in paths {
+        let mut bytes = fs::read(&path)?;
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        match how {
+            Damage::Flipped => fs::write(path, bytes),
+            Damage::Cut => fs::write(path, &bytes[..middle]),
+            Damage::Removed => fs::remove_file(path),
+        }?;
+    }
+    Ok(())
+}
 
 /// Fills a table of four buckets with rows that hardly compress; their number and the sum of their keys are known.
 async fn fill(client: &Client, table: &str, rows: i64, options: &str) -> anyhow::Result<()> {

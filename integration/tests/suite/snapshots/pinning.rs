@@ -24,7 +24,7 @@ use super::{contents, fill};
 const ROWS: i64 = 20_000;
 
 /// Status and body of an HTTP request for the snapshots of a table.
-async fn http(at: &str, method: &str, path: &str, body: &str) -> anyhow::Result<(u16, Value)> {
+pub(super) async fn http(at: &str, method: &str, path: &str, body: &str) -> anyhow::Result<(u16, Value)> {
     let mut stream = TcpStream::connect(at).await?;
     let request = format!(
         "{method} /v1/datasets/{path} HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",

@@ -3,25 +3,13 @@ use std::{fs, path::Path, time::Duration};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
-    client::single_integer,
-    cluster::processes::{ProcessBuilder, Processes},
-    object_store::S3Server,
-    run, turns,
+    client::single_integer, cluster::processes::ProcessBuilder, object_store::S3Server, run, turns,
 };
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
-use super::{contents, fill};
+use super::{contents, fill, wipe};
 
 const ROWS: i64 = 40_000;
-
-/// Kills an executor, takes its partitions away, and starts it again.
-async fn wipe(cluster: &mut Processes, executor: usize) -> anyhow::Result<()> {
-    cluster.kill_executor(executor)?;
-    let partitions = cluster.executor_dir(executor).join("partitions");
-    fs::remove_dir_all(&partitions).with_context(|| format!("remove {}", partitions.display()))?;
-    cluster.start_executor(executor)?;
-    cluster.wait_ready().await
-}
 
 fn data_files(dir: &Path) -> usize {
     super::files(dir).map_or(0, |files| files.keys().filter(|name| name.ends_with(".vortex")).count())
@@ -53,6 +41,11 @@ fn a_wiped_executor_gets_its_partitions_from_s3() {
         }
         ensure!(contents(&client, table).await? == expected);
         ensure!(data_files(cluster.executor_dir(0)) > 0 && data_files(cluster.executor_dir(1)) > 0);
+        // N01: log and metric say so.
+        ensure!(
+            cluster.log("executor-1")?.contains("restored a partition from a snapshot")
+                && cluster.metric("ancho_executor_restores_total").await? == 4.0
+        );
         // They take writes as before, and are snapshot again.
         client.update(&format!("INSERT INTO {table} VALUES (0, 'zero', 1)")).await?;
         ensure!(client.update(&format!("CREATE SNAPSHOT OF {table}")).await? == ROWS - ROWS / 50 + 1);

@@ -42,9 +42,7 @@ fn n14_a_publisher_that_wakes_up_late_changes_nothing() {
         let proxy = StoreProxy::start(&server.address()).await?;
         let mut builder = ProcessBuilder::default().schedulers(3).executors(1);
         builder = builder.session_ttl(Duration::from_secs(5)).partition_wait(Duration::from_secs(60));
-        for (name, value) in server.environment() {
-            builder = builder.env(name, if name == "AWS_ENDPOINT" { proxy.endpoint() } else { value }.as_str());
-        }
+        builder = builder.s3(&server, &proxy.endpoint());
         let cluster = builder.start().await?;
         // The hardest one to lose.
         let stopped = cluster.wait_leader(LIMIT).await?;

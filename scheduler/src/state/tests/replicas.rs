@@ -143,7 +143,7 @@ async fn a_journal_has_no_gap_and_the_store_keeps_what_it_names() {
         (location.open().unwrap(), names::journal(&cluster.0.cluster_id, cluster.partition(table, 0).id));
     let mut manifests = Vec::new();
     for file in [(); 3].map(|()| uuid::Uuid::new_v4()) {
-        let json = format!(r#"{{"files": [{{"id": "{file}"}}]}}"#);
+        let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4}}]}}"#);
         manifests.push(StoredObject::of(names::checkpoint(&folder, file), json.as_bytes()));
         store.write(&names::checkpoint(&folder, file), json.into()).await.unwrap();
         store.write(&names::file(&folder, file), "rows".into()).await.unwrap();
@@ -157,9 +157,12 @@ async fn a_journal_has_no_gap_and_the_store_keeps_what_it_names() {
     let journal = cluster.partition(table, 0).journal.clone().unwrap();
     assert_eq!((journal.checkpoint.version, journal.entries.len()), (2, 2));
 
-    let clean = async |seconds| {
-        crate::snapshots::journals::clean(&store, &cluster.0, std::time::Duration::from_secs(seconds)).await.unwrap()
+    let clean_of = async |state: &ClusterState, seconds| {
+        crate::snapshots::journals::clean(&store, state, std::time::Duration::from_secs(seconds)).await.unwrap()
     };
+    assert_eq!(clean_of(&cluster.0, 0).await, 0, "the former checkpoint is there to fall back on");
+    cluster.ok(cluster.journaled(table, &location, 4, &manifests[2]));
+    let clean = async |seconds| clean_of(&cluster.0, seconds).await;
     assert_eq!((clean(3600).await, clean(0).await, clean(0).await), (0, 2, 0));
     assert!(store.look(&manifests[0].key).await.unwrap().is_none());
 }

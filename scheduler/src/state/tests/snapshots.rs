@@ -100,6 +100,38 @@ fn what_is_noted_was_committed_and_published_under_the_lease() {
     assert!(cluster.0.snapshots.published.is_empty());
 }
 
+#[test]
+fn k23_a_clock_that_is_set_back_does_not_keep_a_lease_alive() {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    let table = cluster.create(new_table("t", 1, &["a"]));
+    epoch(at(&mut cluster, 3_600_000, take(table, "x")));
+    assert!(at(&mut cluster, 3_599_500, take(table, "y")).is_err(), "the clocks of two leaders differ a little");
+    assert_eq!(epoch(at(&mut cluster, 0, take(table, "y"))), 2);
+}
+
+#[test]
+fn a_failover_leaves_no_write_behind_and_the_former_owner_keeps_its_rows_until_they_are_served() {
+    let mut cluster = Cluster::with_executors(&["a", "b"]);
+    let table = cluster.create(new_table("t", 2, &["a"]));
+    let [kept, written] = [0, 1].map(|number| cluster.partition(table, number).id);
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 3), cluster.part(table, 1, 3)]));
+    let lease = epoch(at(&mut cluster, 0, take(table, "x")));
+    cluster.ok(record(table, &snapshot(lease, 1, &[(kept, 1), (written, 1)])));
+    let placements = [kept, written].map(|partition| Placement { partition, epoch: 1, owners: vec![id("b")] }).into();
+    // Sealed before its executor fell silent, and committed after the leader has decided.
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 1, 1)]));
+    cluster.ok(Command::Place { placements });
+    assert_eq!(cluster.partition(table, 1).owners, [id("a")]);
+    assert_eq!(cluster.partition(table, 0).eligible, [id("a")]);
+    cluster.ok(Command::ReportLoaded {
+        executor: id("b"),
+        incarnation: "1".into(),
+        loaded: [(kept, 2)].into(),
+        hindered: BTreeMap::new(),
+    });
+    assert_eq!(cluster.partition(table, 0).eligible, []);
+}
+
 proptest! {
     /// Whoever does what and when: an epoch is given out once, and only its holder's snapshots are noted.
     #[test]

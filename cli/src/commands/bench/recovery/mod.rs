@@ -1,0 +1,290 @@
+//! `ancho bench recovery`: what the loss of an executor, a snapshot and growth cost, with default settings. DuckDB judges every
+//! answer; a query that fails or is wrong ends the run.
+mod download;
+mod load;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+
+use ancho_benchmarks::{
+    runner::{FlightSqlEngine, SqlEngine},
+    storage::{Better, Measure},
+    tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
+};
+use ancho_common::snapshot::{SnapshotLocation, SnapshotStore};
+use ancho_executor::RestoreLimits;
+use anyhow::{Context, ensure};
+use arrow::{
+    array::AsArray,
+    compute::cast,
+    datatypes::{DataType, UInt64Type},
+};
+
+use self::load::Load;
+use super::{Cluster, Peer, cores, peers, with_cluster, working_dir};
+use crate::{
+    cluster_status::ClusterStatus,
+    commands::apply,
+    connection::Connection,
+    local::{self, ClusterFile, UpOptions},
+    tpch,
+    values::scale,
+};
+
+const MB: f64 = 1e6;
+/// Longest wait for the cluster to get somewhere.
+const PATIENCE: Duration = Duration::from_secs(900);
+
+/// How to measure.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Scale factor: 1 is 1 GB of raw data
+    #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
+    scale: f64,
+    /// Where snapshots go, as s3://bucket/prefix with the AWS_* variables set; they are removed at the end. A local folder by default
+    #[arg(long, value_name = "URL")]
+    store: Option<String>,
+    /// Directory for the generated files (kept) and the clusters (removed at the end); by default in the cache folder
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+/// A cluster with TPC-H in it.
+struct Loaded {
+    url: String,
+    sql: FlightSqlEngine,
+    connection: Connection,
+    options: UpOptions,
+}
+
+/// Measures.
+pub(super) async fn run(args: Args) -> anyhow::Result<()> {
+    let dir = &working_dir(args.data_dir.as_deref())?;
+    let data = &tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
+    let load = &Load::judged_by(peers::start(&[Peer::Duckdb], data, dir, &[], cores()).await?[0].as_mut()).await?;
+    let folder = tempfile::tempdir_in(dir)?;
+    let url = args.store.unwrap_or_else(|| format!("file://{}", folder.path().display()));
+    let run = format!("recovery-{}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());
+    let location = SnapshotLocation::parse(&url, &Default::default()).map_err(anyhow::Error::msg)?.below(&run);
+    let store = &location.open()?;
+    println!("TPC-H at scale {}, {} cores; Ancho, what it is compared with, ratio, aim", args.scale, cores());
+
+    let snapshots = format!("snapshots: enabled\n      snapshots_location: {location}");
+    let measured = with_tpch(dir, data, 2, &snapshots, async |mut cluster| {
+        cluster.restore(load, store).await?;
+        cluster.increments().await
+    })
+    .await;
+    for object in store.list("v1").await? {
+        store.remove(&object.key).await?;
+    }
+    measured?;
+    with_tpch(dir, data, 2, "replicas: 2", async |mut cluster| {
+        let url = cluster.url.clone();
+        let queries = load
+            .beside(&url, async {
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                cluster.lose_executor().await.map(drop)
+            })
+            .await?;
+        println!("loss of an executor with 2 replicas: {queries} queries, none failed, none wrong");
+        Ok(())
+    })
+    .await?;
+    with_tpch(dir, data, 1, "replicas: 1", async |mut cluster| {
+        let url = cluster.url.clone();
+        let queries = load
+            .beside(&url, async {
+                cluster.double().await?;
+                cluster.double().await
+            })
+            .await?;
+        println!("1 → 2 → 4 executors: {queries} queries, none failed, none wrong");
+        Ok(())
+    })
+    .await
+}
+
+/// `acceleration` is added to that of each dataset.
+async fn with_tpch(
+    dir: &Path,
+    data: &GeneratedData,
+    executors: usize,
+    acceleration: &str,
+    measure: impl AsyncFnOnce(Loaded) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let cluster = Cluster { dir, executors, streams: None, keep: false };
+    with_cluster(&cluster, async |url: String, _| {
+        let mut connection = Connection::open(&url).await?;
+        let yaml = datasets_yaml(&data.dir, DEFAULT_BUCKETS).replace("enabled: true", acceleration);
+        if let Some(failure) = apply::send(&mut connection, &yaml).await?.failures().next() {
+            return Err(failure.into());
+        }
+        measure(Loaded {
+            sql: FlightSqlEngine::connect("ancho", &url).await?,
+            url,
+            connection,
+            options: cluster.options(),
+        })
+        .await
+    })
+    .await
+}
+
+impl Loaded {
+    /// One of two executors is lost, and the other one restores what it had.
+    async fn restore(&mut self, load: &Load, store: &SnapshotStore) -> anyhow::Result<()> {
+        for table in Table::ALL {
+            self.sql.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
+        }
+        load.everything.check(&mut self.sql).await?;
+        let file = ClusterFile::read(&self.options.data_dir)?.context("the cluster's file")?;
+        let (survivor, victim) =
+            (file.executors[0].process.pid.context("a running executor")?, file.executors[1].address);
+        let owned = "SELECT partition_id FROM system.partitions JOIN system.executors ON owners = executor_id";
+        let lost = self.numbers(&format!("{owned} WHERE url = 'http://{victim}'")).await?;
+        let (bytes, copy) =
+            download::download(store, &download::objects_of(store, &lost).await?, &self.options.data_dir).await?;
+
+        let killed = self.lose_executor().await?;
+        let detected = killed.elapsed();
+        // The kernel forgets the peak so far.
+        fs::write(format!("/proc/{survivor}/clear_refs"), "5")?;
+        let before = peak_bytes(survivor)?;
+        self.wait(Duration::from_millis(10), |status| status.unassigned() == 0).await?;
+        let (restore, grown) = (killed.elapsed() - detected, peak_bytes(survivor)? - before);
+        load.everything.check(&mut self.sql).await?;
+        let answered = killed.elapsed().as_secs_f64();
+
+        let (size, aim) = (bytes as f64 / MB, detected + copy.mul_f64(1.3));
+        println!("lost: {} partitions of {size:.1} MB", lost.len());
+        at_most("death noticed after", "s", detected.as_secs_f64(), ("ten seconds", 10.0), 1.0);
+        at_most(
+            "first right answer from all partitions",
+            "s",
+            answered,
+            ("detection + 1.3 × copy", aim.as_secs_f64()),
+            1.0,
+        );
+        let (ancho, peer_figure) = (size / restore.as_secs_f64(), size / copy.as_secs_f64());
+        println!(
+            "{}",
+            Measure {
+                name: "bootstrap, from detection to serving".into(),
+                unit: "MB/s",
+                better: Better::Higher,
+                ancho,
+                peer: "plain download",
+                peer_figure,
+                aim: Some(0.8)
+            }
+            .line()
+        );
+        at_most(
+            "growth of peak memory meanwhile",
+            "MB",
+            grown / MB,
+            ("--restore-memory", RestoreLimits::default().memory_bytes as f64 / MB),
+            1.0,
+        );
+        Ok(())
+    }
+
+    async fn increments(&mut self) -> anyhow::Result<()> {
+        self.sql.update("UPDATE lineitem SET l_quantity = l_quantity + 1 WHERE l_partkey % 100 = 0").await?;
+        let newest = "FROM system.snapshots WHERE table_name = 'lineitem' ORDER BY epoch DESC";
+        self.sql.update("CREATE SNAPSHOT OF lineitem").await?;
+        let (uploads, bytes) = (
+            self.numbers(&format!("SELECT uploaded_bytes {newest}")).await?,
+            self.numbers(&format!("SELECT bytes {newest}")).await?,
+        );
+        at_most(
+            "snapshot after 1 % of lineitem changed",
+            "MB",
+            uploads[0] as f64 / MB,
+            ("the table", bytes[0] as f64 / MB),
+            0.05,
+        );
+        self.sql.update("CREATE SNAPSHOT OF lineitem").await?;
+        ensure!(
+            self.numbers(&format!("SELECT uploaded_bytes {newest}")).await? == uploads,
+            "a snapshot without a change has uploaded something"
+        );
+        println!("snapshot without a change: nothing uploaded");
+        Ok(())
+    }
+
+    /// Starts as many executors as there are, and waits until they have their share.
+    async fn double(&mut self) -> anyhow::Result<()> {
+        // Each move of a partition raises its epoch.
+        let travelled = "SELECT sum(bytes * epoch) FROM system.partitions";
+        let before = self.numbers(travelled).await?[0];
+        self.options.executors *= 2;
+        local::up(&self.options, &|_| {}).await?;
+        self.wait(Duration::from_millis(500), |status| {
+            status.moves.is_empty() && status.up_executors().all(|e| e.partitions > 0)
+        })
+        .await?;
+        let (moved, all) = (
+            self.numbers(travelled).await?[0] - before,
+            self.numbers("SELECT sum(bytes) FROM system.partitions").await?[0],
+        );
+        let rows = self.numbers("SELECT \"rows\" FROM system.executors").await?;
+        let even = rows.iter().sum::<u64>() as f64 / rows.len() as f64;
+        let off = rows.iter().map(|rows| (*rows as f64 - even).abs()).fold(0.0, f64::max);
+        at_most(
+            &format!("to {} executors: moved", rows.len()),
+            "MB",
+            moved as f64 / MB,
+            ("half of all", all as f64 / 2.0 / MB),
+            1.1,
+        );
+        at_most("  farthest from even", "rows", off, ("an even share", even), 0.1);
+        Ok(())
+    }
+
+    /// Kills the second executor and deletes its directory. Answers when that was, once the cluster knows.
+    async fn lose_executor(&mut self) -> anyhow::Result<Instant> {
+        let killed = Instant::now();
+        local::down_some(&self.options.data_dir, Some(&["executor-2"]), true).await?;
+        fs::remove_dir_all(self.options.data_dir.join("executor-2"))?;
+        self.wait(Duration::from_millis(10), |status| status.up_executors().count() == 1).await.map(|()| killed)
+    }
+
+    async fn wait(&mut self, pause: Duration, is_there: impl Fn(&ClusterStatus) -> bool) -> anyhow::Result<()> {
+        let begun = Instant::now();
+        while !is_there(&self.connection.cluster_status().await?) {
+            ensure!(begun.elapsed() < PATIENCE, "the cluster does not get there within {PATIENCE:?}");
+            tokio::time::sleep(pause).await;
+        }
+        Ok(())
+    }
+
+    /// The first column of an answer that has rows.
+    async fn numbers(&mut self, sql: &str) -> anyhow::Result<Vec<u64>> {
+        let mut numbers = Vec::new();
+        for batch in self.sql.run(sql).await? {
+            numbers.extend(cast(batch.column(0), &DataType::UInt64)?.as_primitive::<UInt64Type>().iter().flatten());
+        }
+        ensure!(!numbers.is_empty(), "no rows from {sql}");
+        Ok(numbers)
+    }
+}
+
+fn at_most(name: &str, unit: &'static str, ancho: f64, (peer, peer_figure): (&'static str, f64), aim: f64) {
+    println!(
+        "{}",
+        Measure { name: name.to_owned(), unit, better: Better::Lower, ancho, peer, peer_figure, aim: Some(aim) }.line()
+    );
+}
+
+/// The most memory that a process has had resident.
+fn peak_bytes(pid: u32) -> anyhow::Result<f64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kib =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")?.trim().parse::<f64>().ok());
+    Ok(kib.context("the kernel tells no peak of memory")? * 1024.0)
+}

@@ -1,0 +1,95 @@
+//! Links that can be cut and slowed down without any rights: nodes advertise relays in this process instead of their own ports.
+//! A relay learns from `/proc` which node has connected, and holds back what may not pass.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Mutex,
+    time::Duration,
+};
+
+use anyhow::anyhow;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    sync::watch,
+    task::JoinSet,
+};
+
+/// See the module. They end when it is dropped.
+#[derive(Debug, Default)]
+pub struct Relays {
+    pub(super) rules: watch::Sender<Rules>,
+    tasks: Mutex<JoinSet<()>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Rules {
+    /// The process on each host.
+    pub(super) processes: BTreeMap<usize, u32>,
+    /// From which host to which nothing passes.
+    pub(super) cut: BTreeSet<(usize, usize)>,
+    /// Kilobits a second that a host sends in each connection.
+    pub(super) slow: BTreeMap<usize, u32>,
+}
+
+impl Relays {
+    /// Opens a relay to a port of a host, and answers where it is.
+    pub(super) fn open(&self, host: usize, port: u16) -> anyhow::Result<SocketAddr> {
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let (address, listener, rules) =
+            (listener.local_addr()?, TcpListener::from_std(listener)?, self.rules.subscribe());
+        self.tasks.lock().map_err(|e| anyhow!("{e}"))?.spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(relay(client, (host, port), rules.clone()));
+            }
+        });
+        Ok(address)
+    }
+}
+
+async fn relay(mut client: TcpStream, (host, port): (usize, u16), rules: watch::Receiver<Rules>) -> anyhow::Result<()> {
+    let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
+    let ports = (client.peer_addr()?.port(), client.local_addr()?.port());
+    let caller = caller(ports, &rules.borrow().processes).ok_or_else(|| anyhow!("whoever has connected is gone"))?;
+    client.set_nodelay(true).and(server.set_nodelay(true))?;
+    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    tokio::try_join!(
+        pass(from_client, to_server, (caller, host), rules.clone()),
+        pass(from_server, to_client, (host, caller), rules)
+    )
+    .map(drop)
+}
+
+async fn pass(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    way: (usize, usize),
+    mut rules: watch::Receiver<Rules>,
+) -> anyhow::Result<()> {
+    let mut buffer = vec![0; 16 << 10];
+    loop {
+        let length = from.read(&mut buffer).await?;
+        let rate = rules.wait_for(|rules| !rules.cut.contains(&way)).await?.slow.get(&way.0).copied();
+        if length == 0 {
+            return Ok(to.shutdown().await?);
+        }
+        if let Some(kilobits) = rate {
+            tokio::time::sleep(Duration::from_millis(8 * length as u64) / kilobits).await;
+        }
+        to.write_all(&buffer[..length]).await?;
+    }
+}
+
+/// The host whose process has the connection from one local port to another.
+fn caller((from, to): (u16, u16), processes: &BTreeMap<usize, u32>) -> Option<usize> {
+    let sockets = fs::read_to_string("/proc/net/tcp").ok()?;
+    let ends = format!(":{from:04X} 0100007F:{to:04X} ");
+    let socket = format!("socket:[{}]", sockets.lines().find(|line| line.contains(&ends))?.split_whitespace().nth(9)?);
+    let has_it = |pid: u32| {
+        let mut open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        open.any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == socket.as_str()))
+    };
+    processes.iter().find(|(_, pid)| has_it(**pid)).map(|(host, _)| *host)
+}

@@ -1,0 +1,64 @@
+//! The object store: manifests that are written once, and heads that change by conditional writes. While it is in trouble,
+//! requests fail before they take effect or after.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    ids::TableId,
+    snapshot::{Head, SnapshotLocation, StoredObject},
+};
+use ancho_proto::v1;
+use rand::Rng;
+
+use crate::{clock::Time, context::Context, disk::Version};
+
+/// Where it is, for the options of tables.
+pub const URL: &str = "s3://simulated/state";
+
+/// See the module's description.
+#[derive(Debug, Default)]
+pub struct Store {
+    /// Of each table's snapshots.
+    pub heads: BTreeMap<TableId, Head>,
+    /// The share of requests that fail, and until when.
+    pub trouble: (f64, Time),
+    /// The versions that each manifest stands for; that of a write has one.
+    manifests: BTreeMap<String, Vec<Version>>,
+}
+
+/// The same as the state has it.
+#[must_use]
+pub fn location() -> SnapshotLocation {
+    SnapshotLocation::parse(URL, &BTreeMap::new()).expect("a constant")
+}
+
+impl Store {
+    /// What a manifest stands for.
+    #[must_use]
+    pub fn versions(&self, key: &str) -> Vec<Version> {
+        self.manifests.get(key).cloned().unwrap_or_default()
+    }
+
+    /// What a restore arrives at that begins there.
+    #[must_use]
+    pub fn replayed(&self, start: &v1::PartitionSnapshot) -> Vec<Version> {
+        let objects = start.manifest.iter().chain(start.journal.iter().flat_map(|entry| &entry.manifest));
+        objects.flat_map(|object| self.versions(&object.key)).collect()
+    }
+}
+
+impl Context<'_> {
+    /// Whether a request to the store, or its answer, gets through this time.
+    pub fn store_answers(&mut self) -> bool {
+        let (share, until) = self.store.trouble;
+        self.time >= until || !self.rng.random_bool(share)
+    }
+
+    /// Writes a manifest, if the store lets it.
+    pub fn upload(&mut self, versions: Vec<Version>) -> Option<StoredObject> {
+        let key = format!("manifest-{}", self.number());
+        self.store_answers().then(|| {
+            self.store.manifests.insert(key.clone(), versions);
+            StoredObject { key, bytes: 0, sha256: String::new() }
+        })
+    }
+}
