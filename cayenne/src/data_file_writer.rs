@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::array::AsArray;
+use arrow::datatypes::DataType;
 use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
 use futures::stream;
@@ -29,7 +31,7 @@ use crate::metastore::{FileRecord, Storage};
 use crate::options::WriteOptions;
 use crate::partition::Inner;
 use crate::schema::TableSchema;
-use crate::session::{BeginColumn, read_session, write_session, write_strategy};
+use crate::session::{BeginColumn, bounded_write_session, read_session, write_session, write_strategy};
 use crate::sink::{FileDigest, HashingSink, hash_file};
 use crate::stats::SummaryBuilder;
 
@@ -54,7 +56,9 @@ pub(crate) struct DataFileWriter {
     summary: SummaryBuilder,
     index: Collector,
     /// Of the encoder's buffers; goes with them.
-    _memory: Option<MemoryReservation>,
+    memory: Option<MemoryReservation>,
+    /// The pool has no room for more of them.
+    short_of_memory: bool,
 }
 
 impl DataFileWriter {
@@ -96,8 +100,10 @@ impl DataFileWriter {
             Box::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
         });
         let hook = Arc::clone(inner);
+        // Compaction, which charges nothing here, has threads of its own.
+        let session = if pool.is_some() { bounded_write_session() } else { write_session() };
         let encoder = tokio::spawn(async move {
-            let summary = write_session()
+            let summary = session
                 .write_options()
                 .with_strategy(write_strategy(options.compression, begin))
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
@@ -121,14 +127,15 @@ impl DataFileWriter {
             target_bytes: options.target_file_bytes.unwrap_or(inner.tuning().target_file_bytes),
             summary: SummaryBuilder::new(&schema.logical),
             index,
-            _memory: memory,
+            memory,
+            short_of_memory: false,
         })
     }
 
     /// Whether the file has reached its size.
     pub(crate) fn is_full(&self) -> bool {
         let target = self.target_bytes;
-        if self.rows() >= MAX_ROWS {
+        if self.rows() >= MAX_ROWS || self.short_of_memory {
             return true;
         }
         self.written.load(Ordering::Relaxed) >= target || self.raw_bytes >= target.saturating_mul(MAX_RAW_FACTOR)
@@ -149,6 +156,9 @@ impl DataFileWriter {
         self.summary.update(&batch);
         self.index.push(&batch).await;
         self.raw_bytes += slice_bytes(&batch);
+        if let Some(memory) = &self.memory {
+            self.short_of_memory = !encoder_memory::follow(memory, &self.schema.logical, self.raw_bytes);
+        }
         let array = write_session()
             .arrow()
             .from_arrow_record_batch(self.schema.to_stored(batch)?, &self.schema.stored)
@@ -270,14 +280,16 @@ pub(crate) fn vortex_error(inner: &Inner, action: &'static str, file: &str, sour
     Error::Vortex { place: Arc::clone(&inner.place), action, file: file.to_owned(), source: Box::new(source) }
 }
 
+/// Bytes of the rows themselves, whatever else the buffers hold that they are slices of.
 pub(crate) fn slice_bytes(batch: &RecordBatch) -> u64 {
-    let bytes: usize = batch
-        .columns()
-        .iter()
-        .map(|array| {
-            let whole = array.get_array_memory_size();
-            array.to_data().get_slice_memory_size().unwrap_or(whole).min(whole)
-        })
-        .sum();
-    bytes as u64
+    let of_column = |array: &arrow::array::ArrayRef| {
+        let views = array.len() * size_of::<u128>();
+        let own = match array.data_type() {
+            DataType::Utf8View => views + array.as_string_view().total_buffer_bytes_used(),
+            DataType::BinaryView => views + array.as_binary_view().total_buffer_bytes_used(),
+            _ => array.to_data().get_slice_memory_size().unwrap_or(usize::MAX),
+        };
+        own.min(array.get_array_memory_size()) as u64
+    };
+    batch.columns().iter().map(of_column).sum()
 }

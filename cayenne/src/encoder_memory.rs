@@ -7,22 +7,33 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReser
 
 use crate::error::{Error, Place, Result};
 
-/// What the encoder holds of each column: the block that it fills, the one that it compresses, and the compressed ones of
-/// a run that is not written yet.
+/// What a file needs for each column to be begun: the block that is filled.
 const BYTES_PER_COLUMN: usize = 1 << 20;
+/// What it comes to hold at most: also the block that is compressed, and 4 MiB of compressed ones that are written together.
+const MOST_BYTES_PER_COLUMN: usize = 6 << 20;
 
 /// Reserves the memory of one open file of this schema. It is given back when the reservation is dropped.
 ///
 /// # Errors
 /// [`Error::OutOfMemory`] when the pool has not as much.
 pub(crate) fn reserve(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, schema: &Schema) -> Result<MemoryReservation> {
-    let columns: usize = schema.fields().iter().map(|field| leaves(field.data_type())).sum();
-    let bytes = columns.saturating_mul(BYTES_PER_COLUMN);
+    let bytes = columns(schema).saturating_mul(BYTES_PER_COLUMN);
     let reservation = MemoryConsumer::new("cayenne writer").register(pool);
     match reservation.try_grow(bytes) {
         Ok(()) => Ok(reservation),
         Err(source) => Err(Error::OutOfMemory { place: Arc::clone(place), bytes, source: Box::new(source) }),
     }
+}
+
+/// Lets the reservation of a file follow the bytes that it has taken in. Answers whether there is room; if not, the file is to end.
+pub(crate) fn follow(reservation: &MemoryReservation, schema: &Schema, raw_bytes: u64) -> bool {
+    let held =
+        usize::try_from(raw_bytes).unwrap_or(usize::MAX).min(columns(schema).saturating_mul(MOST_BYTES_PER_COLUMN));
+    held <= reservation.size() || reservation.try_resize(held).is_ok()
+}
+
+fn columns(schema: &Schema) -> usize {
+    schema.fields().iter().map(|field| leaves(field.data_type())).sum()
 }
 
 /// Columns that are encoded on their own.

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, LazyLock};
 
 use futures::future::BoxFuture;
+use tokio::runtime::{Builder, Runtime};
 use vortex::VortexSessionDefault;
 use vortex::array::{ArrayRef, ExecutionCtx};
 use vortex::compressor::BtrBlocksCompressorBuilder;
@@ -18,11 +19,20 @@ use crate::options::Compression;
 static READ: LazyLock<VortexSession> =
     LazyLock::new(|| <VortexSession as VortexSessionDefault>::default().with_tokio());
 
-static ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| Arc::new(BlockingPoolEncoder));
+static ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| Arc::new(BlockingPoolEncoder(None)));
 
-static WRITE: LazyLock<VortexSession> = LazyLock::new(|| {
-    <VortexSession as VortexSessionDefault>::default().with_handle(Handle::new(Arc::downgrade(&ENCODER)))
+static BOUNDED_ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| {
+    // Only its blocking threads are used. A runtime without drivers has nothing that could fail.
+    let threads = Builder::new_current_thread().max_blocking_threads(cores()).thread_name("encoder").build().ok();
+    Arc::new(BlockingPoolEncoder(threads))
 });
+
+static WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&ENCODER));
+static BOUNDED_WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&BOUNDED_ENCODER));
+
+fn session_on(executor: &Arc<dyn Executor>) -> VortexSession {
+    <VortexSession as VortexSessionDefault>::default().with_handle(Handle::new(Arc::downgrade(executor)))
+}
 
 /// For reading: decoding runs where the query runs.
 pub(crate) fn read_session() -> &'static VortexSession {
@@ -32,6 +42,18 @@ pub(crate) fn read_session() -> &'static VortexSession {
 /// For writing: encoding runs on the blocking pool of the current Tokio runtime.
 pub(crate) fn write_session() -> &'static VortexSession {
     &WRITE
+}
+
+/// As [`write_session`], on one thread per core for all files together. Every column of every open file would otherwise have
+/// threads of its own, each with a block half encoded and with what the allocator keeps for it.
+pub(crate) fn bounded_write_session() -> &'static VortexSession {
+    &BOUNDED_WRITE
+}
+
+/// Cores that this process may use.
+pub(crate) fn cores() -> usize {
+    static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *CORES
 }
 
 /// Called when a column is begun, by whoever encodes it.
@@ -57,9 +79,9 @@ pub(crate) fn write_strategy(compression: Compression, begin: Option<BeginColumn
 }
 
 /// Compressing one block takes milliseconds, too long for a worker that also answers queries and
-/// heartbeats; so that work goes to Tokio's blocking threads. Several blocks of several columns are
+/// heartbeats; so that work goes to blocking threads, of this runtime or of the current one. Several blocks of several columns are
 /// compressed at once, as many as Vortex hands out.
-struct BlockingPoolEncoder;
+struct BlockingPoolEncoder(Option<Runtime>);
 
 impl Executor for BlockingPoolEncoder {
     fn spawn(&self, future: BoxFuture<'static, ()>) -> AbortHandleRef {
@@ -67,7 +89,11 @@ impl Executor for BlockingPoolEncoder {
     }
 
     fn spawn_cpu(&self, task: Box<dyn FnOnce() + Send + 'static>) -> AbortHandleRef {
-        Box::new(tokio::task::spawn_blocking(task).abort_handle())
+        let running = match &self.0 {
+            Some(own) => own.spawn_blocking(task),
+            None => tokio::task::spawn_blocking(task),
+        };
+        Box::new(running.abort_handle())
     }
 
     fn spawn_blocking_io(&self, task: Box<dyn FnOnce() + Send + 'static>) -> AbortHandleRef {

@@ -70,6 +70,7 @@ impl TableProvider for CayenneTable {
             .map(|filter| state.create_physical_expr(unqualified(filter)?, &schema))
             .collect::<DFResult<Vec<_>>>()?;
         let request = ScanRequest {
+            memory_pool: Some(Arc::clone(&state.runtime_env().memory_pool)),
             projection: projection.cloned(),
             predicates,
             limit,

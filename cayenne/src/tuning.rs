@@ -22,7 +22,7 @@ pub struct Tuning {
     pub row_order: RowOrder,
     /// As [`PartitionOptions::indexes`].
     pub indexes: Vec<Vec<String>>,
-    /// Splits of a file that a scan decodes at once for each thread; `None` for the file format's choice.
+    /// Splits of a file that a scan decodes at once for each thread; `None` for up to four, as memory allows.
     pub scan_concurrency: Option<std::num::NonZeroUsize>,
     /// It takes rewritten files over from another replica ([`Alignment`](crate::Alignment)), and so rewrites none itself.
     pub follows: bool,

@@ -8,12 +8,14 @@
 //! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
 //! * [`evolve`]: reads files of older schemas as if they had today's columns, [`mixed`] partitions that store them differently;
 //! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
+//! * `memory`: charges what is decoded ahead to a pool;
 //! * [`row_ids`]: names the rows, for those who want to delete some;
 //! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`.
 
 mod cached;
 pub(crate) mod convert;
 pub(crate) mod evolve;
+mod memory;
 pub(crate) mod mixed;
 pub(crate) mod prune;
 pub(crate) mod reader;
@@ -35,6 +37,7 @@ use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, Fi
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::datasource::table_schema;
 use datafusion::error::Result as DFResult;
+use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr};
 use datafusion::physical_expr::projection::{ProjectionExpr, ProjectionExprs};
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
@@ -58,6 +61,7 @@ use crate::session::read_session;
 use crate::stats::DataSummary;
 use convert::ExactConverter;
 use evolve::{FileAdapters, over_files, under_table_names};
+use memory::ReadAhead;
 use reader::{LocalReaderFactory, PinnedFile};
 use source::{CayenneSource, Pruning, Stored};
 
@@ -83,6 +87,8 @@ pub struct ScanRequest {
     pub files: Option<Arc<HashSet<Uuid>>>,
     /// Count the zones that are skipped, for the plan's metrics. Zone maps are read twice then.
     pub count_zones: bool,
+    /// What decoded rows are charged to until they are handed on; `None` for nothing. Without room the scan fails.
+    pub memory_pool: Option<Arc<dyn MemoryPool>>,
 }
 
 impl Default for ScanRequest {
@@ -96,6 +102,7 @@ impl Default for ScanRequest {
             in_order: false,
             files: None,
             count_zones: false,
+            memory_pool: None,
         }
     }
 }
@@ -165,13 +172,10 @@ fn scan_narrowed(
     let bytes_read = MetricBuilder::new(vortex.metrics()).global_counter("bytes_read");
     let reads = MetricBuilder::new(vortex.metrics()).global_counter("reads");
     let vortex = vortex.with_vortex_reader_factory(Arc::new(LocalReaderFactory { bytes_read, reads }));
-    let vortex = match pin.inner().tuning().scan_concurrency {
-        Some(splits) => vortex.with_scan_concurrency(splits.get()),
-        None => vortex,
-    };
-    let vortex: Arc<dyn FileSource> = Arc::new(vortex);
+    let ahead = ReadAhead::new(pin.inner().tuning().scan_concurrency, request, &table.logical);
+    let vortex: Arc<dyn FileSource> = Arc::new(vortex.with_scan_concurrency(ahead.splits));
     let vortex = if request.in_order { in_order(&vortex)? } else { vortex };
-    let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning));
+    let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning, ahead));
     let (source, residual) = push_predicates(source, &predicates, table)?;
 
     let mut read: Vec<usize> = match &request.projection {

@@ -19,6 +19,7 @@ use datafusion::physical_plan::{DisplayFormatType, SortOrderPushdownResult};
 use futures::{FutureExt, StreamExt, stream};
 use object_store::ObjectStore;
 
+use super::memory::ReadAhead;
 use super::reader::PinnedFile;
 use super::zones::ZoneCounter;
 use crate::keyed::lookup::KeyFacts;
@@ -75,10 +76,11 @@ pub(crate) struct Stored {
 pub(crate) struct CayenneSource {
     vortex: Arc<dyn FileSource>,
     pruning: Pruning,
+    ahead: ReadAhead,
 }
 
 impl CayenneSource {
-    pub(crate) fn new(vortex: Arc<dyn FileSource>, pruning: Pruning) -> Self {
+    pub(crate) fn new(vortex: Arc<dyn FileSource>, pruning: Pruning, ahead: ReadAhead) -> Self {
         let Pruning { total, pruned, rows_by_key, key, stored, ref lookup, .. } = pruning;
         let number = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
         for (name, count) in [
@@ -113,12 +115,12 @@ impl CayenneSource {
                 MetricBuilder::new(vortex.metrics()).global_counter(name).add(count);
             }
         }
-        Self { vortex, pruning }
+        Self { vortex, pruning, ahead }
     }
 
     /// The same facts about a changed source.
     fn around(&self, vortex: Arc<dyn FileSource>) -> Arc<dyn FileSource> {
-        Arc::new(Self { vortex, pruning: self.pruning.clone() })
+        Arc::new(Self { vortex, ..self.clone() })
     }
 }
 
@@ -193,7 +195,7 @@ impl FileSource for CayenneSource {
         stream: usize,
     ) -> DFResult<Arc<dyn FileOpener>> {
         let vortex = self.vortex.create_file_opener(object_store, config, stream)?;
-        let mut vortex: Arc<dyn FileOpener> = Arc::new(DamageFinder(vortex));
+        let mut vortex = self.ahead.charging(Arc::new(DamageFinder(vortex)));
         if self.pruning.count_zones {
             vortex = Arc::new(ZoneCounter::new(vortex, self, stream));
         }

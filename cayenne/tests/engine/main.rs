@@ -21,6 +21,7 @@ mod lookup_index;
 mod model;
 mod moved_rows;
 mod point_lookup;
+mod pool;
 mod query;
 mod removal;
 mod replicas;

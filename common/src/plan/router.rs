@@ -18,6 +18,7 @@ use arrow::{
     ipc::writer::StreamWriter,
 };
 use async_trait::async_trait;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -86,12 +87,12 @@ pub struct AssignerExtension(pub Arc<dyn PartitionAssigner>);
 
 /// Rows of one partition are sent when they are this many …
 const FLUSH_ROWS: usize = 65_536;
-/// … or this large …
-const FLUSH_BYTES: usize = 8 << 20;
-/// … or when everything held back is this large.
-const HELD_BYTES: usize = 64 << 20;
+/// … or this large (each queue on the way to a file holds a message or two that no pool knows of) …
+const FLUSH_BYTES: usize = 1 << 20;
+/// … or when everything held back is this large, or finds no room in the pool.
+const HELD_BYTES: usize = 32 << 20;
 /// Batches in flight to one executor.
-const IN_FLIGHT: usize = 4;
+const IN_FLIGHT: usize = 2;
 
 /// What a sender sent to one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,6 +150,7 @@ pub struct RowRouter {
     sources: HashMap<PartitionId, Route>,
     held: HashMap<(PartitionId, Content), Held>,
     held_bytes: usize,
+    memory: Option<MemoryReservation>,
     sent: BTreeMap<PartitionId, SentRows>,
     connections: HashMap<ExecutorId, Connection>,
 }
@@ -171,10 +173,17 @@ impl RowRouter {
             sources,
             held: HashMap::new(),
             held_bytes: 0,
+            memory: None,
             sent: BTreeMap::new(),
             connections: HashMap::new(),
             target,
         })
+    }
+
+    /// The same, which holds back no more rows than this pool has room for.
+    #[must_use]
+    pub fn charged_to(self, pool: &Arc<dyn MemoryPool>) -> Self {
+        Self { memory: Some(MemoryConsumer::new("rows waiting to be sent").register(pool)), ..self }
     }
 
     /// Takes the rows of a batch. Waits while owners are slower than the source.
@@ -229,7 +238,9 @@ impl RowRouter {
 
     /// Sends the largest parts until what is held back is small enough.
     async fn relieve(&mut self) -> Result<()> {
-        while self.held_bytes > HELD_BYTES {
+        while self.held_bytes > HELD_BYTES
+            || self.memory.as_ref().is_some_and(|m| m.try_resize(self.held_bytes).is_err())
+        {
             let Some((partition, content)) = self.held.iter().max_by_key(|(_, h)| h.bytes).map(|(id, _)| *id) else {
                 break;
             };

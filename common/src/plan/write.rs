@@ -163,12 +163,13 @@ impl ExecutionPlan for PartitionWriteExec {
             DataFusionError::from(Error::internal("a write runs in a session that cannot place rows"))
         })?;
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
+        let pool = Arc::clone(context.memory_pool());
         let mut rows = self.input.execute(stream, context)?;
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let target = Arc::clone(&self.target);
         let work = async move {
             let (schema, form, table) = (Arc::clone(&target.schema), target.form, target.table.clone());
-            let mut router = RowRouter::try_new(target, Arc::clone(&assigner.0), channels)?;
+            let mut router = RowRouter::try_new(target, Arc::clone(&assigner.0), channels)?.charged_to(&pool);
             while let Some(batch) = rows.try_next().await? {
                 baseline.record_output(batch.num_rows());
                 let changes = form.split(&batch)?;

@@ -46,6 +46,7 @@ impl ScanHost for PartitionHost {
             streams: request.streams,
             row_ids: wanted.names_rows(),
             count_zones: request.count_zones,
+            memory_pool: self.memory_pool(),
             ..ScanRequest::default()
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();

@@ -1,12 +1,18 @@
 //! Rows out of an Arrow IPC stream.
 use ancho_common::error::{Error, Result};
-use arrow::{array::RecordBatch, buffer::Buffer, ipc::reader::StreamDecoder};
+use arrow::{
+    array::{ArrayData, RecordBatch, make_array},
+    buffer::{BooleanBuffer, Buffer, NullBuffer},
+    error::ArrowError,
+    ipc::reader::StreamDecoder,
+};
 use bytes::Bytes;
 
 /// Larger messages are decoded on a blocking thread: decompression and realignment take milliseconds.
 const INLINE_LIMIT: usize = 256 << 10;
 
-/// The batches of one message. Buffers are shared with the message where they are aligned and not compressed.
+/// The batches of one message. They share no memory with it: an encoder keeps narrow columns back for long, and each would
+/// keep the whole message alive, unknown to any pool.
 pub(super) async fn batches(ipc: Bytes) -> Result<Vec<RecordBatch>> {
     if ipc.len() <= INLINE_LIMIT {
         return decode(ipc);
@@ -23,11 +29,24 @@ fn decode(ipc: Bytes) -> Result<Vec<RecordBatch>> {
     let mut batches = Vec::new();
     while !buffer.is_empty() {
         if let Some(batch) = decoder.decode(&mut buffer).map_err(bad)? {
-            batches.push(batch);
+            let columns: Result<_, _> = batch.columns().iter().map(|c| copied(&c.to_data()).map(make_array)).collect();
+            batches.push(columns.and_then(|columns| RecordBatch::try_new(batch.schema(), columns)).map_err(bad)?);
         }
     }
     decoder.finish().map_err(bad)?;
     Ok(batches)
+}
+
+fn copied(data: &ArrayData) -> Result<ArrayData, ArrowError> {
+    let copy = |buffer: &Buffer| Buffer::from_slice_ref(buffer.as_slice());
+    let nulls = data.nulls().map(|n| NullBuffer::new(BooleanBuffer::new(copy(n.buffer()), n.offset(), n.len())));
+    let children = data.child_data().iter().map(copied).collect::<Result<_, _>>()?;
+    data.clone()
+        .into_builder()
+        .buffers(data.buffers().iter().map(copy).collect())
+        .nulls(nulls)
+        .child_data(children)
+        .build()
 }
 
 #[cfg(test)]
@@ -53,7 +72,9 @@ mod tests {
             writer.write(&batch).unwrap();
             writer.write(&batch).unwrap();
             let ipc = Bytes::from(writer.into_inner().unwrap());
-            assert_eq!(batches(ipc.clone()).await.unwrap(), vec![batch.clone(), batch]);
+            let decoded = batches(ipc.clone()).await.unwrap();
+            assert!(ipc.is_unique(), "the rows keep their message alive");
+            assert_eq!(decoded, vec![batch.clone(), batch]);
             let error = batches(ipc.slice(..ipc.len() - 20)).await.unwrap_err();
             assert_eq!(error.kind, ancho_common::error::ErrorKind::Invalid);
         }

@@ -113,7 +113,7 @@ impl Ingest {
         };
         let message_bytes = batch.ipc.len();
         let batches = decode::batches(batch.ipc).await?;
-        // Buffers of the batches are parts of the message.
+        // Buffers of the batches are copies of parts of the message.
         let bytes = message_bytes / batches.len().max(1);
         for rows in batches {
             let count = rows.num_rows() as u64;

@@ -1,0 +1,48 @@
+//! Open files and scans are charged what they hold.
+
+use std::sync::Arc;
+
+use cayenne::{Partition, PartitionOptions, ScanRequest, WriteMode, scan};
+use datafusion::error::DataFusionError;
+use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
+use futures::TryStreamExt;
+use tempfile::TempDir;
+
+use crate::harness::*;
+
+#[tokio::test]
+async fn a_file_ends_when_the_pool_has_no_room_for_its_rows() {
+    let batches: Vec<_> = (0..4).map(|n| numbers(n * 40_000, (n + 1) * 40_000)).collect();
+    for (bytes, one_file) in [(2 << 20, false), (12 << 20, true)] {
+        let dir = TempDir::new().unwrap();
+        let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(bytes));
+        let options = PartitionOptions { memory_pool: Some(Arc::clone(&pool)), ..PartitionOptions::default() };
+        let partition = Partition::create(dir.path(), identity(), numbers_schema(), options).unwrap();
+        put(&partition, WriteMode::Append, &batches).await;
+        assert_eq!((partition.summary().files == 1, partition.summary().rows, pool.reserved()), (one_file, 160_000, 0));
+    }
+}
+
+#[tokio::test]
+async fn decoded_rows_are_charged_while_a_file_is_read() {
+    let dir = TempDir::new().unwrap();
+    let partition = create(dir.path(), numbers_schema());
+    put(&partition, WriteMode::Append, &[numbers(0, 10_000)]).await;
+    let read = |bytes| {
+        let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(bytes));
+        let request = ScanRequest { memory_pool: Some(Arc::clone(&pool)), ..ScanRequest::default() };
+        (scan(&[partition.pin(None).unwrap()], &request).unwrap().execute(0, Arc::default()).unwrap(), pool)
+    };
+    let (mut rows, pool) = read(8 << 20);
+    // As a sort does, which spills only when it gets more rows.
+    let all = MemoryConsumer::new("sort").register(&pool);
+    all.grow(8 << 20);
+    rows.try_next().await.unwrap();
+    drop(all);
+    // Keys, views and the texts behind them.
+    assert!(pool.reserved() >= 10_000 * (8 + 16 + 14), "{}", pool.reserved());
+    while rows.try_next().await.unwrap().is_some() {}
+    assert_eq!(pool.reserved(), 0);
+    let error = read(10_000).0.try_next().await.unwrap_err();
+    assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
+}
