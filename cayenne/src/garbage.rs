@@ -26,13 +26,20 @@ pub struct GarbageReport {
 impl Partition {
     /// Drops the versions that the retention lets go at `now` and that nobody has pinned, and removes the files
     /// that only they needed, or that were replaced and are not pinned. Readers of other versions are not disturbed.
+    /// Sees to the log of the metastore, too.
     ///
     /// # Errors
     /// [`Error::ReadOnly`](crate::Error::ReadOnly), and of the disk; what is then left behind goes at the next start.
     pub async fn collect_garbage(&self, now: SystemTime) -> Result<GarbageReport> {
         self.inner.check_writable()?;
         let now_ms = to_ms(now);
-        self.blocking("collecting garbage", move |inner| collect(inner, now_ms)).await
+        self.blocking("collecting garbage", move |inner| {
+            let report = collect(inner, now_ms)?;
+            let tuning = inner.tuning().metastore;
+            inner.metastore.lock().drain_log(&tuning)?;
+            Ok(report)
+        })
+        .await
     }
 }
 

@@ -73,6 +73,7 @@ pub use garbage::GarbageReport;
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings, is_key_type};
 pub use keys::write_keys::KeyRule;
 pub use lookup_index::IndexReport;
+pub use metastore::MetastoreTuning;
 pub use options::{Clock, Compression, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
 pub use pin::{FileInfo, PinnedVersion};

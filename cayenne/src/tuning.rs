@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::compaction::{CompactionOptions, RowOrder};
 use crate::error::Result;
 use crate::lookup_index::definition;
+use crate::metastore::MetastoreTuning;
 use crate::options::PartitionOptions;
 use crate::partition::{Inner, Partition};
 use crate::schema::TableSchema;
@@ -24,6 +25,8 @@ pub struct Tuning {
     pub indexes: Vec<Vec<String>>,
     /// Splits of a file that a scan decodes at once for each thread; `None` for up to four, as memory allows.
     pub scan_concurrency: Option<std::num::NonZeroUsize>,
+    /// Settings of SQLite. Changing them waits for a commit that is under way.
+    pub metastore: MetastoreTuning,
     /// It takes rewritten files over from another replica ([`Alignment`](crate::Alignment)), and so rewrites none itself.
     pub follows: bool,
 }
@@ -37,6 +40,7 @@ impl Tuning {
             row_order: options.row_order.clone(),
             indexes: options.indexes.clone(),
             scan_concurrency: None,
+            metastore: MetastoreTuning::default(),
             follows: false,
         }
     }
@@ -58,6 +62,9 @@ impl Partition {
         tuning.row_order.check(&self.schema())?;
         definition::check(&tuning.indexes, &self.schema())?;
         let tuning = Tuning { compaction: tuning.compaction.checked()?, ..tuning };
+        if tuning.metastore != self.tuning().metastore {
+            self.inner.metastore.lock().tune(&tuning.metastore)?;
+        }
         if let Some(keyed) = &self.inner.keyed {
             keyed.set_budget(tuning.key_memory_bytes);
         }

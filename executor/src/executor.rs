@@ -115,7 +115,8 @@ impl Executor {
         let host = PartitionHost::open(&data_dir, Arc::clone(&lease), host_options).await?;
         watched.get_or_init(|| Arc::downgrade(&host));
         let incarnation = Uuid::new_v4().to_string();
-        let ingest = Ingest::new(Arc::clone(&host), &incarnation, options.memory_bytes);
+        let ingest =
+            Ingest::new(Arc::clone(&host), &incarnation, options.memory_bytes).with_streams(options.streams as usize);
         let transfer = TransferService::new(Arc::clone(&host));
 
         let (status, status_receiver) = watch::channel(SessionStatus::default());

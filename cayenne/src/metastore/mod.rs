@@ -15,11 +15,11 @@ mod schemas;
 mod sync_group;
 mod table_settings;
 mod transfer;
+mod upkeep;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use arrow::datatypes::Schema;
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Transaction, TransactionBehavior, params};
@@ -41,6 +41,7 @@ use format::FORMAT;
 use schemas::encode_schema;
 pub(crate) use schemas::{decode_defaults, decode_schema};
 pub(crate) use sync_group::{Committed, SyncGroup};
+pub use upkeep::MetastoreTuning;
 
 /// Statements that stay compiled: those of a write's whole life.
 const CACHED_STATEMENTS: usize = 32;
@@ -299,7 +300,7 @@ fn connect(dir: &Path, read_only: bool, exclusive: bool) -> rusqlite::Result<Con
     let access = if read_only { OpenFlags::SQLITE_OPEN_READ_ONLY } else { OpenFlags::SQLITE_OPEN_READ_WRITE };
     let flags = access | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let connection = Connection::open_with_flags(dir.join(layout::METASTORE), flags)?;
-    connection.busy_timeout(Duration::from_secs(30))?;
+    connection.busy_timeout(MetastoreTuning::default().busy_timeout)?;
     connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
     if exclusive {
         connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;

@@ -4,12 +4,15 @@ use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
 use ancho_common::spec::settings::{TIME_COLUMN, cluster_columns, indexes, sort_columns};
 use cayenne::{
-    CompactionOptions, Compression, ConflictDetection, DeletionMode, PartitionOptions, RowOrder, TableSettings, Tuning,
-    WriteOptions,
+    CompactionOptions, Compression, ConflictDetection, DeletionMode, MetastoreTuning, PartitionOptions, RowOrder,
+    TableSettings, Tuning, WriteOptions,
 };
 
 /// Parts of a write with at most so many bytes go to the tail, unless the table says otherwise.
 const TAIL_BYTES: u64 = 8 << 10;
+
+/// Files of one write that are encoded at once, unless the table says otherwise.
+const WRITE_CONCURRENCY: usize = 4;
 
 type Params = BTreeMap<String, String>;
 
@@ -28,6 +31,10 @@ pub struct TableTuning {
     pub indexes: Vec<Vec<String>>,
     /// Splits of a file that are decoded at once; `None` for the engine's choice.
     pub scan_concurrency: Option<NonZeroUsize>,
+    /// Files of one write that are encoded at once, if the executor has as many streams.
+    pub write_concurrency: usize,
+    /// Settings of SQLite, for each partition.
+    pub metastore: MetastoreTuning,
 }
 
 impl TableTuning {
@@ -42,6 +49,7 @@ impl TableTuning {
             row_order: self.row_order.clone(),
             indexes: self.indexes.clone(),
             scan_concurrency: self.scan_concurrency,
+            metastore: self.metastore,
             follows: false,
         }
     }
@@ -119,6 +127,22 @@ pub(super) fn tuning(params: &Params) -> Result<TableTuning, String> {
         },
         indexes: indexes(params),
         scan_concurrency: scan_concurrency(params),
+        write_concurrency: count("cayenne_write_concurrency", WRITE_CONCURRENCY)?.max(1),
+        metastore: metastore(params)?,
+    })
+}
+
+fn metastore(params: &Params) -> Result<MetastoreTuning, String> {
+    let default = MetastoreTuning::default();
+    Ok(MetastoreTuning {
+        cache_bytes: number(params, "cayenne_metastore_cache_mb")?.map_or(default.cache_bytes, megabytes),
+        mmap_bytes: number(params, "cayenne_metastore_mmap_mb")?.map_or(default.mmap_bytes, megabytes),
+        busy_timeout: number(params, "cayenne_metastore_busy_timeout_ms")?
+            .map_or(default.busy_timeout, Duration::from_millis),
+        checkpoint_pages: number(params, "cayenne_metastore_wal_autocheckpoint_pages")?
+            .unwrap_or(default.checkpoint_pages),
+        truncate_bytes: number(params, "cayenne_metastore_wal_truncate_threshold_mb")?
+            .map_or(default.truncate_bytes, megabytes),
     })
 }
 
@@ -192,6 +216,11 @@ mod tests {
             ("cayenne_compression_strategy", "zstd"),
             ("cayenne_target_file_size_mb", "64"),
             ("cayenne_pk_keyset_cache_mb", "0"),
+            ("cayenne_metastore_busy_timeout_ms", "1"),
+            ("cayenne_metastore_cache_mb", "2"),
+            ("cayenne_metastore_mmap_mb", "3"),
+            ("cayenne_metastore_wal_autocheckpoint_pages", "4"),
+            ("cayenne_metastore_wal_truncate_threshold_mb", "5"),
             ("sort_columns", "b, a"),
             ("indexes", "a, (b, c)"),
         ]);
@@ -205,6 +234,17 @@ mod tests {
         assert_eq!(tuning.indexes, [vec!["a".to_owned()], vec!["b".to_owned(), "c".to_owned()]]);
         let tuned = tuning.for_partition(&PartitionOptions::default(), 4, 7);
         assert_eq!((tuned.target_file_bytes, tuned.key_memory_bytes), (64 << 20, (1 << 20) / 4));
+        let busy_timeout = Duration::from_millis(1);
+        assert_eq!(
+            tuned.metastore,
+            MetastoreTuning {
+                busy_timeout,
+                cache_bytes: 2 << 20,
+                mmap_bytes: 3 << 20,
+                checkpoint_pages: 4,
+                truncate_bytes: 5 << 20
+            }
+        );
         let clustered = super::tuning(&of(&[("cayenne_cluster_by", "x,y")])).unwrap();
         assert_eq!(clustered.row_order, RowOrder::Clustered(vec!["x".into(), "y".into()]));
         let keyed = settings(&["k".into()], &of(&[("time_column", "at")])).unwrap();

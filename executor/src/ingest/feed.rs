@@ -4,7 +4,10 @@ use std::sync::Arc;
 use ancho_common::error::{Error, Result};
 use arrow::array::RecordBatch;
 use cayenne::{Partition, TransactionPart};
-use tokio::{sync::mpsc, task::JoinHandle};
+use tokio::{
+    sync::{Semaphore, mpsc},
+    task::JoinHandle,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -43,13 +46,14 @@ impl Feed {
         partition: Partition,
         form: WriteForm,
         encoders: &Arc<Encoders>,
+        turns: Arc<Semaphore>,
     ) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING_BATCHES);
         let cancel = write.cancel.clone();
         let (write, encoders) = (Arc::clone(write), Arc::clone(encoders));
         let task = tokio::spawn(async move {
             let mut receiver = receiver;
-            let outcome = run(&write, &partition, &form, &encoders, &mut receiver).await;
+            let outcome = run(&write, &partition, &form, &encoders, turns, &mut receiver).await;
             if let Err(error) = &outcome {
                 // Before the channel closes: senders look for the reason when it does.
                 write.poison(error.clone());
@@ -103,10 +107,11 @@ async fn run(
     partition: &Partition,
     form: &WriteForm,
     encoders: &Arc<Encoders>,
+    turns: Arc<Semaphore>,
     receiver: &mut mpsc::Receiver<Message>,
 ) -> Result<Staged> {
     let given_up = || Err(Error::conflict(format!("write {} was given up", write.id)));
-    let mut part = PartWriter::begin(partition, form, encoders).await?;
+    let mut part = PartWriter::begin(partition, form, encoders, turns).await?;
     loop {
         let message = tokio::select! {
             biased;

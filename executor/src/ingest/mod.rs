@@ -58,6 +58,8 @@ pub struct Ingest {
     incarnation: Arc<str>,
     registry: Arc<Registry>,
     encoders: Arc<Encoders>,
+    /// No write has more files encoded at once.
+    streams: usize,
 }
 
 impl Ingest {
@@ -67,7 +69,13 @@ impl Ingest {
     #[must_use]
     pub fn new(host: Arc<PartitionHost>, incarnation: &str, memory_bytes: u64) -> Self {
         let encoders = Encoders::new(memory_bytes, host.memory_pool());
-        Self { host, incarnation: incarnation.into(), registry: Arc::default(), encoders }
+        Self { host, incarnation: incarnation.into(), registry: Arc::default(), encoders, streams: 1 }
+    }
+
+    /// The same for an executor whose tasks have so many streams, not one.
+    #[must_use]
+    pub fn with_streams(self, streams: usize) -> Self {
+        Self { streams: streams.max(1), ..self }
     }
 
     /// As a tonic service.

@@ -1,7 +1,7 @@
 //! One write in progress: its senders, its parts, and the first thing that went wrong with it.
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -13,6 +13,7 @@ use ancho_common::{
 use ancho_proto::v1 as proto;
 use cayenne::{WriteMode, WriteOptions};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::{Feed, FeedSender};
@@ -37,6 +38,7 @@ pub(super) struct OpenWrite {
     pub(super) cancel: CancellationToken,
     /// Held while parts are being sealed or taken apart.
     pub(super) sealing: tokio::sync::Mutex<()>,
+    turns: OnceLock<Arc<Semaphore>>,
     state: Mutex<State>,
 }
 
@@ -110,6 +112,7 @@ impl OpenWrite {
             key_rule,
             cancel: CancellationToken::new(),
             sealing: tokio::sync::Mutex::new(()),
+            turns: OnceLock::new(),
             state: Mutex::new(State {
                 poison: None,
                 receiving: BTreeMap::new(),
@@ -117,6 +120,11 @@ impl OpenWrite {
                 parts: BTreeMap::new(),
             }),
         }
+    }
+
+    /// Turns at encoding, which its parts share; the first to ask says how many there are.
+    pub(super) fn turns(&self, count: usize) -> Arc<Semaphore> {
+        Arc::clone(self.turns.get_or_init(|| Arc::new(Semaphore::new(count))))
     }
 
     /// The first fault stays; later ones follow from it.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_common::error::{Condition, Error, Result};
 use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
 use cayenne::{Partition, StagedWriter, TransactionPart, TransactionSummary, WriteSummary};
+use tokio::sync::Semaphore;
 
 use super::{
     encoders::{Buffered, EncoderPermit, Encoders, OpenPart, leaf_columns},
@@ -13,6 +14,8 @@ use crate::host::from_storage;
 
 /// An open file is given to a waiting part at the latest when so many bytes went into it.
 const FAIR_FILE_BYTES: usize = 64 << 20;
+/// Ending a file of no more bytes is waiting for the disk rather than encoding, and needs no turn.
+const SMALL_FILE_BYTES: usize = 256 << 10;
 /// Small batches are joined up to this many rows before they are encoded.
 const JOINED_ROWS: usize = 65_536;
 
@@ -22,6 +25,8 @@ pub(super) struct PartWriter {
     doing: String,
     writer: StagedWriter,
     encoders: Arc<Encoders>,
+    /// Shared by the parts of the write, and never closed. Nobody who has a turn waits for another part.
+    turns: Arc<Semaphore>,
     columns: u32,
     partition: Partition,
     schema: SchemaRef,
@@ -50,7 +55,12 @@ pub(super) struct Staged {
 }
 
 impl PartWriter {
-    pub(super) async fn begin(partition: &Partition, form: &WriteForm, encoders: &Arc<Encoders>) -> Result<Self> {
+    pub(super) async fn begin(
+        partition: &Partition,
+        form: &WriteForm,
+        encoders: &Arc<Encoders>,
+        turns: Arc<Semaphore>,
+    ) -> Result<Self> {
         let doing = format!("staging write {}", form.id);
         let base_version = partition.version();
         let writer = partition
@@ -62,6 +72,7 @@ impl PartWriter {
             doing,
             writer,
             encoders: Arc::clone(encoders),
+            turns,
             columns: leaf_columns(partition.schema().fields()),
             partition: partition.clone(),
             schema: partition.schema(),
@@ -124,6 +135,9 @@ impl PartWriter {
         if !self.held.is_empty() {
             self.open_file().await?;
         }
+        if self.file_bytes > SMALL_FILE_BYTES {
+            self.end_file().await?;
+        }
         let Self { doing, writer, permit, base_version, partition, .. } = self;
         let finished = match within {
             None => writer.finish().await.map(|whole| TransactionSummary { own: whole.clone(), whole }),
@@ -141,6 +155,7 @@ impl PartWriter {
 
     /// Gives the open file back.
     pub(super) async fn end_file(&mut self) -> Result<()> {
+        let _turn = self.turns.acquire().await;
         self.writer.end_file().await.map_err(|e| fault(&self.partition, &self.doing, e))?;
         self.permit = None;
         Ok(())
@@ -163,6 +178,7 @@ impl PartWriter {
             self.permit = Some(self.encoders.acquire(self.columns).await?);
             self.file_bytes = 0;
         }
+        let _turn = self.turns.acquire().await;
         self.writer.write(batch).await.map_err(|e| fault(&self.partition, &self.doing, e))?;
         if !self.writer.has_open_file() {
             self.permit = None;

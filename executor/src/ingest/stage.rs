@@ -147,7 +147,8 @@ impl Ingest {
             )));
         }
         write.feed(partition, epoch, &assignment.place(), assignment.write_options, |write, form| {
-            Feed::start(write, stored, form, &self.encoders)
+            let turns = write.turns(assignment.tuning.write_concurrency.min(self.streams));
+            Feed::start(write, stored, form, &self.encoders, turns)
         })
     }
 }

@@ -103,17 +103,21 @@ impl Node {
     }
 
     async fn start_with_memory(dir: &Path, memory_bytes: u64) -> Self {
+        Self::start_with(dir, memory_bytes, HostOptions::default()).await
+    }
+
+    async fn start_with(dir: &Path, memory_bytes: u64, options: HostOptions) -> Self {
         let options = HostOptions {
             unassigned_grace: Duration::ZERO,
             assignment_wait: Duration::from_millis(500),
             version_wait: Duration::from_millis(500),
-            ..HostOptions::default()
+            ..options
         };
         let data_dir = DataDir::open(dir).unwrap();
         let lease = Arc::new(Lease::default());
         lease.renew(Instant::now(), Duration::from_secs(600));
         let host = PartitionHost::open(&data_dir, Arc::clone(&lease), options).await.unwrap();
-        let ingest = Ingest::new(Arc::clone(&host), "start-1", memory_bytes);
+        let ingest = Ingest::new(Arc::clone(&host), "start-1", memory_bytes).with_streams(3);
         let (listener, address) = server::listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let stop = CancellationToken::new();
         let transfer = TransferService::new(Arc::clone(&host)).into_server();

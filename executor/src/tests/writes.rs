@@ -382,3 +382,36 @@ async fn many_writes_at_once_lose_and_double_nothing() {
     assert_eq!(keys.unwrap(), (0..WRITES * SENDERS * 6000).collect::<Vec<i64>>());
     assert_eq!(node.loaded(), every(WRITES as u64));
 }
+
+/// Files that are being ended: now, and the most at a time.
+#[derive(Debug, Default)]
+struct Ending(parking_lot::Mutex<(usize, usize)>);
+
+impl cayenne::Failpoints for Ending {
+    fn at(&self, step: cayenne::Step) -> cayenne::Outcome {
+        if step == cayenne::Step::SyncFile {
+            let mut files = self.0.lock();
+            *files = (files.0 + 1, files.1.max(files.0 + 1));
+            parking_lot::MutexGuard::unlocked(&mut files, || std::thread::sleep(Duration::from_millis(500)));
+            files.0 -= 1;
+        }
+        cayenne::Outcome::Continue
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_more_files_are_encoded_at_once_than_the_table_and_the_streams_allow() {
+    for (setting, expected) in [("0", 1..=1), ("100", 2..=3)] {
+        let (dir, ending) = (tempfile::tempdir().unwrap(), Arc::new(Ending::default()));
+        let mut options = HostOptions::default();
+        options.partitions.failpoints = Some(ending.clone());
+        let node = Node::start_with(dir.path(), 0, options).await;
+        let params = format!(r#"{{"cayenne_write_concurrency":"{setting}"}}"#);
+        let (ids, write) = ([1, 2, 3, 4], WriteId::new());
+        node.assign(1, ids.map(|id| proto::Assignment { params: params.clone(), ..assignment(id, 1, 0, &[]) }).into())
+            .await;
+        node.stage(write, "a", false, &ids.map(|id| (id, 1, rows(0..20_000)))).await.unwrap();
+        node.seal(write, false, &ids.map(|id| (id, 1, 20_000))).await.unwrap();
+        assert!(expected.contains(&ending.0.lock().1), "{setting}: {ending:?}");
+    }
+}
