@@ -79,6 +79,9 @@ pub struct WriteOptions {
     /// What happens to rows whose key is there already; `None` for the newest time if the table has a time column, and
     /// for the last arrival if not. Of no effect in tables without a primary key or without conflict detection.
     pub key_rule: Option<KeyRule>,
+    /// Rows are added whatever their keys. The first such write ends conflict detection in the partition for good, and with it
+    /// look-ups by key; writes that began before must be published before it, or never.
+    pub keep_repeats: bool,
     /// A write whose rows take at most so many bytes in memory gets no file of its own, but goes to the partition's tail, which is
     /// kept in the metastore and read from memory. 0 for none.
     pub tail_bytes: u64,

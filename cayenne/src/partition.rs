@@ -16,7 +16,7 @@ use crate::error::{Error, Place, Result};
 use crate::failpoint::{Outcome, Step};
 use crate::keyed::Keyed;
 use crate::keys::encoder::KeyEncoder;
-use crate::keys::spec::TableSettings;
+use crate::keys::spec::{ConflictDetection, TableSettings};
 use crate::layout;
 use crate::lookup_index::catalog::Catalog;
 use crate::lookup_index::collector::{RunRecord, StoredRun};
@@ -49,6 +49,8 @@ pub(crate) struct Inner {
     pub(crate) settings: TableSettings,
     /// For tables that keep one row per key.
     pub(crate) keyed: Option<Arc<Keyed>>,
+    /// Rows were staged without a look at their keys, so the index of keys, which knows one row of each, must not answer.
+    pub(crate) keys_repeat: AtomicBool,
     pub(crate) options: PartitionOptions,
     /// What of the options may be exchanged, as it is now.
     pub(crate) tuning: RwLock<Arc<Tuning>>,
@@ -173,6 +175,7 @@ impl Partition {
                 identity,
                 settings,
                 keyed,
+                keys_repeat: AtomicBool::new(metastore.keys_repeat()?),
                 tuning: RwLock::new(Arc::new(Tuning::of(&options))),
                 lookup: Catalog::new(options.memory_pool.clone()),
                 options,
@@ -237,7 +240,11 @@ impl Partition {
 
     /// What was declared about the table besides its columns, which have the names of the current version.
     pub fn settings(&self) -> TableSettings {
-        self.inner.settings.renamed(&self.inner.schema())
+        let mut settings = self.inner.settings.renamed(&self.inner.schema());
+        if self.inner.keys_repeat.load(Ordering::SeqCst) {
+            settings.conflict_detection = ConflictDetection::None;
+        }
+        settings
     }
 
     /// The newest published version; 0 before the first one.
@@ -336,7 +343,12 @@ impl Inner {
 
     /// The key, of a table that keeps one row per key.
     pub(crate) fn key(&self) -> Result<&Arc<Keyed>> {
-        self.keyed.as_ref().ok_or_else(|| Error::NoKey { place: Arc::clone(&self.place) })
+        self.unique_key().ok_or_else(|| Error::NoKey { place: Arc::clone(&self.place) })
+    }
+
+    /// The key, while no two rows can have the same.
+    pub(crate) fn unique_key(&self) -> Option<&Arc<Keyed>> {
+        self.keyed.as_ref().filter(|_| !self.keys_repeat.load(Ordering::SeqCst))
     }
 
     fn check_open(&self) -> Result<()> {

@@ -129,6 +129,9 @@ impl Replacement {
                 replace(inner, &read, &out, files, keeps_order, carried.as_ref()).map(|replaced| (replaced, guard))
             })
             .await?;
+        if partition.inner.unique_key().is_none() {
+            return Ok(replaced);
+        }
         // Not needed for what was asked: who needs the index takes in what it does not know.
         let covered = match partition.pin(None) {
             Ok(pin) => keyed.cover(&pin, &guard).await,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arrow::record_batch::RecordBatch;
 use roaring::RoaringTreemap;
@@ -120,7 +121,7 @@ impl Partition {
         }
         drop(state);
         let _reserved = ReservedId { partition: self.clone(), write_id };
-        let keyed = self.inner.keyed.as_ref();
+        let keyed = self.inner.unique_key().filter(|_| !options.keep_repeats);
         let keys = keyed.map(|keyed| KeyedRows::new(keyed, keyed.rule(options.key_rule), &schema)).transpose()?;
         Ok(StagedWriter {
             partition: self.clone(),
@@ -180,9 +181,8 @@ impl StagedWriter {
             return Err(Error::InvalidDelete { place: Arc::clone(&inner.place), detail });
         }
         let columns = keyed.key_columns(&inner.place, self.files.schema(), keys)?;
-        if let Some(deletes) = &mut self.keys {
-            deletes.delete(&keyed.encoder.encode(&columns)?);
-        }
+        let deletes = self.keys.as_mut().ok_or_else(|| Error::NoKey { place: Arc::clone(&inner.place) })?;
+        deletes.delete(&keyed.encoder.encode(&columns)?);
         Ok(())
     }
 
@@ -415,6 +415,10 @@ pub(crate) fn seal(
         deletes.and_then(|()| check_schema_changes(&state, &files))
     };
     checked.map_err(|detail| inner.conflict(write_id, write.base_version, detail))?;
+    if inner.unique_key().is_some() && write.by_key.is_none() && !write.files.is_empty() {
+        metastore.let_keys_repeat()?;
+        inner.keys_repeat.store(true, Ordering::SeqCst);
+    }
     let sealed = metastore.seal(&NewWrite {
         write_id,
         mode: write.mode,

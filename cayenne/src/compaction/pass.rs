@@ -224,7 +224,7 @@ impl Partition {
     fn table_facts(&self) -> TableFacts {
         let options = self.inner.tuning();
         TableFacts {
-            keyless: self.inner.keyed.is_none(),
+            keyless: self.inner.unique_key().is_none(),
             ordered: options.row_order.is_sorting(),
             target_bytes: options.target_file_bytes,
             now_ms: self.inner.options.clock.now_ms(),

@@ -26,7 +26,7 @@ impl Partition {
         let inner = &self.inner;
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         let (bytes, target) = (self.summary().bytes, inner.tuning().target_file_bytes);
-        inner.settings.deletion_mode.goes_by_key(inner.keyed.is_some(), bytes, target, cpus)
+        inner.settings.deletion_mode.goes_by_key(inner.unique_key().is_some(), bytes, target, cpus)
     }
 }
 

@@ -75,7 +75,7 @@ impl Partition {
     /// # Errors
     /// [`Error::Closed`](crate::Error::Closed).
     pub fn lacks_keys(&self) -> Result<bool> {
-        let Some(keyed) = &self.inner.keyed else { return Ok(false) };
+        let Some(keyed) = self.inner.unique_key() else { return Ok(false) };
         let pin = self.pin(None)?;
         Ok(keyed.with_index(|indexed| !indexed.is_of(&pin)))
     }
@@ -86,7 +86,7 @@ impl Partition {
     /// # Errors
     /// As [`scan`](crate::scan).
     pub async fn index_keys(&self) -> Result<()> {
-        let Some(keyed) = &self.inner.keyed else { return Ok(()) };
+        let Some(keyed) = self.inner.unique_key() else { return Ok(()) };
         let guard = keyed.begin_commit().await;
         let pin = self.pin(None)?;
         if keyed.with_index(|indexed| indexed.is_of(&pin)) {
@@ -130,7 +130,7 @@ pub(crate) fn narrow(
     pin: &PinnedVersion,
     predicates: &[Arc<dyn PhysicalExpr>],
 ) -> Result<Option<(Option<Vec<PinnedFile>>, KeyFacts)>> {
-    let Some(keyed) = &pin.inner().keyed else { return Ok(None) };
+    let Some(keyed) = pin.inner().unique_key() else { return Ok(None) };
     let Some(columns) = fixed_keys(keyed, pin, predicates)? else { return Ok(None) };
     let keys = keyed.encoder.encode(&columns)?;
     let all = || (0..keys.len()).map(|index| keys.get(index));

@@ -85,7 +85,7 @@ impl<'a> KeyReader<'a> {
         let inner = Arc::clone(self.pin.inner());
         Ok(batches.map(move |batch| {
             let batch = batch?;
-            let encoder = &inner.key()?.encoder;
+            let encoder = &inner.keyed.as_ref().map_or_else(|| inner.key(), Ok)?.encoder;
             let times = if timed { Some(times_of(batch.column(columns))?) } else { None };
             Ok(StoredKeys { keys: encoder.encode(&batch.columns()[..columns])?, times, rows: rows_of(&batch) })
         }))

@@ -12,6 +12,8 @@ pub(super) const KEY_ENCODING: &str = "key_encoding";
 const PRIMARY_KEY: &str = "primary_key";
 const TIME_COLUMN: &str = "time_column";
 const CONFLICT_DETECTION: &str = "conflict_detection";
+/// Apart from the setting at creation: writes of before, which are staged or in a journal, still replace rows by key.
+const KEYS_REPEAT: &str = "keys_repeat";
 const DELETION_MODE: &str = "deletion_mode";
 
 /// Keys and values; the columns of the primary key as a JSON array.
@@ -48,6 +50,18 @@ impl Metastore {
         let time_column = self.optional_setting(TIME_COLUMN)?;
         let settings = TableSettings { primary_key, time_column, conflict_detection, deletion_mode };
         Ok((settings, self.optional_setting(KEY_ENCODING)?))
+    }
+
+    /// Whether conflict detection was ended after the creation.
+    pub(crate) fn keys_repeat(&self) -> Result<bool> {
+        Ok(self.optional_setting::<String>(KEYS_REPEAT)?.is_some())
+    }
+
+    /// Ends it.
+    pub(crate) fn let_keys_repeat(&mut self) -> Result<()> {
+        self.commit_durably("end conflict detection", |tx| {
+            tx.execute("INSERT OR REPLACE INTO settings (key, value) VALUES (?1, 'yes')", [KEYS_REPEAT]).map(drop)
+        })
     }
 
     fn optional_setting<T: rusqlite::types::FromSql>(&self, key: &str) -> Result<Option<T>> {

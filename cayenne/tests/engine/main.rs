@@ -24,6 +24,7 @@ mod point_lookup;
 mod pool;
 mod query;
 mod removal;
+mod repeats;
 mod replicas;
 mod resources;
 mod roundtrip;

@@ -214,6 +214,15 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
     twice.chain(both).chain(snapshot_location(params).err()).chain(durability::problem(params)).collect()
 }
 
+/// Both spellings of the parameter that says whether a key is kept in one row.
+pub const CONFLICT_DETECTION: [&str; 2] = ["cayenne_pk_conflict_detection", "pk_conflict_detection"];
+
+/// Whether rows are added whatever their keys.
+#[must_use]
+pub fn keeps_repeats(params: &BTreeMap<String, String>) -> bool {
+    CONFLICT_DETECTION.iter().any(|name| params.get(*name).is_some_and(|value| value == "none"))
+}
+
 /// The columns that compaction sorts rows by.
 #[must_use]
 pub fn sort_columns(params: &BTreeMap<String, String>) -> Vec<String> {

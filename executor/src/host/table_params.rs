@@ -2,7 +2,7 @@
 //! cannot be read here was written by another release.
 use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
-use ancho_common::spec::settings::{TIME_COLUMN, cluster_columns, indexes, sort_columns};
+use ancho_common::spec::settings::{TIME_COLUMN, cluster_columns, indexes, keeps_repeats, sort_columns};
 use cayenne::{
     CompactionOptions, Compression, ConflictDetection, DeletionMode, MetastoreTuning, PartitionOptions, RowOrder,
     TableSettings, Tuning, WriteOptions,
@@ -89,6 +89,7 @@ pub(super) fn write_options(params: &Params) -> Result<WriteOptions, String> {
     Ok(WriteOptions {
         target_file_bytes: target_file_bytes(params)?,
         compression: compression(params)?,
+        keep_repeats: keeps_repeats(params),
         tail_bytes: number(params, "cayenne_tail_max_bytes")?.unwrap_or(TAIL_BYTES),
         ..WriteOptions::default()
     })

@@ -308,6 +308,9 @@ pub(super) fn adjusted(
             format!("table {}: {fixed} is decided when the table is made; make it anew to change it", table.name),
         ));
     }
+    if table.primary_key.is_empty() && settings::keeps_repeats(&params) {
+        return Err(Error::invalid(format!("table {}: pk_conflict_detection = none needs a PRIMARY KEY", table.name)));
+    }
     check_layout(&table.name, &table.schema.0, &params)?;
     // Set again, they bring what is missing into the object store.
     let changed = params != table.params || definition.is_some() || table.durability() == Durability::ObjectStore;

@@ -7,7 +7,10 @@ use ancho_common::{
     durability::{DURABILITY, REPLICAS},
     error::Error,
     ids::{TableId, WriteId},
-    spec::settings::{INDEXES, TIME_COLUMN, cluster_columns, index_list, indexes, is_of_snapshots, sort_columns},
+    spec::settings::{
+        CONFLICT_DETECTION, INDEXES, TIME_COLUMN, cluster_columns, index_list, indexes, is_of_snapshots, keeps_repeats,
+        sort_columns,
+    },
     storable::is_cluster_type,
 };
 use arrow::datatypes::SchemaRef;
@@ -61,11 +64,15 @@ const CHANGEABLE: &[&str] = &[
     "sort_columns",
 ];
 
-/// The first parameter in which two sets differ and that cannot be changed in place.
+/// The first parameter that cannot be changed in place from what it is in `a` to what it is in `b`.
 #[must_use]
 pub fn fixed_difference<'a>(a: &'a BTreeMap<String, String>, b: &'a BTreeMap<String, String>) -> Option<&'a str> {
-    let differs =
-        |name: &&String| a.get(*name) != b.get(*name) && !CHANGEABLE.contains(&name.as_str()) && !is_of_snapshots(name);
+    // Keys that may have come to repeat cannot be made unique again.
+    let detects_again = keeps_repeats(a) && !keeps_repeats(b);
+    let changeable = |name: &str| {
+        CHANGEABLE.contains(&name) || is_of_snapshots(name) || (CONFLICT_DETECTION.contains(&name) && !detects_again)
+    };
+    let differs = |name: &&String| a.get(*name) != b.get(*name) && !changeable(name);
     a.keys().chain(b.keys()).find(differs).map(String::as_str)
 }
 
@@ -245,6 +252,10 @@ impl ClusterState {
         };
         if let (Some(dataset), Some(definition)) = (&mut table.dataset, definition) {
             dataset.definition = definition;
+        }
+        if keeps_repeats(&params) != keeps_repeats(&table.params) {
+            // As after a change of columns, writes under way run again: none that replaces rows by key may follow one that does not.
+            table.schema_version += 1;
         }
         if table.params != params {
             table.params = params;

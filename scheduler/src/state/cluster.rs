@@ -111,7 +111,7 @@ pub struct Table {
     pub load: Option<Load>,
     /// Grows with every commit to the table.
     pub version: u64,
-    /// Grows with every change of its columns.
+    /// Grows with every change of its columns, and when conflict detection ends: writes of before cannot be committed.
     #[serde(default)]
     pub schema_version: u64,
     /// Grows with every change of its parameters that is not one of its columns.

@@ -41,7 +41,8 @@ impl Table {
         };
         let mut table = self.clone();
         // Changes that are not remembered may lie between that version and the first that is.
-        let forgotten = self.schema_version > self.alterations.len() as u64;
+        let forgotten = self.schema_version > self.alterations.len() as u64
+            && self.alterations.len() >= super::writes::KEEP_COMMITS;
         if let Some(next) = self.alterations.iter().find(|alteration| alteration.version > version) {
             if forgotten && self.alterations.first().is_some_and(|first| first.version == next.version) {
                 return Err(expired());

@@ -51,9 +51,12 @@ fn parameters_of_datasets_change_in_place_where_rows_stay_as_they_are() {
         ensure!(apply(&client, &spec(&from, "cayenne_cluster_by: 'at, v'")).await? == "unchanged");
         client.update("OPTIMIZE TABLE d").await?;
         ensure!(sum().await? == 60);
-        // Keys that repeat are kept as they are from now on, which is another table.
-        ensure!(apply(&client, &spec(&from, "pk_conflict_detection: none")).await? == "replaced");
-        ensure!(sum().await? == 120);
+        // Keys that repeat are kept from now on; only the source can make them unique again.
+        ensure!(apply(&client, &spec(&from, "pk_conflict_detection: none")).await? == "adjusted");
+        client.update("INSERT INTO d VALUES (1, 6, 100), (1, 7, 1000)").await?;
+        ensure!(single_integer(&client.query("SELECT sum(v) FROM d WHERE k = 1").await?)? == 1150);
+        ensure!(apply(&client, &spec(&from, "pk_conflict_detection: auto")).await? == "replaced");
+        ensure!(sum().await? == 60);
         refused(&client, "ALTER TABLE d ADD COLUMN x INT", ErrorKind::Unsupported, "source").await?;
         refused(&client, "ALTER TABLE d SET (sort_columns = 'v')", ErrorKind::Unsupported, "spec").await?;
         cluster.stop().await
