@@ -40,6 +40,11 @@ pub(crate) fn run_name(file: Uuid, run: Uuid) -> String {
     format!("{RUNS}/{}-{}.{RUN_EXTENSION}", file.simple(), run.simple())
 }
 
+/// The id of a run from its name; the inverse of [`run_name`].
+pub(crate) fn run_id(name: &str) -> Option<Uuid> {
+    Uuid::try_parse(name.strip_suffix(RUN_EXTENSION)?.strip_suffix('.')?.rsplit_once('-')?.1).ok()
+}
+
 /// The runs of indexes that exist, relative to the partition directory. Other files are left alone.
 pub(crate) fn existing_runs(dir: &Path) -> Result<Vec<String>> {
     let runs = dir.join(RUNS);

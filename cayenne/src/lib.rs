@@ -90,8 +90,8 @@ pub use table::CayenneTable;
 pub use tail::LARGEST_TAIL_FILE;
 pub use transaction::{TransactionPart, TransactionSummary};
 pub use transfer::{
-    Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, PartitionManifest, StagedFiles,
-    StagedManifest,
+    Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, ManifestRun, PartitionManifest,
+    StagedFiles, StagedManifest,
 };
 pub use tuning::Tuning;
 pub use type_conversion::{TypeConversion, UnsupportedTypeAction};

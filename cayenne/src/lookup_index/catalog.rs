@@ -61,6 +61,13 @@ impl Catalog {
         Some(Arc::clone(&known.run))
     }
 
+    /// The usable runs of a data file, with their definitions.
+    pub(crate) fn of_file(&self, file: Uuid) -> Vec<(String, Arc<Run>)> {
+        let runs = self.runs.lock();
+        let usable = runs.get(&file).into_iter().flatten().filter(|known| known.usable);
+        usable.map(|known| (known.definition.clone(), Arc::clone(&known.run))).collect()
+    }
+
     /// A run is of no use. It stays until another one takes its place, or its data file goes.
     pub(crate) fn give_up(&self, file: Uuid, run: &Arc<Run>) {
         if let Some(known) = self.runs.lock().get_mut(&file) {

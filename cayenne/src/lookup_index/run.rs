@@ -19,6 +19,8 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use datafusion::execution::memory_pool::MemoryReservation;
 
+use crate::sink::hash_file;
+use crate::transfer::encoding::Checksum;
 use reader::{Directory, Reader};
 pub(crate) use writer::RunWriter;
 
@@ -60,6 +62,7 @@ pub(crate) struct Run {
     /// Rows of the data file.
     rows: u64,
     directory: OnceLock<Directory>,
+    sha256: OnceLock<Checksum>,
     /// Of what it holds in memory.
     memory: Option<MemoryReservation>,
 }
@@ -86,11 +89,24 @@ impl Run {
             // It is there already, and small.
             memory.grow(bytes.len());
         }
-        Self { place, rows, directory: OnceLock::new(), memory }
+        Self { place, rows, directory: OnceLock::new(), sha256: OnceLock::new(), memory }
     }
 
     pub(crate) fn place(&self) -> &Place {
         &self.place
+    }
+
+    /// SHA-256 of its bytes, which are read and checked the first time. Blocks.
+    pub(crate) fn sha256(&self) -> io::Result<Checksum> {
+        if let Some(known) = self.sha256.get() {
+            return Ok(*known);
+        }
+        self.verify()?;
+        let found = match &self.place {
+            Place::File { path, .. } => Checksum(hash_file(path)?.sha256),
+            Place::Inline(bytes) => Checksum::of(bytes),
+        };
+        Ok(*self.sha256.get_or_init(|| found))
     }
 
     /// Bytes that it holds in memory.

@@ -7,9 +7,11 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
+use super::runs::insert_runs;
 use super::{FORMAT, Metastore, format, signed, unsigned};
 use crate::error::{Error, Result};
 use crate::layout;
+use crate::lookup_index::collector::RunRecord;
 use crate::options::PartitionIdentity;
 use crate::transfer::PartitionManifest;
 use crate::transfer::encoding::{Blob, Checksum};
@@ -78,6 +80,7 @@ impl Metastore {
             kind,
             write,
             files,
+            runs: Vec::new(),
         };
         exported.check()?;
         Ok(exported)
@@ -257,14 +260,14 @@ impl Metastore {
 
     /// Writes the metastore of a copy under a temporary name, complete and durable. [`put_in_place`](Self::put_in_place)
     /// makes the directory a partition.
-    pub(crate) fn prepare(dir: &Path, manifest: &PartitionManifest) -> Result<()> {
+    pub(crate) fn prepare(dir: &Path, manifest: &PartitionManifest, runs: &[(String, RunRecord)]) -> Result<()> {
         let temporary = dir.join(layout::NEW_METASTORE);
         layout::remove_file(&temporary)?;
         let failed = |source| Error::Metastore { action: "record a copy", path: dir.to_path_buf(), source };
         let mut connection = Connection::open(&temporary).map_err(failed)?;
         connection.pragma_update(None, "synchronous", "FULL").map_err(failed)?;
         let tx = connection.transaction().map_err(failed)?;
-        fill(&tx, manifest).map_err(failed)?;
+        fill(&tx, manifest, runs).map_err(failed)?;
         tx.commit().map_err(failed)?;
         connection.close().map_err(|(_, source)| failed(source))
     }
@@ -278,10 +281,12 @@ impl Metastore {
     }
 }
 
-fn fill(tx: &Transaction<'_>, manifest: &PartitionManifest) -> rusqlite::Result<()> {
+fn fill(tx: &Transaction<'_>, manifest: &PartitionManifest, runs: &[(String, RunRecord)]) -> rusqlite::Result<()> {
     tx.execute_batch(format::TABLES)?;
     tx.execute_batch(format::DELETE_TABLES)?;
     tx.execute_batch(format::TAIL)?;
+    tx.execute_batch(format::RUNS)?;
+    runs.iter().try_for_each(|(file, run)| insert_runs(tx, file, std::slice::from_ref(run)))?;
     let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)")?;
     set.execute(params!["format", FORMAT])?;
     set.execute(params!["table", manifest.table])?;

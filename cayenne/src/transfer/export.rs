@@ -20,4 +20,14 @@ impl PinnedVersion {
         };
         self.partition().blocking("exporting a version", export).await
     }
+
+    /// As [`export`](Self::export), with the runs of secondary indexes that its files have by now.
+    ///
+    /// # Errors
+    /// Of the metastore.
+    pub async fn export_with_indexes(&self) -> Result<PartitionManifest> {
+        let pin = self.clone();
+        let runs = self.partition().blocking("exporting indexes", move |_| Ok(super::runs::export(&pin))).await?;
+        Ok(PartitionManifest { runs, ..self.export().await? })
+    }
 }

@@ -50,6 +50,13 @@ impl Default for InstallOptions {
     }
 }
 
+impl InstallOptions {
+    /// Waits until there is room for a range, if there is a limit.
+    pub(super) async fn reserve(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        self.limit.as_ref()?.reserve(bytes).await
+    }
+}
+
 /// Bounds the bytes that several copies have in memory together. Clones share the bound.
 #[derive(Debug, Clone)]
 pub struct InstallLimit {
@@ -125,15 +132,23 @@ impl Partition {
             .await?
         };
         let place_of = Arc::clone(&place);
-        let fetch = Fetch { dir: &dir, files: &manifest.files, place: place_of, source, options: install, alone: true };
+        let fetch = Fetch {
+            dir: &dir,
+            files: &manifest.files,
+            place: place_of,
+            source: Arc::clone(&source),
+            options: install,
+            alone: true,
+        };
         let missing = fetch.missing().await?;
         options.disk.check_copy(&dir, &place, missing.iter().map(|file| file.bytes).sum())?;
         fetch.fetch(missing).await?;
         step(&options, Step::InstallFiles)?;
+        let runs = super::runs::fetch(&dir, manifest, source.as_ref(), install).await;
         let copy = manifest.clone();
         blocking(manifest, move || {
             layout::sync_directory(&dir.join(layout::FILES))?;
-            Metastore::prepare(&dir, &copy)?;
+            Metastore::prepare(&dir, &copy, &runs)?;
             step(&options, Step::Install)?;
             Metastore::put_in_place(&dir)?;
             step(&options, Step::Installed)?;

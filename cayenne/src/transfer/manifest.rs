@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::encoding::{Blob, Checksum};
+use super::runs::ManifestRun;
 use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::layout;
@@ -54,6 +55,9 @@ pub struct PartitionManifest {
     pub write: Option<ManifestWrite>,
     /// The data files, in the order in which they became part of the partition.
     pub files: Vec<ManifestFile>,
+    /// Runs of secondary indexes over them. A build that does not know of these makes its own, so the format is the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<ManifestRun>,
 }
 
 /// A setting of a table.

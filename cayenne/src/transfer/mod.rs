@@ -11,6 +11,7 @@
 //! * `export` – a pinned version as a manifest
 //! * [`source`] – where the bytes of data files come from: another directory, a peer, an object store
 //! * `fetch` – data files into a directory: by ranges, verified, resumable
+//! * `runs` – secondary indexes, as far as they can be had
 //! * `install` – the order of steps, so that a half-made copy is never opened
 //!
 //! * [`staged`] – the same for a staged write, which a replica stages too
@@ -25,11 +26,13 @@ mod export;
 pub(crate) mod fetch;
 mod install;
 pub mod manifest;
+mod runs;
 pub mod source;
 pub mod staged;
 
 pub use align::Alignment;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
 pub use manifest::{ManifestFile, PartitionManifest};
+pub use runs::ManifestRun;
 pub use source::FileSource;
 pub use staged::{StagedFiles, StagedManifest};

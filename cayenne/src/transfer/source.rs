@@ -5,12 +5,14 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::manifest::ManifestFile;
+use super::runs::ManifestRun;
 use crate::partition::Partition;
 use crate::pin::PinnedVersion;
 use crate::state::DataFile;
@@ -24,6 +26,14 @@ pub trait FileSource: Debug + Send + Sync {
     /// # Errors
     /// [`io::ErrorKind::NotFound`] when there is no such file, which is not asked for again; any other error may pass.
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes>;
+
+    /// The same of the run of an index. A source has none unless it says so.
+    ///
+    /// # Errors
+    /// Any; the run is made anew then.
+    async fn read_run(&self, _run: &ManifestRun, _range: Range<u64>) -> io::Result<Bytes> {
+        Err(io::ErrorKind::NotFound.into())
+    }
 }
 
 /// The files of the partition itself, as long as the pin lives.
@@ -37,20 +47,32 @@ impl FileSource for PinnedVersion {
         };
         read_file(self.partition(), known, range).await
     }
+
+    async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
+        read_range(self.inner().dir.join(run.name()), range).await
+    }
 }
 
 /// Bytes of a data file of a partition.
 pub(super) async fn read_file(partition: Partition, file: Arc<DataFile>, range: Range<u64>) -> io::Result<Bytes> {
-    let length = usize::try_from(range.end.saturating_sub(range.start)).map_err(io::Error::other)?;
     if file.in_tail {
+        let length = length(&range)?;
         let whole = TailReader { partition, file }.bytes().await?;
         let start = usize::try_from(range.start).map_err(io::Error::other)?;
         let wanted = whole.as_slice().get(start..).and_then(|rest| rest.get(..length));
         return wanted.map(Bytes::copy_from_slice).ok_or_else(|| io::ErrorKind::UnexpectedEof.into());
     }
+    read_range(file.path.clone(), range).await
+}
+
+fn length(range: &Range<u64>) -> io::Result<usize> {
+    usize::try_from(range.end.saturating_sub(range.start)).map_err(io::Error::other)
+}
+
+async fn read_range(path: PathBuf, range: Range<u64>) -> io::Result<Bytes> {
     let read = move || -> io::Result<Bytes> {
-        let mut bytes = vec![0; length];
-        File::open(&file.path)?.read_exact_at(&mut bytes, range.start)?;
+        let mut bytes = vec![0; length(&range)?];
+        File::open(path)?.read_exact_at(&mut bytes, range.start)?;
         Ok(Bytes::from(bytes))
     };
     tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?

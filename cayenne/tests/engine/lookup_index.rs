@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use arrow::array::{Array, ArrayRef, Int32Array, Int64Array, RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use cayenne::{
-    CompactionResources, Partition, PartitionOptions, PinnedVersion, Retention, ScanRequest, SchemaChange, Tuning,
-    WriteMode, scan,
+    CompactionResources, InstallOptions, Partition, PartitionManifest, PartitionOptions, PinnedVersion, Retention,
+    ScanRequest, SchemaChange, Tuning, WriteMode, scan,
 };
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
@@ -339,4 +339,28 @@ async fn an_index_that_is_made_later_has_the_rows_of_older_versions() {
     let plan = same_rows(&partition.pin(None).unwrap(), wanted(), "the newer version").await;
     assert!(plan.contains("candidate_files=0, uncovered_files=0"), "{plan}");
     assert_eq!(partition.verify().await.unwrap().indexes, report.files);
+}
+
+#[tokio::test]
+async fn a_copy_has_the_runs_and_makes_those_that_are_missing_or_wrong() {
+    let (dir, target) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let partition = Partition::create(dir.path(), identity(), numbers_schema(), options(&[&["id"]])).unwrap();
+    for (from, to) in [(0, 2_000), (2_000, 4_000), (4_000, 6_000), (6_000, 6_010)] {
+        put(&partition, WriteMode::Append, &[numbers(from, to)]).await;
+    }
+    let pin = partition.pin(None).unwrap();
+    let manifest = PartitionManifest::decode(&pin.export_with_indexes().await.unwrap().encode().unwrap()).unwrap();
+    // Whole in itself and of as many rows, but of another file.
+    let path = |run: usize| dir.path().join(manifest.runs[run].name());
+    std::fs::rename(path(0), path(1)).unwrap();
+    let install = InstallOptions { range_bytes: 5_000, ..InstallOptions::default() };
+    let copy =
+        Partition::install(target.path(), &manifest, Arc::new(pin), options(&[&["id"]]), &install).await.unwrap();
+    assert_eq!(run_files(target.path()).len(), 1);
+    let wanted = [1_i64, 2_001, 4_001, 6_001];
+    let (found, plan) =
+        rows(&copy.pin(None).unwrap(), vec![one_of(&copy.schema(), "id", &wanted.map(Into::into))]).await;
+    assert!(found == wanted && plan.contains("uncovered_files=2"), "{plan}");
+    let report = copy.build_indexes(&resources()).await.unwrap();
+    assert_eq!((report.read, report.covered), (2, 4));
 }

@@ -17,7 +17,7 @@ use ancho_common::{
 use ancho_proto::v1::{ExportRequest, ReadRequest, transfer_client::TransferClient};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile, PartitionManifest};
+use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, transport::Channel};
@@ -87,11 +87,20 @@ impl Peer {
 #[async_trait]
 impl FileSource for Peer {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
+        self.read_named(file.name(), range).await
+    }
+
+    async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
+        self.read_named(run.name(), range).await
+    }
+}
+
+impl Peer {
+    async fn read_named(&self, file: String, range: Range<u64>) -> io::Result<Bytes> {
         if let Some(throttle) = &self.throttle {
             throttle.take(range.end - range.start).await;
         }
-        let request =
-            ReadRequest { export_id: self.export_id.clone(), file: file.name(), start: range.start, end: range.end };
+        let request = ReadRequest { export_id: self.export_id.clone(), file, start: range.start, end: range.end };
         let mut client = self.client.clone();
         let reply =
             timeout(PATIENCE, client.read(request)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;

@@ -16,7 +16,7 @@ use ancho_proto::v1::{
     transfer_server::{Transfer, TransferServer},
 };
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile};
+use cayenne::{FileSource, ManifestFile, ManifestRun};
 use futures::{StreamExt, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
@@ -41,8 +41,14 @@ pub struct TransferService {
 #[derive(Debug, Clone)]
 struct Export {
     source: Arc<dyn FileSource>,
-    files: Arc<HashMap<String, ManifestFile>>,
+    files: Arc<HashMap<String, Offered>>,
     used: Instant,
+}
+
+#[derive(Debug)]
+enum Offered {
+    Data(ManifestFile),
+    Run(ManifestRun),
 }
 
 impl TransferService {
@@ -69,7 +75,7 @@ impl TransferService {
         if let Some(write) = optional_id(&request.staged_write_id)? {
             let (manifest, files) = self.host.export_staged(partition, request.epoch, write).await?;
             let json = manifest.encode().map_err(exported)?;
-            return Ok((self.keep(Arc::new(files), manifest.files), json.into()));
+            return Ok((self.keep(Arc::new(files), manifest.files, Vec::new()), json.into()));
         }
         let stored =
             self.host.reached(partition, request.epoch, request.version, optional_id(&request.write_id)?).await?;
@@ -77,14 +83,15 @@ impl TransferService {
         if pin.files_digest().to_string() == request.unless_files {
             return Ok((Uuid::nil(), Bytes::new()));
         }
-        let manifest = pin.export().await.map_err(exported)?;
+        let manifest = pin.export_with_indexes().await.map_err(exported)?;
         let json = manifest.encode().map_err(exported)?;
-        Ok((self.keep(Arc::new(pin), manifest.files), json.into()))
+        Ok((self.keep(Arc::new(pin), manifest.files, manifest.runs), json.into()))
     }
 
     /// Keeps files for those who come with the id that is answered.
-    fn keep(&self, source: Arc<dyn FileSource>, files: Vec<ManifestFile>) -> Uuid {
-        let files = files.into_iter().map(|file| (file.name(), file)).collect();
+    fn keep(&self, source: Arc<dyn FileSource>, files: Vec<ManifestFile>, runs: Vec<ManifestRun>) -> Uuid {
+        let files = files.into_iter().map(|file| (file.name(), Offered::Data(file)));
+        let files = files.chain(runs.into_iter().map(|run| (run.name(), Offered::Run(run)))).collect();
         let id = Uuid::new_v4();
         self.exports.lock().insert(id, Export { source, files: Arc::new(files), used: Instant::now() });
         id
@@ -103,14 +110,17 @@ impl TransferService {
         };
         let known =
             export.files.get(&file).ok_or_else(|| Error::not_found(format!("export {id} has no file {file}")))?;
-        if start > end || end > known.bytes || end - start > MAX_RANGE {
+        let (bytes, read) = match known {
+            Offered::Data(file) => (file.bytes, export.source.read(file, start..end)),
+            Offered::Run(run) => (run.bytes, export.source.read_run(run, start..end)),
+        };
+        if start > end || end > bytes || end - start > MAX_RANGE {
             return Err(Error::invalid(format!(
-                "bytes {start} to {end} of file {file} cannot be read: it has {} bytes, of which {MAX_RANGE} are given at a \
-                 time",
-                known.bytes
+                "bytes {start} to {end} of file {file} cannot be read: it has {bytes} bytes, of which {MAX_RANGE} are given at a \
+                 time"
             )));
         }
-        export.source.read(known, start..end).await.map_err(|error| match error.kind() {
+        read.await.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Error::corrupt(format!("file {file}: {error}")),
             _ => Error::internal(format!("reading file {file}: {error}")),
         })

@@ -7,7 +7,8 @@ use ancho_common::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use cayenne::{FileSource, ManifestFile};
+use cayenne::{FileSource, ManifestFile, ManifestRun};
+use uuid::Uuid;
 
 use crate::{copy::Throttle, host::from_storage, metric};
 
@@ -23,11 +24,21 @@ pub(super) struct StoredFiles {
 #[async_trait]
 impl FileSource for StoredFiles {
     async fn read(&self, file: &ManifestFile, range: Range<u64>) -> io::Result<Bytes> {
+        self.read_object(file.id, file.bytes, range).await
+    }
+
+    async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
+        self.read_object(run.id, run.bytes, range).await
+    }
+}
+
+impl StoredFiles {
+    async fn read_object(&self, id: Uuid, length: u64, range: Range<u64>) -> io::Result<Bytes> {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
         self.throttle.take(range.end - range.start).await;
-        let key = names::file(&self.folder, file.id);
+        let key = names::file(&self.folder, id);
         let error = match self.store.read_range(&key, range).await {
             Ok(bytes) => {
                 metrics::counter!(metric::RESTORED_BYTES).increment(bytes.len() as u64);
@@ -40,8 +51,8 @@ impl FileSource for StoredFiles {
         }
         // Each store has words of its own for a range beyond the end.
         Err(match self.store.look(&key).await {
-            Ok(Some(found)) if found.bytes < file.bytes => {
-                io::Error::new(io::ErrorKind::UnexpectedEof, format!("it has {} of {} bytes", found.bytes, file.bytes))
+            Ok(Some(found)) if found.bytes < length => {
+                io::Error::new(io::ErrorKind::UnexpectedEof, format!("it has {} of {length} bytes", found.bytes))
             }
             _ => io::Error::other(error.message),
         })

@@ -37,7 +37,7 @@ impl PartitionHost {
         // The version stays as long as the pin does.
         let pin = self.pin(&wanted).await?;
         let _one = self.snapshots().uploads.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
-        let manifest = pin.export().await.map_err(|e| from_storage("exporting a partition", e))?;
+        let mut manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
         let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {
             Some(former) => files_of(&store, &former).await,
             None => BTreeSet::new(),
@@ -46,6 +46,7 @@ impl PartitionHost {
         let missing: Vec<_> = manifest.files.iter().filter(|file| !there.contains(&file.id)).collect();
         let (uploaded_files, data_bytes) = (missing.len() as u64, missing.iter().map(|file| file.bytes).sum::<u64>());
         upload_files((&store, &request.folder), (&pin, &dir), &missing).await?;
+        let (runs, run_bytes) = upload_runs((&store, &request.folder), &dir, &mut manifest, &there).await;
         let bytes = Bytes::from(manifest.encode().map_err(|e| from_storage("exporting a partition", e))?);
         let object = StoredObject::of(request.manifest_key.clone(), &bytes);
         store.write(&object.key, bytes).await?;
@@ -54,9 +55,9 @@ impl PartitionHost {
         Ok(proto::UploadSnapshotReply {
             rows: manifest.rows,
             bytes: manifest.bytes,
-            files: manifest.files.iter().map(|file| file.id.to_string()).collect(),
-            uploaded_files: uploaded_files + 1,
-            uploaded_bytes: data_bytes + object.bytes,
+            files: objects_of(&manifest).map(|id| id.to_string()).collect(),
+            uploaded_files: uploaded_files + runs + 1,
+            uploaded_bytes: data_bytes + run_bytes + object.bytes,
             manifest: Some((&object).into()),
         })
     }
@@ -86,14 +87,44 @@ pub(super) async fn upload_files(
     stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(FILES_IN_FLIGHT, upload).await
 }
 
-/// Data files that a manifest names. None if it cannot be had: then all are brought again.
+/// Brings the runs of indexes that are not `there` beside the data files, and answers how many and their bytes. One that fails
+/// is struck from the manifest: whoever restores the partition makes it.
+async fn upload_runs(
+    (store, folder): (&SnapshotStore, &str),
+    dir: &std::path::Path,
+    manifest: &mut PartitionManifest,
+    there: &BTreeSet<Uuid>,
+) -> (u64, u64) {
+    let (mut count, mut bytes) = (0, 0);
+    for run in std::mem::take(&mut manifest.runs) {
+        if run.inline.is_none() && !there.contains(&run.id) {
+            let object =
+                StoredObject { key: names::file(folder, run.id), bytes: run.bytes, sha256: run.sha256.to_string() };
+            if let Err(error) = store.write_file(&object, dir.join(run.name())).await {
+                tracing::warn!(key = %object.key, %error, "an index of a data file is left out of a snapshot");
+                continue;
+            }
+            (count, bytes) = (count + 1, bytes + run.bytes);
+        }
+        manifest.runs.push(run);
+    }
+    (count, bytes)
+}
+
+/// The ids under which a manifest's data files and runs are stored.
+fn objects_of(manifest: &PartitionManifest) -> impl Iterator<Item = Uuid> {
+    let runs = manifest.runs.iter().filter(|run| run.inline.is_none()).map(|run| run.id);
+    manifest.files.iter().map(|file| file.id).chain(runs)
+}
+
+/// Data files and runs that a manifest names. None if it cannot be had: then all are brought again.
 pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> BTreeSet<Uuid> {
     let read = async {
         let bytes = store.read_checked(manifest).await?;
         PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading the former manifest", e))
     };
     match read.await {
-        Ok(former) => former.files.iter().map(|file| file.id).collect(),
+        Ok(former) => objects_of(&former).collect(),
         Err(error) => {
             tracing::warn!(key = %manifest.key, %error, "a former manifest cannot be read; all files are uploaded again");
             BTreeSet::new()
