@@ -16,6 +16,7 @@ use uuid::Uuid;
 use vortex::array::ArrayRef;
 use vortex::array::stream::ArrayStreamAdapter;
 use vortex::arrow::ArrowSessionExt;
+use vortex::buffer::ByteBuffer;
 use vortex::dtype::PType;
 use vortex::error::{VortexError, VortexResult};
 use vortex::expr::stats::Stat;
@@ -30,9 +31,10 @@ use crate::lookup_index::collector::Collector;
 use crate::metastore::{FileRecord, Storage};
 use crate::options::WriteOptions;
 use crate::partition::Inner;
+use crate::resident::ResidentWriter;
 use crate::schema::TableSchema;
 use crate::session::{BeginColumn, bounded_write_session, read_session, write_session, write_strategy};
-use crate::sink::{FileDigest, HashingSink, hash_file};
+use crate::sink::{FileDigest, HashingSink, Medium, hash_file};
 use crate::stats::SummaryBuilder;
 
 /// A file is closed when it has taken in this many times the target size uncompressed, whatever it
@@ -48,6 +50,8 @@ pub(crate) struct DataFileWriter {
     schema: Arc<TableSchema>,
     name: String,
     path: PathBuf,
+    /// In the place of that path.
+    resident: Option<ResidentWriter>,
     batches: Option<mpsc::Sender<VortexResult<ArrayRef>>>,
     encoder: JoinHandle<VortexResult<(u64, FileDigest)>>,
     written: Arc<AtomicU64>,
@@ -68,6 +72,7 @@ impl DataFileWriter {
         file: Uuid,
         options: WriteOptions,
         pool: Option<&Arc<dyn MemoryPool>>,
+        rewrites: bool,
     ) -> Result<Self> {
         let name = layout::file_name(file);
         let path = inner.dir.join(&name);
@@ -79,11 +84,11 @@ impl DataFileWriter {
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &inner.place, &schema.logical)).transpose()?;
         let index = Collector::new(inner, schema, file, pool)?;
         inner.step(Step::CreateFile)?;
-        let file = File::options()
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .map_err(|source| Error::io("create", &path, source))?;
+        let resident = inner.in_memory().then(|| ResidentWriter::new(inner, rewrites));
+        let file: Box<dyn Medium> = match &resident {
+            Some(resident) => Box::new(resident.clone()),
+            None => Box::new(File::create_new(&path).map_err(|source| Error::io("create", &path, source))?),
+        };
         inner.step(Step::FileCreated)?;
         let written = Arc::new(AtomicU64::new(0));
         let hook = Arc::clone(inner);
@@ -100,8 +105,8 @@ impl DataFileWriter {
             Box::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
         });
         let hook = Arc::clone(inner);
-        // Compaction, which charges nothing here, has threads of its own.
-        let session = if pool.is_some() { bounded_write_session() } else { write_session() };
+        // Compaction has threads of its own.
+        let session = if rewrites { write_session() } else { bounded_write_session() };
         let encoder = tokio::spawn(async move {
             let summary = session
                 .write_options()
@@ -120,6 +125,7 @@ impl DataFileWriter {
             schema: Arc::clone(schema),
             name,
             path,
+            resident,
             batches: Some(sender),
             encoder,
             written,
@@ -180,7 +186,10 @@ impl DataFileWriter {
     async fn join(&mut self) -> Result<(u64, FileDigest)> {
         match (&mut self.encoder).await {
             Ok(Ok(done)) => Ok(done),
-            Ok(Err(source)) => Err(vortex_error(&self.inner, "write", &self.name, source)),
+            Ok(Err(source)) => {
+                let refusal = self.resident.as_ref().and_then(ResidentWriter::refusal);
+                Err(refusal.unwrap_or_else(|| vortex_error(&self.inner, "write", &self.name, source)))
+            }
             Err(error) => Err(self.inner.died("writing a data file", error)),
         }
     }
@@ -202,7 +211,7 @@ impl DataFileWriter {
             schema_id: self.schema.id,
             path: self.name.clone(),
             sha256: digest.sha256,
-            storage: Storage::File,
+            storage: self.resident.as_ref().map_or(Storage::File, |file| Storage::Memory(file.finish())),
             summary: summary.finish(digest.bytes),
             added: None,
             removed: None,
@@ -218,6 +227,11 @@ impl DataFileWriter {
 
     /// Reads the file back: its hash, its footer, the row count of each column and the statistics that Vortex kept.
     async fn verify(&self, record: &FileRecord) -> Result<()> {
+        if let Storage::Memory(resident) = &record.storage {
+            let file = read_session().open_options().open_buffer(ByteBuffer::from(resident.bytes.clone()));
+            let file = file.map_err(|source| vortex_error(&self.inner, "read back", &self.name, source))?;
+            return check_content(&file, record).map_err(|detail| self.damaged(detail));
+        }
         let path = self.path.clone();
         let digest = tokio::task::spawn_blocking(move || hash_file(&path))
             .await

@@ -70,7 +70,7 @@ impl Inner {
     /// Refuses to begin anything that needs space when little is left. Looks at the disk, which does not wait for it.
     pub(crate) fn check_space(&self) -> Result<()> {
         let limit = &self.options.disk;
-        if limit.min_free_bytes == 0 {
+        if limit.min_free_bytes == 0 || self.in_memory() {
             return Ok(());
         }
         let space = limit.look(&self.dir).map_err(|source| Error::io("look at the disk of", &self.dir, source))?;

@@ -357,6 +357,9 @@ pub enum Error {
         /// Bytes that must be free.
         limit: u64,
     },
+    /// A partition in memory would pass its bound.
+    #[error("{place}: its rows would take more than the {limit} bytes of memory that it may have; nothing was written")]
+    MemoryBound { place: Arc<Place>, limit: u64 },
     /// The memory pool has no room for another file.
     #[error("{place}: writing a file needs {bytes} bytes of memory: {source}; retry when other work is done")]
     OutOfMemory {

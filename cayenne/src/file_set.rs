@@ -35,6 +35,8 @@ pub(crate) struct FileSet {
     options: WriteOptions,
     /// What the memory of the open file is charged to.
     pool: Option<Arc<dyn MemoryPool>>,
+    /// The files are compaction's.
+    rewrites: bool,
     /// All rows so far, while they are few enough for the tail.
     few: Vec<RecordBatch>,
     open: Option<DataFileWriter>,
@@ -77,7 +79,9 @@ impl FileSet {
             inner: Arc::clone(inner),
             schema,
             write_id,
-            options,
+            // The tail saves syncs, of which there are none in memory.
+            options: if inner.in_memory() { WriteOptions { tail_bytes: 0, ..options } } else { options },
+            rewrites: false,
             pool: inner.options.memory_pool.clone(),
             few: Vec::new(),
             open: None,
@@ -87,9 +91,10 @@ impl FileSet {
         }
     }
 
-    /// Whoever calls this answers for the memory of the open file.
-    pub(crate) fn charge_nothing(&mut self) {
+    /// The files are compaction's, which answers for the memory of the open file.
+    pub(crate) fn for_compaction(&mut self) {
         self.pool = None;
+        self.rewrites = true;
     }
 
     /// The schema of the rows.
@@ -191,7 +196,14 @@ impl FileSet {
             None => {
                 let file = layout::new_file_id();
                 self.created.names.push(layout::file_name(file));
-                let writer = DataFileWriter::create(&self.inner, &self.schema, file, self.options, self.pool.as_ref())?;
+                let writer = DataFileWriter::create(
+                    &self.inner,
+                    &self.schema,
+                    file,
+                    self.options,
+                    self.pool.as_ref(),
+                    self.rewrites,
+                )?;
                 self.created.names.extend_from_slice(writer.run_names());
                 writer
             }

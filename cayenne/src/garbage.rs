@@ -43,7 +43,7 @@ impl Partition {
     }
 }
 
-fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
+pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
     let mut metastore = inner.metastore.lock();
     inner.step(Step::Expire)?;
     let retention = inner.options.retention;
@@ -74,7 +74,7 @@ fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
     }
     inner.remove_runs(expendable.files.iter().map(|file| &file.id))?;
     if report.files > 0 {
-        layout::sync_directory(&inner.dir.join(layout::FILES))?;
+        inner.sync_files()?;
     }
     Ok(report)
 }

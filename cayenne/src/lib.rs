@@ -39,6 +39,7 @@ mod pin;
 mod publish;
 mod removal;
 mod replace;
+mod resident;
 mod row_id;
 mod scan;
 mod schema;

@@ -171,6 +171,9 @@ pub struct PartitionOptions {
     pub disk: DiskLimit,
     /// Where the memory of files that are being written is accounted; `None` for nowhere.
     pub memory_pool: Option<Arc<dyn MemoryPool>>,
+    /// A partition that is created or installed with this lives in memory, where its data files may take so many bytes. Its directory is
+    /// a name only, and it ends with its last user. It cannot follow a primary.
+    pub in_memory: Option<u64>,
     /// Hook for tests.
     pub failpoints: Option<Arc<dyn Failpoints>>,
 }
@@ -189,6 +192,7 @@ impl Default for PartitionOptions {
             indexes: Vec::new(),
             disk: DiskLimit::default(),
             memory_pool: None,
+            in_memory: None,
             failpoints: None,
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use arrow::datatypes::{Schema, SchemaRef};
@@ -21,9 +21,10 @@ use crate::layout;
 use crate::lookup_index::catalog::Catalog;
 use crate::lookup_index::collector::{RunRecord, StoredRun};
 use crate::lookup_index::definition;
-use crate::metastore::{Committed, FileRecord, Metastore, SyncGroup};
+use crate::metastore::{Committed, FileRecord, Metastore, Storage, SyncGroup};
 use crate::options::{PartitionIdentity, PartitionOptions, from_ms, to_ms};
 use crate::pin::PinnedVersion;
+use crate::resident::Resident;
 use crate::schema::TableSchema;
 use crate::schema_check::check_schema;
 use crate::state::{DataFile, NoSuchVersion, State};
@@ -62,6 +63,8 @@ pub(crate) struct Inner {
     pub(crate) lookup: Catalog,
     /// What a reader or a verification has found to be damaged.
     pub(crate) damage: Mutex<Option<Arc<DataFile>>>,
+    /// Of all data files in memory.
+    pub(crate) resident_bytes: Arc<AtomicU64>,
     read_only: bool,
     crashed: AtomicBool,
     /// Its directory is given up.
@@ -70,6 +73,16 @@ pub(crate) struct Inner {
     closed: AtomicBool,
     /// Of a writer. The operating system drops it with the file, if nobody did before.
     lock: Option<File>,
+}
+
+/// What a partition in memory is opened from; nothing for one on disk.
+#[derive(Default)]
+pub(crate) struct InMemory {
+    pub(crate) database: Option<rusqlite::Connection>,
+    /// By name.
+    pub(crate) files: HashMap<String, Arc<Resident>>,
+    /// What they are charged to.
+    pub(crate) bytes: Arc<AtomicU64>,
 }
 
 impl Partition {
@@ -105,15 +118,21 @@ impl Partition {
             Some(spec) => Some(KeyEncoder::new(&spec, &schema)?.encoding()),
             None => None,
         };
+        // Arrow's schema metadata is not part of a table's definition.
+        let schema = Schema::new(schema.fields().clone());
+        let now_ms = options.clock.now_ms();
+        let create = |in_memory| Metastore::create(dir, in_memory, &identity, &schema, &settings, encoding, now_ms);
+        if options.in_memory.is_some() {
+            return Self::open_with(dir, options, None, InMemory { database: create(true)?, ..InMemory::default() });
+        }
         layout::create_directory(dir)?;
         let lock = lock(dir)?;
         if dir.join(layout::METASTORE).exists() {
             return Err(Error::AlreadyExists { path: dir.to_path_buf() });
         }
         layout::create_directory(&dir.join(layout::FILES))?;
-        // Arrow's schema metadata is not part of a table's definition.
-        let schema = Schema::new(schema.fields().clone());
-        Metastore::create(dir, &identity, &schema, &settings, encoding, options.clock.now_ms())?;
+        create(false)?;
+        Metastore::put_in_place(dir)?;
         Self::open_locked(dir, options, Some(lock))
     }
 
@@ -145,16 +164,30 @@ impl Partition {
     }
 
     pub(crate) fn open_locked(dir: &Path, options: PartitionOptions, lock: Option<File>) -> Result<Self> {
+        Self::open_with(dir, PartitionOptions { in_memory: None, ..options }, lock, InMemory::default())
+    }
+
+    pub(crate) fn open_with(
+        dir: &Path,
+        options: PartitionOptions,
+        lock: Option<File>,
+        memory: InMemory,
+    ) -> Result<Self> {
         let dir = std::path::absolute(dir).map_err(|source| Error::io("resolve", dir, source))?;
-        let read_only = lock.is_none();
+        let read_only = lock.is_none() && memory.database.is_none();
         let convert = || match options.failpoints.as_ref().map(|hook| hook.at(Step::Convert)) {
             None | Some(Outcome::Continue) => Ok(()),
             Some(Outcome::Fail | Outcome::Crash) => Err(Error::Failpoint(Step::Convert)),
         };
-        let (metastore, identity) = Metastore::open(&dir, read_only, convert)?;
+        let (metastore, identity) = Metastore::open(&dir, read_only, memory.database, convert)?;
         let place = Arc::new(Place { table: identity.table.clone(), partition: identity.partition.clone() });
         let (settings, encoding) = metastore.table_settings()?;
         let mut loaded = metastore.load()?;
+        for file in &mut loaded.files {
+            if let Some(resident) = memory.files.get(&file.path) {
+                file.storage = Storage::Memory(Arc::clone(resident));
+            }
+        }
         let runs = std::mem::take(&mut loaded.runs);
         let state = State::new(&dir, &place, loaded)?;
         let (schema, pool) = (&state.current().schema, options.key_pool.clone());
@@ -182,6 +215,7 @@ impl Partition {
                 log: Arc::clone(metastore.log()),
                 metastore: Mutex::new(metastore),
                 state: Mutex::new(state),
+                resident_bytes: memory.bytes,
                 read_only,
                 damage: Mutex::default(),
                 crashed: AtomicBool::new(false),
@@ -192,7 +226,7 @@ impl Partition {
         };
         partition.inner.check_lengths()?;
         partition.inner.load_runs(runs);
-        if !read_only {
+        if partition.inner.lock.is_some() {
             partition.inner.remove_orphans()?;
         }
         Ok(partition)
@@ -335,6 +369,15 @@ impl Inner {
     /// The schema of the current version.
     pub(crate) fn schema(&self) -> Arc<TableSchema> {
         Arc::clone(&self.state.lock().current().schema)
+    }
+
+    pub(crate) fn in_memory(&self) -> bool {
+        self.options.in_memory.is_some()
+    }
+
+    /// Makes it durable which data files there are. Blocks.
+    pub(crate) fn sync_files(&self) -> Result<()> {
+        if self.in_memory() { Ok(()) } else { layout::sync_directory(&self.dir.join(layout::FILES)) }
     }
 
     pub(crate) fn crashed(&self) -> bool {

@@ -302,5 +302,5 @@ fn discard(inner: &Arc<Inner>, write_id: Uuid) -> Result<()> {
         layout::remove_file(&file.path)?;
     }
     inner.remove_runs(write.files.iter().map(|file| &file.id))?;
-    layout::sync_directory(&inner.dir.join(layout::FILES))
+    inner.sync_files()
 }

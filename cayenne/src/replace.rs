@@ -83,9 +83,9 @@ impl Replacement {
         self.files.write(batch).await.map(|_| ())
     }
 
-    /// As [`FileSet::charge_nothing`].
-    pub(crate) fn charge_nothing(&mut self) {
-        self.files.charge_nothing();
+    /// As [`FileSet::for_compaction`].
+    pub(crate) fn for_compaction(&mut self) {
+        self.files.for_compaction();
     }
 
     /// Whether a file is being written: an encoder holds its buffers.
@@ -160,7 +160,7 @@ fn replace(
     }
     inner.step(Step::SyncDirectory)?;
     if !files.records.is_empty() {
-        layout::sync_directory(&inner.dir.join(layout::FILES))?;
+        inner.sync_files()?;
     }
     let new = files.data_files(&inner.dir);
     let mut metastore = inner.metastore.lock();

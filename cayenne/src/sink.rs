@@ -17,8 +17,24 @@ pub(crate) struct FileDigest {
     pub(crate) sha256: [u8; 32],
 }
 
+/// What keeps the bytes of a file. Its calls block.
+pub(crate) trait Medium: Send {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
+    fn sync(&self) -> io::Result<()>;
+}
+
+impl Medium for File {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write_all(bytes)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.sync_all()
+    }
+}
+
 struct Inner {
-    file: File,
+    file: Box<dyn Medium>,
     hasher: Sha256,
     bytes: u64,
 }
@@ -35,7 +51,7 @@ pub(crate) struct HashingSink {
 impl HashingSink {
     /// `written` follows the number of bytes written so far; `before_write` runs before each write and can fail it.
     pub(crate) fn new(
-        file: File,
+        file: Box<dyn Medium>,
         written: Arc<AtomicU64>,
         before_write: impl Fn() -> io::Result<()> + Send + Sync + 'static,
     ) -> Self {
@@ -49,7 +65,7 @@ impl HashingSink {
     /// Makes the content durable. Blocks.
     pub(crate) fn sync(&self) -> io::Result<FileDigest> {
         let inner = self.inner.lock();
-        inner.file.sync_all()?;
+        inner.file.sync()?;
         Ok(FileDigest { bytes: inner.bytes, sha256: inner.hasher.clone().finalize().into() })
     }
 }
@@ -67,7 +83,7 @@ impl VortexWrite for HashingSink {
             before_write()?;
             let mut inner = inner.lock();
             let bytes = buffer.as_slice();
-            inner.file.write_all(bytes)?;
+            inner.file.append(bytes)?;
             inner.hasher.update(bytes);
             inner.bytes += bytes.len() as u64;
             written.store(inner.bytes, Ordering::Relaxed);
@@ -77,8 +93,8 @@ impl VortexWrite for HashingSink {
     }
 
     fn flush(&mut self) -> impl Future<Output = io::Result<()>> + Send {
-        let inner = Arc::clone(&self.inner);
-        on_blocking_thread(move || inner.lock().file.flush())
+        // Nothing is buffered.
+        std::future::ready(Ok(()))
     }
 
     fn shutdown(&mut self) -> impl Future<Output = io::Result<()>> + Send {

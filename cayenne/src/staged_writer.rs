@@ -393,8 +393,8 @@ pub(crate) fn seal(
     over: Option<Uuid>,
 ) -> Result<Committed> {
     inner.step(Step::SyncDirectory)?;
-    if files.records.iter().any(|file| file.storage == Storage::File) {
-        layout::sync_directory(&inner.dir.join(layout::FILES))?;
+    if files.records.iter().any(|file| matches!(file.storage, Storage::File)) {
+        inner.sync_files()?;
     }
     inner.step(Step::Seal)?;
     write.sealed_ms = inner.options.clock.now_ms();

@@ -85,18 +85,21 @@ async fn flat_file(rows: RecordBatch, schema: &TableSchema) -> VortexResult<Byte
 
 /// The bytes of a file of the tail as the metastore has them, checked. Blocks.
 pub(crate) fn load(inner: &Inner, file: &DataFile) -> Result<Bytes> {
-    let bytes = inner.metastore.lock().tail_file(&file.name)?.ok_or_else(|| inner.missing(&file.name))?;
+    let bytes = match &file.resident {
+        Some(resident) => resident.bytes.clone(),
+        None => inner.metastore.lock().tail_file(&file.name)?.ok_or_else(|| inner.missing(&file.name))?.into(),
+    };
     if <[u8; 32]>::from(Sha256::digest(&bytes)) != file.sha256 {
         return Err(damaged(inner, &file.name, "its SHA-256 differs from the recorded one".to_owned()));
     }
-    Ok(bytes.into())
+    Ok(bytes)
 }
 
 fn damaged(inner: &Inner, file: &str, detail: String) -> Error {
     Error::FileDamaged { place: Arc::clone(&inner.place), file: file.to_owned(), detail }
 }
 
-/// Reads a file of the tail.
+/// Reads a file of the tail, or a resident one.
 #[derive(Clone)]
 pub(crate) struct TailReader {
     pub(crate) partition: Partition,
@@ -106,6 +109,9 @@ pub(crate) struct TailReader {
 impl TailReader {
     pub(crate) async fn bytes(self) -> std::io::Result<ByteBuffer> {
         let Self { partition, file } = self;
+        if let Some(resident) = &file.resident {
+            return Ok(resident.bytes.clone().into());
+        }
         let (cache, key) = (partition.inner.options.cache.segments(), Key::Tail(file.id));
         if let Some(Piece::Bytes(bytes)) = cache.get(key).await {
             return Ok(bytes);
@@ -133,6 +139,14 @@ impl VortexReadAt for TailReader {
         alignment: Alignment,
     ) -> BoxFuture<'static, VortexResult<BufferHandle>> {
         let bytes = self.clone().bytes();
-        async move { bytes.await?.read_at(offset, length, alignment).await }.boxed()
+        let resident = self.file.resident.is_some();
+        async move {
+            let read = bytes.await?.read_at(offset, length, alignment).await?;
+            // A slice in the cache of footers would keep all of a file that is not counted any more.
+            let copy =
+                read.as_host_opt().filter(|_| resident).map(|slice| ByteBuffer::copy_from_aligned(slice, alignment));
+            Ok(copy.map_or(read, BufferHandle::new_host))
+        }
+        .boxed()
     }
 }

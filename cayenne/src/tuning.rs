@@ -27,6 +27,8 @@ pub struct Tuning {
     pub scan_concurrency: Option<std::num::NonZeroUsize>,
     /// Settings of SQLite. Changing them waits for a commit that is under way.
     pub metastore: MetastoreTuning,
+    /// As [`PartitionOptions::in_memory`], of a partition that lives there.
+    pub memory_bound: Option<u64>,
     /// It takes rewritten files over from another replica ([`Alignment`](crate::Alignment)), and so rewrites none itself.
     pub follows: bool,
 }
@@ -41,6 +43,7 @@ impl Tuning {
             indexes: options.indexes.clone(),
             scan_concurrency: None,
             metastore: MetastoreTuning::default(),
+            memory_bound: options.in_memory,
             follows: false,
         }
     }

@@ -38,7 +38,7 @@ impl Partition {
     /// or [`verify`](Self::verify) has met a damaged file that is still needed. Looks at two directory entries.
     pub fn damage(&self) -> Option<String> {
         let inner = &self.inner;
-        let is_gone = |name: &&str| matches!(inner.dir.join(name).try_exists(), Ok(false));
+        let is_gone = |name: &&str| !inner.in_memory() && matches!(inner.dir.join(name).try_exists(), Ok(false));
         if let Some(gone) = [layout::METASTORE, layout::FILES].into_iter().find(is_gone) {
             return Some(format!("{} is gone", inner.dir.join(gone).display()));
         }

@@ -161,7 +161,7 @@ impl Partition {
         // Before sorting takes what is left. The pool of writers is not for this.
         let _encoder = encoder_memory::reserve(resources.memory_pool(), &self.inner.place, &schema.logical)?;
         let mut replacement = self.replace_files(pin, &ids, writing)?;
-        replacement.charge_nothing();
+        replacement.for_compaction();
 
         let ids: HashSet<Uuid> = ids.into_iter().collect();
         let read = |files: HashSet<Uuid>, in_order| {

@@ -142,7 +142,10 @@ impl Collector {
     ) -> Result<()> {
         for (hash, row) in run.hasher.hash(columns)?.into_iter().zip(rows) {
             let Some(hash) = hash else { continue };
-            if run.entries.len() == run.entries.capacity() && !run.grow() && run.entries.is_empty() {
+            if run.entries.len() == run.entries.capacity()
+                && !run.grow()
+                && (run.entries.is_empty() || self.inner.in_memory())
+            {
                 return Err(Error::Io {
                     action: "find memory for",
                     path: run.path.clone(),
@@ -234,7 +237,9 @@ impl Collecting {
 
     /// Makes room for more entries. Whether there is any.
     fn grow(&mut self) -> bool {
-        let more = STEP.min(SEGMENT.saturating_sub(self.entries.capacity()));
+        // Without a disk there is one segment, however long.
+        let held = self.entries.capacity();
+        let more = if self.inner.in_memory() { STEP.max(held / 4) } else { STEP.min(SEGMENT.saturating_sub(held)) };
         if more == 0 {
             return false;
         }
@@ -272,7 +277,7 @@ impl Collecting {
 
     fn finish(&mut self, rows: u64) -> Result<StoredRun> {
         let failed = self.failed("write");
-        if self.writer.is_none() && self.entries.len() <= INLINE {
+        if self.writer.is_none() && (self.entries.len() <= INLINE || self.inner.in_memory()) {
             let mut writer = RunWriter::new(Vec::new()).map_err(&failed)?;
             writer.segment(&mut self.entries).map_err(&failed)?;
             let (bytes, _) = writer.finish(rows).map_err(failed)?;

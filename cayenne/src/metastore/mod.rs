@@ -34,6 +34,7 @@ use crate::keys::write_keys::KeyRule;
 use crate::layout;
 use crate::lookup_index::collector::RunRecord;
 use crate::options::{PartitionIdentity, WriteMode};
+use crate::resident::Resident;
 use crate::schema::TableSchema;
 use crate::stats::{DataSummary, WriteSummary};
 pub(crate) use change::{Expired, NewWrite};
@@ -47,7 +48,7 @@ pub use upkeep::MetastoreTuning;
 const CACHED_STATEMENTS: usize = 32;
 
 /// Where the bytes of a data file are.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Storage {
     /// In a file of its name.
     File,
@@ -55,6 +56,8 @@ pub(crate) enum Storage {
     Tail,
     /// Here, on their way into the metastore.
     NewInTail(bytes::Bytes),
+    /// Here and nowhere else.
+    Memory(Arc<Resident>),
 }
 
 /// A data file as the metastore knows it.
@@ -154,60 +157,55 @@ pub(crate) struct Metastore {
 }
 
 impl Metastore {
-    /// Writes a new metastore under a temporary name and moves it into place when it is complete and durable.
+    /// Writes the metastore of an empty partition, as [`new_database`] does.
     pub(crate) fn create(
         dir: &Path,
+        in_memory: bool,
         identity: &PartitionIdentity,
         schema: &Schema,
         table: &TableSettings,
         encoding: Option<KeyEncoding>,
         now_ms: u64,
-    ) -> Result<()> {
-        let temporary = dir.join(layout::NEW_METASTORE);
-        layout::remove_file(&temporary)?;
-        let failed = |source| Error::Metastore { action: "create tables", path: dir.to_path_buf(), source };
+    ) -> Result<Option<Connection>> {
         let schema_ipc = encode_schema(schema)?;
-        let mut connection = Connection::open(&temporary).map_err(failed)?;
-        connection.pragma_update(None, "synchronous", "FULL").map_err(failed)?;
-        let tx = connection.transaction().map_err(failed)?;
-        tx.execute_batch(format::TABLES).map_err(failed)?;
-        tx.execute_batch(format::DELETE_TABLES).map_err(failed)?;
-        tx.execute_batch(format::TAIL).map_err(failed)?;
-        {
-            let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)").map_err(failed)?;
-            set.execute(params!["format", FORMAT]).map_err(failed)?;
-            set.execute(params!["table", identity.table]).map_err(failed)?;
-            set.execute(params!["partition", identity.partition]).map_err(failed)?;
-            set.execute(params!["partition_id", identity.partition_id.to_string()]).map_err(failed)?;
-            for (key, value) in table_settings::to_rows(table) {
-                set.execute(params![key, value]).map_err(failed)?;
+        new_database(dir, in_memory, "create tables", |tx| {
+            tx.execute_batch(format::TABLES)?;
+            tx.execute_batch(format::DELETE_TABLES)?;
+            tx.execute_batch(format::TAIL)?;
+            {
+                let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)")?;
+                set.execute(params!["format", FORMAT])?;
+                set.execute(params!["table", identity.table])?;
+                set.execute(params!["partition", identity.partition])?;
+                set.execute(params!["partition_id", identity.partition_id.to_string()])?;
+                for (key, value) in table_settings::to_rows(table) {
+                    set.execute(params![key, value])?;
+                }
+                if let Some(encoding) = encoding {
+                    set.execute(params![table_settings::KEY_ENCODING, encoding.id()])?;
+                }
             }
-            if let Some(encoding) = encoding {
-                set.execute(params![table_settings::KEY_ENCODING, encoding.id()]).map_err(failed)?;
-            }
-        }
-        tx.execute("INSERT INTO schemas (schema_id, arrow_ipc) VALUES (1, ?1)", params![schema_ipc]).map_err(failed)?;
-        tx.execute(
+            tx.execute("INSERT INTO schemas (schema_id, arrow_ipc) VALUES (1, ?1)", params![schema_ipc])?;
+            tx.execute(
             "INSERT INTO versions (version, kind, schema_id, rows, bytes, published_ms) VALUES (0, 'create', 1, 0, 0, ?1)",
             params![signed(now_ms)],
-        )
-        .map_err(failed)?;
-        tx.commit().map_err(failed)?;
-        connection.close().map_err(|(_, source)| failed(source))?;
-        Self::put_in_place(dir)
+        )?;
+            Ok(())
+        })
     }
 
     /// Opens an existing metastore and reads whose it is. One of an older format is converted after `convert` agreed.
     pub(crate) fn open(
         dir: &Path,
         read_only: bool,
+        in_memory: Option<Connection>,
         convert: impl FnOnce() -> Result<()>,
     ) -> Result<(Self, PartitionIdentity)> {
         let failed = |action: &'static str| {
             let path = dir.to_path_buf();
             move |source| Error::Metastore { action, path, source }
         };
-        let mut connection = match connect(dir, read_only, false) {
+        let mut connection = match in_memory.map_or_else(|| connect(dir, read_only, false), Ok) {
             // With no room for the index of its log SQLite can still keep the index in memory.
             Err(source) if !read_only && out_of_space(&source) => {
                 tracing::warn!(path = %dir.display(), error = %source, "the disk is full; the partition is opened all the same");
@@ -293,6 +291,31 @@ impl Metastore {
         let failed = self.failed("begin a transaction");
         self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(failed)
     }
+}
+
+/// Makes a database. One in memory is answered; one on disk is complete and durable under a temporary name, from where
+/// [`Metastore::put_in_place`] takes it.
+fn new_database(
+    dir: &Path,
+    in_memory: bool,
+    action: &'static str,
+    fill: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>,
+) -> Result<Option<Connection>> {
+    let temporary = dir.join(layout::NEW_METASTORE);
+    layout::remove_file(&temporary)?;
+    let make = || {
+        let mut connection = if in_memory { Connection::open_in_memory() } else { Connection::open(&temporary) }?;
+        connection.pragma_update(None, "synchronous", "FULL")?;
+        let tx = connection.transaction()?;
+        fill(&tx)?;
+        tx.commit()?;
+        if !in_memory {
+            return connection.close().map(|()| None).map_err(|(_, source)| source);
+        }
+        connection.execute_batch("PRAGMA foreign_keys = ON; PRAGMA temp_store = MEMORY")?;
+        Ok(Some(connection))
+    };
+    make().map_err(|source| Error::Metastore { action, path: dir.to_path_buf(), source })
 }
 
 /// Opens the database and reads from it once. `exclusive` keeps the index of the log in memory.

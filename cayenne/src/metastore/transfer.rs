@@ -8,7 +8,7 @@ use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
 use super::runs::insert_runs;
-use super::{FORMAT, Metastore, format, signed, unsigned};
+use super::{FORMAT, Metastore, format, new_database, signed, unsigned};
 use crate::error::{Error, Result};
 use crate::layout;
 use crate::lookup_index::collector::RunRecord;
@@ -258,18 +258,14 @@ impl Metastore {
             .collect()
     }
 
-    /// Writes the metastore of a copy under a temporary name, complete and durable. [`put_in_place`](Self::put_in_place)
-    /// makes the directory a partition.
-    pub(crate) fn prepare(dir: &Path, manifest: &PartitionManifest, runs: &[(String, RunRecord)]) -> Result<()> {
-        let temporary = dir.join(layout::NEW_METASTORE);
-        layout::remove_file(&temporary)?;
-        let failed = |source| Error::Metastore { action: "record a copy", path: dir.to_path_buf(), source };
-        let mut connection = Connection::open(&temporary).map_err(failed)?;
-        connection.pragma_update(None, "synchronous", "FULL").map_err(failed)?;
-        let tx = connection.transaction().map_err(failed)?;
-        fill(&tx, manifest, runs).map_err(failed)?;
-        tx.commit().map_err(failed)?;
-        connection.close().map_err(|(_, source)| failed(source))
+    /// Writes the metastore of a copy, as [`new_database`] does.
+    pub(crate) fn prepare(
+        dir: &Path,
+        in_memory: bool,
+        manifest: &PartitionManifest,
+        runs: &[(String, RunRecord)],
+    ) -> Result<Option<Connection>> {
+        new_database(dir, in_memory, "record a copy", |tx| fill(tx, manifest, runs))
     }
 
     /// Moves a complete new metastore into place, which is what makes a directory a partition.

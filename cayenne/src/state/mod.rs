@@ -19,6 +19,7 @@ use crate::keys::write_keys::{KeyRule, WriteKeys};
 use crate::layout;
 use crate::metastore::{FileRecord, Loaded, Storage, WriteRecord};
 use crate::options::WriteMode;
+use crate::resident::Resident;
 use crate::schema::TableSchema;
 use crate::stats::{DataSummary, KeyCounts, WriteSummary};
 
@@ -32,8 +33,9 @@ pub(crate) struct DataFile {
     /// Relative to the partition directory.
     pub(crate) name: String,
     pub(crate) path: PathBuf,
-    /// Its bytes are not at that path, but in the metastore.
+    /// Its bytes are not at that path, but in the metastore, or resident.
     pub(crate) in_tail: bool,
+    pub(crate) resident: Option<Arc<Resident>>,
     pub(crate) sha256: [u8; 32],
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
@@ -50,7 +52,8 @@ impl DataFile {
             id: layout::file_id(&record.path)?,
             name: record.path.clone(),
             path: dir.join(&record.path),
-            in_tail: record.storage != Storage::File,
+            in_tail: !matches!(record.storage, Storage::File),
+            resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
             sha256: record.sha256,
             summary: record.summary.clone(),
             statistics: Arc::new(record.summary.statistics()),

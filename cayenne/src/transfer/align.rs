@@ -177,7 +177,7 @@ fn swap(
     }
     inner.step(Step::SyncDirectory)?;
     if !records.is_empty() {
-        layout::sync_directory(&inner.dir.join(layout::FILES))?;
+        inner.sync_files()?;
     }
     let mut metastore = inner.metastore.lock();
     inner.step(Step::Replace)?;

@@ -26,6 +26,10 @@ impl PinnedVersion {
     /// # Errors
     /// Of the metastore.
     pub async fn export_with_indexes(&self) -> Result<PartitionManifest> {
+        if self.inner().in_memory() {
+            // Its runs have no files, and may be too long for a manifest.
+            return self.export().await;
+        }
         let pin = self.clone();
         let runs = self.partition().blocking("exporting indexes", move |_| Ok(super::runs::export(&pin))).await?;
         Ok(PartitionManifest { runs, ..self.export().await? })

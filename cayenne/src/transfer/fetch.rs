@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use sha2::{Digest, Sha256};
@@ -24,6 +25,8 @@ use super::manifest::ManifestFile;
 use super::source::FileSource;
 use crate::error::{Error, Place, Result};
 use crate::layout;
+use crate::partition::InMemory;
+use crate::resident::{Charge, Resident};
 use crate::sink::hash_file;
 
 /// What the name of an incomplete file ends in.
@@ -99,6 +102,23 @@ impl Fetch<'_> {
         Ok(())
     }
 
+    /// Fetches all files and leaves the directory alone. They were within the partition's bound where they come from.
+    pub(super) async fn fetch_into_memory(&self, pool: Option<&Arc<dyn MemoryPool>>) -> Result<InMemory> {
+        let mut memory = InMemory::default();
+        for file in self.files.iter().cloned().map(Arc::new).collect::<Vec<_>>() {
+            let (mut bytes, mut charge) = (Vec::new(), Charge::new(&memory.bytes, pool));
+            let mut pieces = self.pieces(vec![Arc::clone(&file)]);
+            while let Some(piece) = pieces.next().await.transpose()? {
+                charge.grow(&self.place, piece.bytes.len(), u64::MAX)?;
+                bytes.extend_from_slice(&piece.bytes);
+            }
+            let (name, place) = (file.name(), Arc::clone(&self.place));
+            let checked = move || check(&place, &file, Checksum::of(&bytes)).map(|()| Resident::new(bytes, charge));
+            memory.files.insert(name, self.blocking(checked).await?);
+        }
+        Ok(memory)
+    }
+
     /// The bytes of files in order, several ranges on their way at a time.
     fn pieces(&self, files: Vec<Arc<ManifestFile>>) -> BoxStream<'static, Result<Piece>> {
         let step = self.options.range_bytes.max(1);
@@ -170,19 +190,22 @@ impl Partial {
             self.handle = Some(handle);
             return Ok(Some(self));
         }
-        let found = Checksum(self.hasher.finalize().into());
-        if found != self.file.sha256 {
+        if let Err(damaged) = check(place, &self.file, Checksum(self.hasher.finalize().into())) {
             layout::remove_file(&self.part)?;
-            return Err(Error::CopyDamaged {
-                place: Arc::clone(place),
-                file: self.file.name(),
-                detail: format!("its SHA-256 is {found} instead of {}", self.file.sha256),
-            });
+            return Err(damaged);
         }
         handle.sync_all().map_err(|source| Error::io("sync", &self.part, source))?;
         fs::rename(&self.part, &self.path).map_err(|source| Error::io("move into place", &self.path, source))?;
         Ok(None)
     }
+}
+
+fn check(place: &Arc<Place>, file: &ManifestFile, found: Checksum) -> Result<()> {
+    if found == file.sha256 {
+        return Ok(());
+    }
+    let detail = format!("its SHA-256 is {found} instead of {}", file.sha256);
+    Err(Error::CopyDamaged { place: Arc::clone(place), file: file.name(), detail })
 }
 
 /// Reads one range, again if that fails in a way that may pass.

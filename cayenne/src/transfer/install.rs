@@ -18,7 +18,7 @@ use crate::failpoint::{Outcome, Step};
 use crate::layout;
 use crate::metastore::Metastore;
 use crate::options::PartitionOptions;
-use crate::partition::{Partition, lock};
+use crate::partition::{InMemory, Partition, lock};
 
 /// How files are fetched.
 #[derive(Debug, Clone)]
@@ -118,6 +118,15 @@ impl Partition {
         manifest.check()?;
         let dir = std::path::absolute(dir).map_err(|source| Error::io("resolve", dir, source))?;
         let place = manifest.place();
+        if options.in_memory.is_some() {
+            let fetch = Fetch { dir: &dir, files: &manifest.files, place, source, options: install, alone: true };
+            let (fetched, copy) = (fetch.fetch_into_memory(options.memory_pool.as_ref()).await?, manifest.clone());
+            let open = move || {
+                let database = Metastore::prepare(&dir, true, &copy, &[])?;
+                Self::open_with(&dir, options, None, InMemory { database, ..fetched })
+            };
+            return blocking(manifest, open).await;
+        }
         let lock = {
             let dir = dir.clone();
             blocking(manifest, move || {
@@ -148,7 +157,7 @@ impl Partition {
         let copy = manifest.clone();
         blocking(manifest, move || {
             layout::sync_directory(&dir.join(layout::FILES))?;
-            Metastore::prepare(&dir, &copy, &runs)?;
+            Metastore::prepare(&dir, false, &copy, &runs)?;
             step(&options, Step::Install)?;
             Metastore::put_in_place(&dir)?;
             step(&options, Step::Installed)?;

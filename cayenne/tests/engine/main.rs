@@ -10,6 +10,7 @@ mod failing_step;
 mod file_order;
 mod format;
 mod harness;
+mod in_memory;
 mod key_speed;
 mod key_types;
 mod keyed;

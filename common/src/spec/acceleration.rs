@@ -19,7 +19,7 @@ use crate::{
     partition::{PartitionSpec, hash::MAX_BUCKETS},
 };
 
-/// A checked `acceleration` section. The engine is always Cayenne, and keeps its rows in files.
+/// A checked `acceleration` section. The engine is always Cayenne.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccelerationSpec {
     /// Partition expressions in declared order; empty keeps the table whole.
@@ -118,7 +118,8 @@ impl AccelerationSpec {
         check_write_mode(&mut fields, problems);
         let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
         let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
-        if recreate && published {
+        let in_memory = says("mode", "memory");
+        if (recreate || in_memory) && published {
             problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`");
         }
         let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
@@ -127,9 +128,10 @@ impl AccelerationSpec {
             problems.add(&fields.path("primary_key"), "the key is that of the snapshot: remove it");
         }
         check_key_covers_partitions(&fields, &partition_by, &primary_key, problems);
+        let of_mode = in_memory.then(|| (settings::IN_MEMORY.to_owned(), true.to_string())).into_iter().collect();
         let mut params = match fields.get("params") {
-            Some((path, value)) => settings::read(&path, value, problems),
-            None => BTreeMap::new(),
+            Some((path, value)) => settings::read(&path, value, of_mode, problems),
+            None => of_mode,
         };
         let indexes = read_indexes(&mut fields, problems);
         if !indexes.is_empty() {
@@ -137,6 +139,9 @@ impl AccelerationSpec {
         }
         params.extend(read_durability(&mut fields, problems));
         let snapshots = snapshots::read_options(&mut fields, problems);
+        if in_memory {
+            check_needs_no_disk(&fields, &params, &snapshots, problems);
+        }
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
         let refresh_mode = if published {
@@ -188,10 +193,29 @@ fn check_mode(fields: &mut Fields<'_>, partitioned: bool, problems: &mut Problem
             problems
                 .add(&path, "`memory` cannot be combined with `partition_by`: write `file`, or remove `partition_by`");
         }
-        "memory" => {
-            problems.add(&path, format!("the mode `{mode}` is known but not offered by this version: write `file`"));
-        }
-        other => problems.add(&path, format!("`{other}` is not a mode: write `file`")),
+        "memory" => {}
+        other => problems.add(&path, format!("`{other}` is not a mode: write `file` or `memory`")),
+    }
+}
+
+fn check_needs_no_disk(
+    fields: &Fields<'_>,
+    params: &BTreeMap<String, String>,
+    snapshots: &BTreeMap<String, String>,
+    problems: &mut Problems,
+) {
+    let sorts = !settings::sort_columns(params).is_empty() || !settings::cluster_columns(params).is_empty();
+    let needs = [
+        (durability::replicas(params) > 1, "`replicas`"),
+        (params.contains_key(durability::DURABILITY), "`durability`"),
+        (snapshots.values().any(|value| value != "disabled"), "snapshots"),
+        (sorts, "an order of rows, since sorting spills to disk"),
+    ];
+    for (_, what) in needs.iter().filter(|(given, _)| *given) {
+        problems.add(
+            &fields.path("mode"),
+            format!("`memory` cannot be combined with {what}: write `file`, or remove that"),
+        );
     }
 }
 

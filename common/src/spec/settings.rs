@@ -54,6 +54,7 @@ const RULES: &[(&str, Rule)] = &[
     ("cayenne_filter_propagation", Rule::Refused(ENGINE_WIDE)),
     ("cayenne_footer_cache_mb", Rule::Refused(FOOTER_CACHE)),
     ("cayenne_force_view_types", Rule::Word(BOOLEAN)),
+    (MEMORY_LIMIT, Rule::Number(1, AUTO)),
     ("cayenne_metadata_dir", Rule::Refused(PLACED_BY_EXECUTORS)),
     ("cayenne_metastore", Rule::Word(&["sqlite"])),
     ("cayenne_metastore_busy_timeout_ms", Rule::AtMost(3_600_000, AUTO)),
@@ -101,6 +102,7 @@ const IN_EFFECT: &[&str] = &[
     "cayenne_compaction_trigger_snapshot_age_ms",
     "cayenne_compression_strategy",
     "cayenne_deletion_mode",
+    MEMORY_LIMIT,
     "cayenne_metastore",
     "cayenne_metastore_busy_timeout_ms",
     "cayenne_metastore_cache_mb",
@@ -211,8 +213,20 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
     });
     let both = (!sort_columns(params).is_empty() && !cluster_columns(params).is_empty())
         .then(|| ("cayenne_cluster_by", "it cannot be combined with `sort_columns`: remove one of them".to_owned()));
-    twice.chain(both).chain(snapshot_location(params).err()).chain(durability::problem(params)).collect()
+    let unbounded = (params.contains_key(MEMORY_LIMIT) && !params.contains_key(IN_MEMORY))
+        .then(|| (MEMORY_LIMIT, "it is a setting of datasets with `mode: memory`: remove it".to_owned()));
+    twice
+        .chain(both)
+        .chain(unbounded)
+        .chain(snapshot_location(params).err())
+        .chain(durability::problem(params))
+        .collect()
 }
+
+/// The option that the table of a dataset with `mode: memory` has, and no other.
+pub const IN_MEMORY: &str = "in_memory";
+/// The parameter that bounds such a table.
+pub const MEMORY_LIMIT: &str = "cayenne_memory_limit_mb";
 
 /// Both spellings of the parameter that says whether a key is kept in one row.
 pub const CONFLICT_DETECTION: [&str; 2] = ["cayenne_pk_conflict_detection", "pk_conflict_detection"];
@@ -316,9 +330,14 @@ impl UnsupportedTypeAction {
     }
 }
 
-pub(super) fn read(path: &KeyPath, value: &Value, problems: &mut Problems) -> BTreeMap<String, String> {
-    let mut params = BTreeMap::new();
-    let mut given: BTreeMap<String, String> = BTreeMap::new();
+/// Adds what is written to `params`, which follow from other keys.
+pub(super) fn read(
+    path: &KeyPath,
+    value: &Value,
+    mut params: BTreeMap<String, String>,
+    problems: &mut Problems,
+) -> BTreeMap<String, String> {
+    let mut given = params.clone();
     let Value::Mapping(map) = value else {
         problems.add(path, format!("`params` must be a map of names and values, not {}", kind(value)));
         return params;

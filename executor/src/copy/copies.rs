@@ -2,7 +2,6 @@
 //! newer one, until the partition is taken over or not wanted any more.
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -53,6 +52,8 @@ pub struct CopyWanted {
     pub version: u64,
     /// The write that made it, if it is known.
     pub write: Option<WriteId>,
+    /// Its bound in bytes, if it lives in memory.
+    pub in_memory: Option<u64>,
 }
 
 /// How far a copy is.
@@ -83,6 +84,8 @@ pub struct Copies {
 #[derive(Debug)]
 struct Inner {
     shelf: Shelf,
+    /// Whole copies that have no directory.
+    in_memory: Mutex<BTreeMap<PartitionId, Partition>>,
     /// Directory of the partitions that are held: one that was held before has files of use.
     partitions: PathBuf,
     options: PartitionOptions,
@@ -117,6 +120,7 @@ impl Copies {
     pub(crate) fn new(dir: PathBuf, partitions: PathBuf, options: PartitionOptions, rate: Option<u64>) -> Self {
         let inner = Inner {
             shelf: Shelf::new(dir),
+            in_memory: Mutex::default(),
             partitions,
             options,
             channels: Channels::default(),
@@ -153,6 +157,7 @@ impl Copies {
         };
         let news = !dropped.is_empty();
         drop(dropped);
+        self.inner.in_memory.lock().retain(|id, _| wanted.contains_key(id) || keep.contains(id));
         let inner = Arc::clone(&self.inner);
         let cleared = tokio::task::spawn_blocking(move || {
             for id in inner.shelf.partitions()? {
@@ -190,8 +195,18 @@ impl Copies {
         ready()
     }
 
+    /// As [`take`](Self::take), of a partition that lives in memory.
+    pub(crate) fn take_from_memory(&self, id: PartitionId, at_least: u64) -> Option<Partition> {
+        let copy = self.inner.in_memory.lock().get(&id).filter(|copy| copy.version() >= at_least).cloned()?;
+        self.inner.running.lock().remove(&id);
+        self.taken(id);
+        self.inner.announce();
+        Some(copy)
+    }
+
     /// Removes what is left of a partition that has been taken over.
     pub(crate) fn taken(&self, id: PartitionId) {
+        self.inner.in_memory.lock().remove(&id);
         if self.inner.shelf.has(id)
             && let Err(error) = self.inner.shelf.clear(id)
         {
@@ -336,7 +351,6 @@ impl Inner {
         let version = manifest.version;
         let dir = self.shelf.of_version(id, version);
         if !is_whole(&dir) {
-            fs::create_dir_all(&dir).map_err(|e| Error::internal(format!("creating {}: {e}", dir.display())))?;
             let held = self.partitions.join(id.to_string());
             let progress = Arc::new(InstallProgress::default());
             state.lock().round = Arc::clone(&progress);
@@ -347,9 +361,13 @@ impl Inner {
                 ..self.install_options()
             };
             let source = Arc::clone(&peer) as Arc<dyn cayenne::FileSource>;
-            let installed = Partition::install(&dir, &manifest, source, self.options.clone(), &install).await;
+            let options = PartitionOptions { in_memory: wanted.in_memory, ..self.options.clone() };
+            let installed = Partition::install(&dir, &manifest, source, options, &install).await;
             state.lock().fetched += peer.fetched();
-            drop(installed.map_err(|e| from_storage(&format!("copying partition id {id}"), e))?);
+            let copy = installed.map_err(|e| from_storage(&format!("copying partition id {id}"), e))?;
+            if wanted.in_memory.is_some() {
+                self.in_memory.lock().insert(id, copy);
+            }
         }
         state.lock().rounds += 1;
         info!(partition = %id, version, from = %wanted.url, "copied a partition");

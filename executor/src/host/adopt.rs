@@ -54,6 +54,11 @@ impl PartitionHost {
         if needed == 0 {
             return Ok(());
         }
+        if let Some(copy) = self.copies.take_from_memory(slot.id, needed.max(here.unwrap_or(0))) {
+            self.give_way(&store).await;
+            slot.set_store(Store::Open(copy));
+            return Ok(());
+        }
         // A copy is better than what was left here at the same version: that may be why it was made.
         let Some(copy) = self.copies.take(slot.id, needed.max(here.unwrap_or(0))).await else {
             if here.is_some_and(|version| version >= needed) {
@@ -70,11 +75,7 @@ impl PartitionHost {
                 None => Ok(()),
             };
         };
-        if let Store::Open(former) = &store {
-            // Held here long ago, and left since.
-            self.leave_alone(former).await;
-            former.retire();
-        }
+        self.give_way(&store).await;
         slot.set_store(Store::Missing);
         let (id, dir, options) = (slot.id, slot.dir.clone(), self.options.partitions.clone());
         let aside = self.aside.join(format!("{id}-{}", Uuid::new_v4()));
@@ -96,6 +97,14 @@ impl PartitionHost {
         self.copies.taken(slot.id);
         info!(place = %assignment.place(), version, "a copy became the partition");
         Ok(())
+    }
+
+    /// Ends all work with what was held here long ago, and left since.
+    async fn give_way(&self, store: &Store) {
+        if let Store::Open(former) = store {
+            self.leave_alone(former).await;
+            former.retire();
+        }
     }
 
     /// Keeps a partition that was handed over for those who were sent here before. To be called with the slot's work lock

@@ -99,6 +99,7 @@ impl Assignment {
             source_epoch: source.epoch,
             version,
             write: self.commits.get(&version).copied(),
+            in_memory: self.tuning.memory_bound,
         })
     }
 

@@ -171,7 +171,8 @@ impl PartitionHost {
             partition: assignment.key.clone(),
             partition_id: assignment.partition.0,
         };
-        let options = self.options.partitions.clone();
+        let options =
+            cayenne::PartitionOptions { in_memory: assignment.tuning.memory_bound, ..self.options.partitions.clone() };
         let (dir, schema, settings) = (slot.dir.clone(), Arc::clone(&assignment.schema), assignment.settings.clone());
         let aside = self.aside.join(format!("{}-{}", slot.id, Uuid::new_v4()));
         let created = tokio::task::spawn_blocking(move || {

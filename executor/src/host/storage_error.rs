@@ -9,6 +9,10 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
     }
     let kind = match &error {
         full if full.is_disk_full() => ErrorKind::Exhausted,
+        E::MemoryBound { .. } => {
+            let help = "delete rows, raise cayenne_memory_limit_mb, or use `mode: file`";
+            return Error::new(ErrorKind::Exhausted, format!("{error}: {help}"));
+        }
         E::OutOfMemory { .. } => ErrorKind::Exhausted,
         E::VersionExpired { .. } | E::VersionNotYetHere { .. } | E::SchemaChanged { .. } => ErrorKind::StaleRoute,
         E::UnsupportedType { .. }

@@ -2,7 +2,9 @@
 //! cannot be read here was written by another release.
 use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
-use ancho_common::spec::settings::{TIME_COLUMN, cluster_columns, indexes, keeps_repeats, sort_columns};
+use ancho_common::spec::settings::{
+    IN_MEMORY, MEMORY_LIMIT, TIME_COLUMN, cluster_columns, indexes, keeps_repeats, sort_columns,
+};
 use cayenne::{
     CompactionOptions, Compression, ConflictDetection, DeletionMode, MetastoreTuning, PartitionOptions, RowOrder,
     TableSettings, Tuning, WriteOptions,
@@ -13,6 +15,9 @@ const TAIL_BYTES: u64 = 8 << 10;
 
 /// Files of one write that are encoded at once, unless the table says otherwise.
 const WRITE_CONCURRENCY: usize = 4;
+
+/// Bytes of a table in memory, unless it says otherwise.
+const MEMORY_BOUND: u64 = 1 << 30;
 
 type Params = BTreeMap<String, String>;
 
@@ -35,6 +40,8 @@ pub struct TableTuning {
     pub write_concurrency: usize,
     /// Settings of SQLite, for each partition.
     pub metastore: MetastoreTuning,
+    /// Bytes that the table may take, if it lives in memory. It has one partition then.
+    pub memory_bound: Option<u64>,
 }
 
 impl TableTuning {
@@ -50,6 +57,7 @@ impl TableTuning {
             indexes: self.indexes.clone(),
             scan_concurrency: self.scan_concurrency,
             metastore: self.metastore,
+            memory_bound: self.memory_bound,
             follows: false,
         }
     }
@@ -130,6 +138,9 @@ pub(super) fn tuning(params: &Params) -> Result<TableTuning, String> {
         scan_concurrency: scan_concurrency(params),
         write_concurrency: count("cayenne_write_concurrency", WRITE_CONCURRENCY)?.max(1),
         metastore: metastore(params)?,
+        memory_bound: params
+            .contains_key(IN_MEMORY)
+            .then_some(number(params, MEMORY_LIMIT)?.map_or(MEMORY_BOUND, megabytes)),
     })
 }
 

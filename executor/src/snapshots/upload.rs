@@ -36,6 +36,9 @@ impl PartitionHost {
         let wanted = ScanPartition { partition, epoch: request.epoch, version, write_id: Some(made_by), staged: None };
         // The version stays as long as the pin does.
         let pin = self.pin(&wanted).await?;
+        if pin.partition().tuning().memory_bound.is_some() {
+            return Err(Error::unsupported("a dataset with `mode: memory` has no snapshots; give it `mode: file`"));
+        }
         let _one = self.snapshots().uploads.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
         let mut manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
         let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {

@@ -51,6 +51,7 @@ const CHANGEABLE: &[&str] = &[
     "cayenne_compaction_trigger_protected_snapshots",
     "cayenne_compaction_trigger_snapshot_age_ms",
     "cayenne_compression_strategy",
+    "cayenne_memory_limit_mb",
     "cayenne_metastore_busy_timeout_ms",
     "cayenne_metastore_cache_mb",
     "cayenne_metastore_mmap_mb",
