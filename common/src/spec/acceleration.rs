@@ -27,7 +27,7 @@ pub struct AccelerationSpec {
     /// Columns of the primary key; empty without one.
     pub primary_key: Vec<String>,
     /// `full`: each refresh replaces all rows. `append`: it adds those from the newest stored time on. `snapshot`: the rows are always
-    /// those of a snapshot that another cluster published.
+    /// those of a snapshot that another cluster published. `changes`: it applies the changes that are new in the source.
     pub refresh_mode: String,
     /// How far before the newest stored time an `append` refresh looks for late rows, as `1h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,6 +47,8 @@ pub struct AccelerationSpec {
 
 /// The refresh mode of datasets that mirror what another cluster publishes.
 pub const SNAPSHOT_MODE: &str = "snapshot";
+/// The refresh mode of datasets whose source is a log of changes.
+pub const CHANGES_MODE: &str = "changes";
 /// The refresh mode of datasets that grow.
 pub const APPEND_MODE: &str = "append";
 
@@ -118,6 +120,7 @@ impl AccelerationSpec {
         check_write_mode(&mut fields, problems);
         let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
         let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
+        let follows = says("refresh_mode", CHANGES_MODE) && !published;
         let in_memory = says("mode", "memory");
         if (recreate || in_memory) && published {
             problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`");
@@ -142,10 +145,18 @@ impl AccelerationSpec {
         if in_memory {
             check_needs_no_disk(&fields, &params, &snapshots, problems);
         }
+        if follows && (primary_key.is_empty() || settings::keeps_repeats(&params)) {
+            problems.add(
+                &fields.path("refresh_mode"),
+                "changes are applied by key: declare a `primary_key`, and leave conflict detection on",
+            );
+        }
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
         let refresh_mode = if published {
             SNAPSHOT_MODE
+        } else if follows {
+            CHANGES_MODE
         } else if appends {
             APPEND_MODE
         } else {
@@ -223,13 +234,12 @@ fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut P
     let Some((path, mode)) = fields.text("refresh_mode", problems) else { return };
     match mode {
         SNAPSHOT_MODE if published => {}
-        "full" | APPEND_MODE if !published => {}
+        "full" | APPEND_MODE | CHANGES_MODE if !published => {}
         "full" | "append" | "changes" | "caching" | "disabled" if published => {
             problems
                 .add(&path, "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key");
         }
-
-        "changes" | "caching" | "disabled" => {
+        "caching" | "disabled" => {
             problems.add(
                 &path,
                 format!("the refresh mode `{mode}` is known but not offered by this version: write `full`"),

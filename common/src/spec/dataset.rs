@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
 use super::{
-    acceleration::{APPEND_MODE, AccelerationSpec, SNAPSHOT_MODE},
+    acceleration::{APPEND_MODE, AccelerationSpec, CHANGES_MODE, SNAPSHOT_MODE},
     fields::{Fields, KeyPath, Problems},
     settings::TIME_COLUMN,
     snapshots::{Defaults, check_ready_state},
@@ -86,6 +86,12 @@ impl DatasetSpec {
     #[must_use]
     pub fn appends(&self) -> bool {
         self.acceleration.refresh_mode == APPEND_MODE
+    }
+
+    /// Whether its source is a log of changes.
+    #[must_use]
+    pub fn follows_changes(&self) -> bool {
+        self.acceleration.refresh_mode == CHANGES_MODE
     }
 
     pub(super) fn read(path: &KeyPath, value: &Value, defaults: &Defaults, problems: &mut Problems) -> Option<Self> {

@@ -104,7 +104,7 @@ datasets:
     acceleration:
       engine: duckdb
       mode: memory
-      refresh_mode: changes
+      refresh_mode: caching
       partition_by: [ "bucket(0, k)", "k", "k" ]
       params: {cayenne_target_file_size_mb: 0}
 "#,
@@ -362,4 +362,21 @@ fn a_dataset_that_follows_snapshots_never_looks_at_its_source() {
         .remove(0);
     assert_eq!(dataset.source.from.to_string(), "gs://b/x/snapshots");
     assert_eq!(DatasetSpec::from_definition(&dataset.definition()).unwrap(), dataset);
+}
+
+#[test]
+fn modes_refuse_what_they_cannot_keep() {
+    for (acceleration, reason) in [
+        ("mode: memory, replicas: 2", "`replicas`"),
+        ("mode: memory, durability: object_store", "`durability`"),
+        ("mode: memory, snapshots: enabled", "snapshots"),
+        ("mode: memory, params: {sort_columns: k}", "spills"),
+        ("params: {cayenne_memory_limit_mb: 1}", "`mode: memory`"),
+        ("refresh_mode: changes", "`primary_key`"),
+        ("refresh_mode: changes, primary_key: k, params: {pk_conflict_detection: none}", "conflict detection"),
+    ] {
+        let problem =
+            only_problem(&format!("datasets: [{{name: d, from: 'file:///d.csv', acceleration: {{{acceleration}}}}}]"));
+        assert!(problem.contains(reason), "{acceleration}: {problem}");
+    }
 }

@@ -1,11 +1,11 @@
 //! Datasets: declared tables that mirror files. Applying a spec creates what is missing, loads what is new or changed,
-//! and leaves the rest alone; applying it again changes nothing, but for datasets that append, which get what is new in their source.
+//! and leaves the rest alone; applying it again changes nothing, but for datasets that append or follow changes, which get what is new in their source.
 use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
     ids::TableId,
-    spec::{ClusterSpec, DatasetSpec, settings::TIME_COLUMN},
+    spec::{ClusterSpec, DatasetSpec, settings::keeps_repeats},
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -16,7 +16,8 @@ use datafusion::{
 use serde_json::{Value, json};
 
 use super::{
-    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, source, write::WriteKind,
+    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, followed, source,
+    write::WriteKind,
 };
 use crate::{
     frontend::caller::Caller,
@@ -42,6 +43,8 @@ enum Change {
     Replaced,
     /// It gets the rows that are new in its source.
     Appended,
+    /// It gets the changes that are new in its source.
+    Followed,
     /// The columns of its source changed, and it is to stay as it is then.
     Blocked,
     /// Nothing is to be done.
@@ -57,6 +60,7 @@ impl Change {
             Self::Replaced => "replaced",
             Self::Unchanged => "unchanged",
             Self::Appended => "appended",
+            Self::Followed => "followed",
             Self::Blocked => "blocked",
         }
     }
@@ -131,7 +135,7 @@ impl<'a> Applier<'a> {
                 tracing::warn!(dataset = spec.name, "the columns of the source changed; the stored rows are served on");
                 table.rows()
             }
-            (Change::Appended, Some(table)) => {
+            (Change::Appended | Change::Followed, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
                 self.load(spec, table.id, None).await?
             }
@@ -153,8 +157,14 @@ impl<'a> Applier<'a> {
 
     /// The columns that a table gets for the files of a dataset.
     async fn columns_of(&self, spec: &DatasetSpec) -> Result<SchemaRef> {
-        let source_schema =
-            self.engine.attempts(|_, attempt| async move { Ok(listing(&attempt, spec).await?.schema()) }).await?;
+        let source_schema = self
+            .engine
+            .attempts(|state, attempt| async move {
+                let (all, former) =
+                    (listing(&attempt, spec).await?.schema(), state.table(&TableName::public(&spec.name)));
+                Ok(if spec.follows_changes() { followed::columns(&all, former)? } else { all })
+            })
+            .await?;
         ddl::dataset_schema(&source_schema, &spec.acceleration.params)
     }
 
@@ -216,10 +226,33 @@ made => made.map(drop).map_err(|e| e.context("it may have rows that its source h
         load.run(load_rows(id)).await
     }
 
+    /// Brings the table to the end of its log of changes, in one commit.
+    async fn follow(&self, spec: &DatasetSpec, table: TableId, lost: Option<&Table>) -> Result<u64> {
+        self.engine
+            .write_attempts(|state, attempt| async move {
+                let attempt = attempt_for(attempt, spec)?;
+                let table = loadable(&state, table)?;
+                let (source, applied) = (listing(&attempt, spec).await?, followed::applied(&table, spec));
+                let (plan, end) = Box::pin(followed::news(&attempt, &table, source, applied)).await?;
+                let dataset = Dataset { position: Some(end), ..dataset_of(spec) };
+                let kind = match applied {
+                    Some(applied) if applied == end => return Ok(0),
+                    Some(_) => WriteKind::Follow(&dataset),
+                    None => lost.map_or(WriteKind::Refresh(&dataset), |lost| WriteKind::Reload(&dataset, lost)),
+                };
+                self.engine.writer().write(&attempt, &state, &table, plan, kind, &Caller::default()).await
+            })
+            .await
+            .map_err(|e| e.context(&format!("loading {}", spec.source.from)))
+    }
+
     /// Replaces the rows of the table by those of its source, or adds the new ones, in one commit.
     async fn load(&self, spec: &DatasetSpec, table: TableId, lost: Option<&Table>) -> Result<u64> {
-        if let Some(rule) = keep_rule(&spec.acceleration.primary_key, spec.table_params().get(TIME_COLUMN)) {
+        if let Some(rule) = keep_rule(spec) {
             tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
+        }
+        if spec.follows_changes() {
+            return self.follow(spec, table, lost).await;
         }
         let dataset = dataset_of(spec);
         let dataset = &dataset;
@@ -246,11 +279,16 @@ made => made.map(drop).map_err(|e| e.context("it may have rows that its source h
 }
 
 /// Which row a load keeps where the source repeats a key; `None` without a key.
-fn keep_rule(key: &[String], time_column: Option<&String>) -> Option<String> {
-    let rule = match time_column.filter(|column| !key.contains(column)) {
-Some(column) => format!("the newest by {column} is kept"),
-None => "the last to arrive is kept; files are read side by side, so only a time_column makes that the same row each time".to_owned(),
-};
+fn keep_rule(spec: &DatasetSpec) -> Option<String> {
+    let key = &spec.acceleration.primary_key;
+    let rule = match spec.time_column.as_ref().filter(|column| !key.contains(column)) {
+        _ if keeps_repeats(&spec.acceleration.params) => "all are kept".to_owned(),
+        _ if spec.follows_changes() => "the last in the order of the source is kept".to_owned(),
+        Some(column) => format!("the newest by {column} is kept"),
+        None => "the last to arrive is kept; files are read side by side, so only a time_column makes that the same \
+                 row each time"
+            .to_owned(),
+    };
     (!key.is_empty()).then_some(rule)
 }
 
@@ -291,6 +329,7 @@ pub(super) fn dataset_of(spec: &DatasetSpec) -> Dataset {
         refreshed_at_ms: None,
         loaded_version: 0,
         served: None,
+        position: None,
     }
 }
 
@@ -318,6 +357,9 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
         return Ok(Change::Blocked);
     }
     let alike = is_made_for(table, spec, schema);
+    if alike && followed::applied(table, spec).is_some() {
+        return Ok(Change::Followed);
+    }
     if spec.appends() {
         // It may hold rows that its source has no more.
         return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(format!(

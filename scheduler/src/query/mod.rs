@@ -48,6 +48,7 @@ pub mod engine;
 pub mod explain;
 mod explained;
 mod figures;
+mod followed;
 pub mod forms;
 mod ingest;
 pub mod load;

@@ -185,12 +185,17 @@ fn commit(table: &Table, commit: &CommitRecord) -> v1::Commit {
     }
 }
 
+const DELETION_MODE: &str = "cayenne_deletion_mode";
+
 fn params_json(table: &Table) -> String {
     let mut params: serde_json::Map<String, serde_json::Value> =
         table.params.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
     if table.dataset.is_some() {
         // Its rows are replaced as a whole; nothing piles up between two loads.
         params.entry(COMPACTION_INTERVAL).or_insert_with(|| "0".into());
+    }
+    if table.deletes_by_key() && params.get(DELETION_MODE).is_none_or(|mode| mode == "auto") {
+        params.insert(DELETION_MODE.to_owned(), "key".into());
     }
     serde_json::Value::Object(params).to_string()
 }
@@ -262,5 +267,16 @@ mod tests {
         assert_eq!(from_ipc(&last.schema).unwrap(), schema().0);
         assert_eq!(last.params, r#"{"cayenne_compression":"on"}"#);
         assert!(assignments(&after, &id("c")).partitions.is_empty());
+
+        let mut keyed =
+            Table { primary_key: vec!["k".into()], ..after.tables.values().next().unwrap().as_ref().clone() };
+        let by_key = |table: &Table| params_json(table).contains(r#""cayenne_deletion_mode":"key""#);
+        assert!(by_key(&keyed), "it is partitioned");
+        keyed.partition_spec.expressions.clear();
+        assert!(!by_key(&keyed), "the engine decides by its size");
+        keyed.params.insert("in_memory".into(), "true".into());
+        assert!(by_key(&keyed));
+        keyed.params.insert(DELETION_MODE.into(), "position".into());
+        assert!(!by_key(&keyed));
     }
 }

@@ -158,6 +158,7 @@ mod tests {
             refreshed_at_ms: None,
             loaded_version: 0,
             served: None,
+            position: None,
         };
         cluster.create("silent", &[], None);
         let by_time = cluster.create("by_time", &[on, ("snapshots_trigger_threshold", "10s")], None);

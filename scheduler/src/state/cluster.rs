@@ -2,10 +2,12 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use ancho_common::{
+    durability::Durability,
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
     snapshot::Served,
     spec::SNAPSHOT_MODE,
+    spec::{acceleration::CHANGES_MODE, settings::IN_MEMORY},
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
@@ -132,6 +134,15 @@ impl Table {
         self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == SNAPSHOT_MODE)
     }
 
+    /// Deletion mode `auto` means `key` however small a partition is. The engine, which sees one partition, cannot know.
+    pub fn deletes_by_key(&self) -> bool {
+        !self.primary_key.is_empty()
+            && (!self.partition_spec.expressions.is_empty()
+                || self.params.contains_key(IN_MEMORY)
+                || self.durability() == Durability::ObjectStore
+                || self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == CHANGES_MODE))
+    }
+
     /// It waits, unseen, to take the place of another table.
     pub fn is_hidden(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.replaces.is_some())
@@ -169,7 +180,7 @@ pub struct Dataset {
     pub definition: String,
     /// URL of the source.
     pub from: String,
-    /// `full`, or `snapshot` for one that mirrors what another cluster publishes.
+    /// `full`, `append`, `changes`, or `snapshot` for one that mirrors what another cluster publishes.
     pub refresh_mode: String,
     /// When the last refresh was committed, milliseconds since the epoch.
     pub refreshed_at_ms: Option<u64>,
@@ -179,6 +190,9 @@ pub struct Dataset {
     /// The snapshot whose rows the table has, of one that mirrors such.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
+    /// The last change that the table has, of one whose source is a log of changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<i64>,
 }
 
 /// A dataset whose table is made when something is published that it can mirror.

@@ -78,6 +78,7 @@ fn dataset(from: &str) -> Dataset {
         refreshed_at_ms: None,
         loaded_version: 0,
         served: None,
+        position: None,
     }
 }
 

@@ -49,9 +49,10 @@ impl Writer {
                 overwrite: commit.kind.overwrites(),
                 parts: parts.clone(),
                 refreshed: match commit.kind {
-                    WriteKind::Refresh(dataset) | WriteKind::Reload(dataset, _) | WriteKind::Extend(dataset) => {
-                        Some(dataset.clone())
-                    }
+                    WriteKind::Refresh(dataset)
+                    | WriteKind::Reload(dataset, _)
+                    | WriteKind::Extend(dataset)
+                    | WriteKind::Follow(dataset) => Some(dataset.clone()),
                     _ => None,
                 },
                 based_on: commit.based_on,

@@ -59,6 +59,8 @@ pub enum WriteKind<'a> {
     Reload(&'a Dataset, &'a Table),
     /// Adds what is new in the source of a dataset, which was found by comparing it with the table.
     Extend(&'a Dataset),
+    /// Applies the changes that are new in the source of a dataset, and notes how far it has come.
+    Follow(&'a Dataset),
     /// Rows go, and others may take their place.
     Change(WriteForm),
 }
@@ -71,6 +73,7 @@ impl WriteKind<'_> {
     fn form(self) -> WriteForm {
         match self {
             Self::Change(form) => form,
+            Self::Follow(_) => WriteForm::Changes,
             _ => WriteForm::Rows,
         }
     }
@@ -81,7 +84,7 @@ impl WriteKind<'_> {
         match self {
             Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
             Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
-            Self::Change(_) => KeyRule::Unique,
+            Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
         }
     }
 
@@ -317,7 +320,8 @@ impl Writer {
                 lost.name
             )));
         }
-        if sent.is_empty() && !commit.kind.fills() {
+        // Changes that concern no row have been applied, too.
+        if sent.is_empty() && !commit.kind.fills() && !matches!(commit.kind, WriteKind::Follow(_)) {
             staged.settle();
             return self.found_nothing(target, &commit, caller).await;
         }

@@ -88,7 +88,7 @@ pub(super) fn based_on(
         // Its owner may be back, and have taken a write.
         return Ok(Some((lost.id, lost.version)));
     }
-    if matches!(kind, WriteKind::Extend(_)) {
+    if matches!(kind, WriteKind::Extend(_) | WriteKind::Follow(_)) {
         // Of two who find the same new rows, one adds them.
         return Ok(Some((table.id, table.version)));
     }

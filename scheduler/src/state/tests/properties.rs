@@ -196,6 +196,7 @@ fn command(state: &ClusterState, step: &Step) -> Command {
         refreshed_at_ms: None,
         loaded_version: 0,
         served: None,
+        position: None,
     };
     match step {
         Step::Register { executor: n, incarnation, shared_url } => Command::RegisterExecutor {
