@@ -18,7 +18,6 @@ use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file_set::CreatedFiles;
-use crate::layout;
 use crate::metastore::FileRecord;
 use crate::partition::{Inner, Partition};
 use crate::state::{DataFile, Deletes};

@@ -6,8 +6,7 @@ use ancho_common::{
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
     snapshot::Served,
-    spec::SNAPSHOT_MODE,
-    spec::{acceleration::CHANGES_MODE, settings::IN_MEMORY},
+    spec::{SNAPSHOT_MODE, acceleration::CHANGES_MODE, settings::IN_MEMORY},
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};

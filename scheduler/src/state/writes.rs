@@ -115,6 +115,9 @@ impl ClusterState {
         if let Some(dataset) = refreshed {
             table.dataset = Some(Dataset { loaded_version: table.version, ..dataset });
             self.awaited.remove(&table.name.table);
+        } else if let Some(dataset) = table.dataset.as_mut().filter(|_| overwrite) {
+            // Its rows are not those of any position in a log of changes now.
+            dataset.position = None;
         }
         Ok(Outcome::Committed { parts: committed })
     }

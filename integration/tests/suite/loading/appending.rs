@@ -15,9 +15,8 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         let file = |name: &str, rows: &str| fs::write(dir.path().join(name), format!("k,day,at,v\n{rows}"));
         let row = |k: u32, day: u32, v: u32| format!("{k},2026-01-{day},2026-01-{day}T12:00:00,{v}\n");
         let spec = |dataset: &str, acceleration: &str| {
-            let from = format!("from: 'file://{}/', params: {{file_format: csv}}", dir.path().display());
             let common = "refresh_mode: append, partition_by: ['bucket(4, k)']";
-            SpecText(format!("datasets: [{{{from}, {dataset}, acceleration: {{{common}, {acceleration}}}}}]"))
+            SpecText::of_csv(dir.path(), dataset, &format!("{common}, {acceleration}"))
         };
         let plain = spec("name: plain, time_column: day", "replicas: 2");
         let keyed = spec("name: keyed, time_column: at", "primary_key: k, refresh_append_overlap: 48h");

@@ -1,6 +1,9 @@
 //! Datasets: tables that mirror files, local ones and those of an S3 server.
 mod appending;
+mod following;
+mod in_memory;
 mod local;
+mod logged;
 mod s3;
 
 use std::{fmt::Write as _, path::Path};
@@ -14,6 +17,12 @@ pub struct SpecText(pub String);
 impl SpecText {
     pub fn new() -> Self {
         Self("version: v1\nkind: Cluster\nname: loading\ndatasets:\n".to_owned())
+    }
+
+    /// One dataset of the CSV files in a folder, with more keys for it and for its acceleration.
+    fn of_csv(dir: &Path, dataset: &str, acceleration: &str) -> Self {
+        let from = format!("from: 'file://{}/', params: {{file_format: csv}}", dir.display());
+        Self(format!("datasets: [{{{from}, {dataset}, acceleration: {{{acceleration}}}}}]"))
     }
 
     pub fn dataset(mut self, name: &str, from: &str, params: &[(&str, &str)], partition_by: &[&str]) -> Self {
@@ -43,6 +52,16 @@ pub async fn integer(client: &Client, sql: &str) -> anyhow::Result<i64> {
 async fn apply(client: &Client, spec: &SpecText, action: &str) -> anyhow::Result<()> {
     let changes = client.apply(&spec.0).await.with_context(|| format!("apply\n{}", spec.0))?;
     ensure!(!changes.is_empty() && changes.iter().all(|c| c.action == action), "{action} expected: {changes:?}");
+    Ok(())
+}
+
+/// Applies a spec whose dataset fails, with these words in the reason.
+async fn fails(client: &Client, spec: &SpecText, reason: &str) -> anyhow::Result<()> {
+    let change = client.try_apply(&spec.0).await?.remove(0);
+    ensure!(
+        change.action == "failed" && change.detail.as_ref().is_some_and(|why| why.contains(reason)),
+        "{reason}: {change:?}"
+    );
     Ok(())
 }
 

@@ -129,3 +129,31 @@ fn others_take_over_what_a_snapshot_has_of_an_executor_that_is_gone() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn indexes_come_with_a_snapshot_and_with_a_replica() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let mut cluster = ProcessBuilder::default().executors(2).start().await?;
+        let client = cluster.client(0)?;
+        let options = format!("indexes = 'k', snapshots_location = 'file://{}'", store.path().display());
+        client.update(&format!("CREATE TABLE t (k BIGINT) WITH ({options})")).await?;
+        client.update("INSERT INTO t SELECT value FROM generate_series(1, 5000)").await?;
+        client.update("CREATE SNAPSHOT OF t").await?;
+        // A run that is made anew has a new name.
+        let dirs = [0, 1].map(|executor| cluster.executor_dir(executor).join("partitions"));
+        let runs = |executor: usize| -> anyhow::Result<Vec<String>> {
+            Ok(super::files(&dirs[executor])?.into_keys().filter(|name| name.ends_with(".idx")).collect())
+        };
+        let owner = usize::from(runs(0)?.is_empty());
+        let made = runs(owner)?;
+        wipe(&mut cluster, owner).await?;
+        ensure!(single_integer(&client.query("SELECT count(*) FROM t WHERE k = 77").await?)? == 1);
+        ensure!(made.len() == 1 && runs(owner)? == made);
+        client.update("ALTER TABLE t SET (replicas = 2)").await?;
+        let copied = || async { Ok((runs(1 - owner)? == made).then_some(())) };
+        ancho_integration::wait::wait_until("the replica to have the run", Duration::from_secs(30), copied).await?;
+        cluster.stop().await
+    });
+}
