@@ -1,4 +1,4 @@
-//! Lengths of time as people write them: `250ms`, `5s`, `2m`, `1h`; a bare number is seconds.
+//! Lengths of time as people write them: `250ms`, `5s`, `2m`, `1h`, `7d`; a bare number is seconds.
 use std::time::Duration;
 
 /// Reads a length of time; `None` if the text is not one.
@@ -13,6 +13,7 @@ pub fn parse(text: &str) -> Option<Duration> {
         "" | "s" => Some(Duration::from_secs(number)),
         "m" => number.checked_mul(60).map(Duration::from_secs),
         "h" => number.checked_mul(3600).map(Duration::from_secs),
+        "d" => number.checked_mul(86_400).map(Duration::from_secs),
         _ => None,
     }
 }

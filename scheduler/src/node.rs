@@ -208,6 +208,11 @@ impl Scheduler {
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(duties).await;
         }));
+        let retention = crate::query::retention::run(Arc::clone(&engine), compute.clone());
+        let stopped = stop.clone();
+        tasks.push(tokio::spawn(async move {
+            let _ = stopped.run_until_cancelled(retention).await;
+        }));
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },

@@ -120,6 +120,7 @@ async fn a_file_whose_rows_are_all_deleted_goes() {
     assert_eq!(ids(&partition, Some(4)).await.len(), 2500);
     partition.collect_garbage(later()).await.unwrap();
     assert!(data_files(dir.path()).is_empty());
+    assert_eq!(partition.verify().await.unwrap().vectors, 0);
     drop(partition);
     assert!(ids(&Partition::open(dir.path(), options()).unwrap(), None).await.is_empty());
 }

@@ -135,11 +135,9 @@ impl SnapshotPolicy {
         let compacts = one_of(COMPACTION, &["enabled", "disabled"])? == Some("enabled");
         let retention = match option(RETENTION) {
             None => DEFAULT_RETENTION,
-            Some(text) => {
-                days(text).or_else(|| duration::parse(text)).filter(|time| !time.is_zero()).ok_or_else(|| {
-                    (RETENTION, format!("`{text}` is not a length of time: write for example 28d or 12h"))
-                })?
-            }
+            Some(text) => duration::parse(text).filter(|time| !time.is_zero()).ok_or_else(|| {
+                (RETENTION, format!("`{text}` is not a length of time: write for example 28d or 12h"))
+            })?,
         };
         let min_keep = match option(MIN_KEEP) {
             None => 2,
@@ -225,11 +223,6 @@ fn interval(threshold: Option<&str>) -> Result<Trigger, (&'static str, String)> 
 
 fn per_cent(text: &str) -> Option<u8> {
     text.strip_suffix('%')?.trim().parse().ok().filter(|share| *share <= 100)
-}
-
-fn days(text: &str) -> Option<Duration> {
-    let days: u64 = text.strip_suffix('d')?.trim().parse().ok()?;
-    days.checked_mul(24 * 3600).map(Duration::from_secs)
 }
 
 #[cfg(test)]

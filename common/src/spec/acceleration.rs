@@ -12,6 +12,7 @@ use serde_norway::Value;
 
 use super::{
     fields::{Fields, KeyPath, Problems, kind, scalar},
+    retention::Retention,
     settings, snapshots,
 };
 use crate::{
@@ -38,6 +39,9 @@ pub struct AccelerationSpec {
     /// How often it is looked for a newer snapshot, as `30s`; the default is [`CHECK_INTERVAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh_check_interval: Option<String>,
+    /// For how long rows are kept; for ever without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<Retention>,
     /// Engine parameters as written; their values are checked.
     pub params: BTreeMap<String, String>,
     /// What is to be done about snapshots, as options of the table.
@@ -71,9 +75,6 @@ const NOT_YET: &[&str] = &[
     "refresh_retry_enabled",
     "refresh_retry_max_attempts",
     "refresh_sql",
-    "retention_check_enabled",
-    "retention_check_interval",
-    "retention_period",
     "retention_sql",
     "snapshots_reset_expiry_on_load",
 ];
@@ -101,6 +102,7 @@ impl AccelerationSpec {
             refresh_check_interval: None,
             refresh_append_overlap: None,
             recreate: false,
+            retention: None,
             params: BTreeMap::new(),
             snapshots: BTreeMap::new(),
         }
@@ -151,6 +153,7 @@ impl AccelerationSpec {
                 "changes are applied by key: declare a `primary_key`, and leave conflict detection on",
             );
         }
+        let retention = Retention::read(&mut fields, problems);
         fields.finish(NOT_YET, problems);
         let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
         let refresh_mode = if published {
@@ -169,6 +172,7 @@ impl AccelerationSpec {
             refresh_mode,
             refresh_append_overlap,
             recreate,
+            retention,
             refresh_check_interval,
             params,
             snapshots,

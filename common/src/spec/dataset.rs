@@ -74,8 +74,9 @@ impl DatasetSpec {
     pub fn table_params(&self) -> BTreeMap<String, String> {
         let mut params = self.acceleration.params.clone();
         params.extend(self.acceleration.snapshots.clone());
-        // Without a key it only says where an append begins, which is nothing to the engine.
-        let of_engine = !self.appends() || !self.acceleration.primary_key.is_empty();
+        // Without a key it only says where an append begins or which rows expire, which is nothing to the engine.
+        let of_engine =
+            !(self.appends() || self.acceleration.retention.is_some()) || !self.acceleration.primary_key.is_empty();
         params.extend(
             self.time_column.iter().filter(|_| of_engine).map(|column| (TIME_COLUMN.to_owned(), column.clone())),
         );
@@ -139,6 +140,12 @@ impl DatasetSpec {
             problems.add(
                 &fields.path("time_column"),
                 "missing: `refresh_mode: append` tells new rows by their time; name that column",
+            );
+        }
+        if time_column.is_none() && acceleration.as_ref().is_some_and(|a| a.retention.is_some()) {
+            problems.add(
+                &fields.path("time_column"),
+                "missing: `retention_period` tells old rows by their time; name that column",
             );
         }
         let keeps_columns = match fields.text("on_schema_change", problems) {

@@ -27,10 +27,12 @@
 //! * [`settings`] – the engine's parameters and their values
 //! * `snapshots` – where snapshots of tables go
 //! * [`source`] – where its rows come from, in which format
+//! * [`retention`] – for how long rows are kept
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
 pub mod dataset;
 mod fields;
+pub mod retention;
 pub mod secret;
 pub mod settings;
 mod snapshots;

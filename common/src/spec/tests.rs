@@ -372,6 +372,9 @@ fn modes_refuse_what_they_cannot_keep() {
         ("mode: memory, snapshots: enabled", "snapshots"),
         ("mode: memory, params: {sort_columns: k}", "spills"),
         ("params: {cayenne_memory_limit_mb: 1}", "`mode: memory`"),
+        ("retention_period: 1d", "retention_check_enabled"),
+        ("retention_period: 1d, retention_check_enabled: true", "retention_check_interval"),
+        ("retention_period: 1d, retention_check_enabled: true, retention_check_interval: 1h", "time_column"),
         ("refresh_mode: changes", "`primary_key`"),
         ("refresh_mode: changes, primary_key: k, params: {pk_conflict_detection: none}", "conflict detection"),
     ] {

@@ -16,8 +16,8 @@ use datafusion::{
 use serde_json::{Value, json};
 
 use super::{
-    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, followed, source,
-    write::WriteKind,
+    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, followed, retention,
+    source, write::WriteKind,
 };
 use crate::{
     frontend::caller::Caller,
@@ -116,6 +116,7 @@ impl<'a> Applier<'a> {
         let name = TableName::public(&spec.name);
         let schema = self.columns_of(spec).await?;
         let state = self.engine.node().linearizable().await?;
+        retention::check(spec, &schema)?;
         if spec.appends() {
             appended::check(spec, &schema)?;
         }

@@ -23,6 +23,7 @@
 //! * [`alter`] – `ALTER TABLE`
 //! * [`ddl`] – `CREATE TABLE`, and the names of tables
 //! * [`apply`] – datasets: declared tables that mirror files
+//! * `appended`, `followed` – what is new in a source that grows, and in a log of changes; `retention`: what is too old
 //! * [`mirror`] – datasets that mirror what another cluster publishes
 //! * `datasets` – how they stand, and loads after the first; `pinning`: those that show an older snapshot
 //! * [`source`] – the files of a dataset; [`csv_format`]: how those of text are read
@@ -61,6 +62,7 @@ mod pinning;
 mod positions;
 mod precedence;
 pub mod recent;
+pub(crate) mod retention;
 pub mod retry;
 pub mod rows;
 mod service;

@@ -4,6 +4,7 @@ mod following;
 mod in_memory;
 mod local;
 mod logged;
+mod retention;
 mod s3;
 
 use std::{fmt::Write as _, path::Path};

@@ -1,0 +1,43 @@
+//! Datasets that keep rows for a time.
+use std::time::Duration;
+
+use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait::wait_until};
+use anyhow::ensure;
+
+use super::{SpecText, apply, fails, integer};
+
+#[test]
+fn expired_rows_go_after_a_load_and_at_the_interval() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let rows = "v,day,at\n1,2001-01-01,2001-01-01T00:00:00\n10,2201-01-01,2201-01-01T00:00:00\n100,,\n";
+        std::fs::write(dir.path().join("a.csv"), rows)?;
+        let policy = "retention_period: 2d, retention_check_enabled: true, retention_check_interval: 1s";
+        fails(&client, &SpecText::of_csv(dir.path(), "name: n, time_column: v", policy), "a timestamp or a date")
+            .await?;
+        apply(&client, &SpecText::of_csv(dir.path(), "name: kept", "mode: file"), "created").await?;
+        for column in ["day", "at"] {
+            let sum = format!("SELECT sum(v) FROM by_{column}");
+            let becomes = async |wanted| {
+                let there = || async { Ok((integer(&client, &sum).await? == wanted).then_some(())) };
+                wait_until("old rows to go", Duration::from_secs(30), there).await
+            };
+            apply(
+                &client,
+                &SpecText::of_csv(dir.path(), &format!("name: by_{column}, time_column: {column}"), policy),
+                "created",
+            )
+            .await?;
+            becomes(110).await?;
+            let times = "VALUES (1000, now() - INTERVAL '47 hours'), (10000, now() - INTERVAL '73 hours')";
+            client
+                .update(&format!("INSERT INTO by_{column} SELECT v, t AS a, t AS b FROM ({times}) AS n(v, t)"))
+                .await?;
+            becomes(1110).await?;
+        }
+        ensure!(integer(&client, "SELECT sum(v) FROM kept").await? == 111);
+        cluster.stop().await
+    });
+}
