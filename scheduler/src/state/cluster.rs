@@ -133,11 +133,16 @@ impl Table {
         self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == SNAPSHOT_MODE)
     }
 
+    /// It is a dataset with `mode: memory`.
+    pub fn is_in_memory(&self) -> bool {
+        self.params.contains_key(IN_MEMORY)
+    }
+
     /// Deletion mode `auto` means `key` however small a partition is. The engine, which sees one partition, cannot know.
     pub fn deletes_by_key(&self) -> bool {
         !self.primary_key.is_empty()
             && (!self.partition_spec.expressions.is_empty()
-                || self.params.contains_key(IN_MEMORY)
+                || self.is_in_memory()
                 || self.durability() == Durability::ObjectStore
                 || self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == CHANGES_MODE))
     }

@@ -51,13 +51,16 @@ impl Dataset {
 }
 
 impl Table {
-    /// Whether it is loaded from its source again, unasked, when a partition is lost. Never if that would undo a write.
+    /// Whether it is loaded from its source again, unasked, when a partition is lost. Never if that would undo a write,
+    /// unless it lives in memory, where none is promised to last.
     #[must_use]
     pub fn is_reloadable(&self) -> bool {
         let as_loaded = |dataset: &Dataset| dataset.refresh_mode == "full" && dataset.loaded_version == self.version;
         let may = || self.snapshot_policy().is_ok_and(|policy| policy.on_failure != OnFailure::Retry);
         self.load.is_none()
-            && (self.is_published_elsewhere() || (self.dataset.as_ref().is_some_and(as_loaded) && may()))
+            && (self.is_published_elsewhere()
+                || self.is_in_memory()
+                || (self.dataset.as_ref().is_some_and(as_loaded) && may()))
     }
 }
 

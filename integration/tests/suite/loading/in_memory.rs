@@ -11,7 +11,7 @@ use super::{SpecText, apply, integer};
 fn rows_are_changed_and_moved_without_a_file_and_loaded_again_after_a_restart() {
     run(async {
         let _turn = turns::shared().await?;
-        let cluster = ProcessBuilder::default().executors(2).start().await?;
+        let mut cluster = ProcessBuilder::default().executors(2).start().await?;
         let (client, dir) = (cluster.client(0)?, tempfile::tempdir()?);
         fs::write(dir.path().join("a.csv"), "_position,_op,k,v\n1,c,1,1.0\n2,c,2,10.0\n3,c,3,100.0\n")?;
         let datasets = [
@@ -53,6 +53,14 @@ fn rows_are_changed_and_moved_without_a_file_and_loaded_again_after_a_restart() 
                     "{folder}"
                 );
             }
+        }
+
+        for executor in 0..2 {
+            cluster.kill_executor(executor)?;
+            cluster.start_executor(executor)?;
+        }
+        for table in ["d", "appended", "whole"] {
+            ensure!(sum(table).await? == 111, "{table} shows its source again");
         }
         cluster.stop().await
     });

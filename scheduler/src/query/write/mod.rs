@@ -312,6 +312,7 @@ impl Writer {
         }
         staged.touch(sent.values().map(|s| s.route.url.clone()));
         if let WriteKind::Reload(_, lost) = commit.kind
+            && !lost.is_in_memory()
             && !lost.snapshot_policy()?.allows(lost.rows(), rows)
         {
             return Err(Error::invalid(format!(
