@@ -65,7 +65,8 @@ impl PartitionHost {
                 self.copies.taken(slot.id);
                 return Ok(());
             }
-            return match &assignment.source {
+            // In memory, the copy that it was handed over with has gone with a restart, and so may the former owner's: it is lost.
+            return match assignment.source.as_ref().filter(|_| assignment.tuning.memory_bound.is_none()) {
                 Some(source) => Err(Error::unavailable(format!(
                     "{}: it is still being copied from executor {}; try again",
                     assignment.place(),

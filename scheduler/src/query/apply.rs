@@ -358,8 +358,8 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
         return Ok(Change::Blocked);
     }
     let alike = is_made_for(table, spec, schema);
-    if alike && followed::applied(table, spec).is_some() {
-        return Ok(Change::Followed);
+    if alike && spec.follows_changes() {
+        return Ok(if followed::applied(table, spec).is_some() { Change::Followed } else { Change::Refreshed });
     }
     if spec.appends() {
         // It may hold rows that its source has no more.

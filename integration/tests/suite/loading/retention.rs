@@ -31,10 +31,13 @@ fn expired_rows_go_after_a_load_and_at_the_interval() {
             )
             .await?;
             becomes(110).await?;
-            let times = "VALUES (1000, now() - INTERVAL '47 hours'), (10000, now() - INTERVAL '73 hours')";
-            client
-                .update(&format!("INSERT INTO by_{column} SELECT v, t AS a, t AS b FROM ({times}) AS n(v, t)"))
-                .await?;
+            for (v, hours) in [(1000, 47), (10_000, 73)] {
+                client
+                    .update(&format!(
+                        "INSERT INTO by_{column} (v, {column}) SELECT {v}, now() - INTERVAL '{hours} hours'"
+                    ))
+                    .await?;
+            }
             becomes(1110).await?;
         }
         ensure!(integer(&client, "SELECT sum(v) FROM kept").await? == 111);
