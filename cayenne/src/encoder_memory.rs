@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 
 use crate::error::{Error, Place, Result};
+use crate::scan::memory::{SPLIT_ROWS, limit, row_bytes};
 
 /// What a file needs for each column to be begun: the block that is filled.
 const BYTES_PER_COLUMN: usize = 1 << 20;
@@ -23,6 +24,21 @@ pub(crate) fn reserve(pool: &Arc<dyn MemoryPool>, place: &Arc<Place>, schema: &S
         Ok(()) => Ok(reservation),
         Err(source) => Err(Error::OutOfMemory { place: Arc::clone(place), bytes, source: Box::new(source) }),
     }
+}
+
+/// As [`reserve`], at once for all that rewriting so many rows holds: one split of the old files, and the new file. Ending that early
+/// would undo the work, so a small pool gives a quarter of itself, and keeps the rest for sorting.
+pub(crate) fn reserve_rewriting(
+    pool: &Arc<dyn MemoryPool>,
+    place: &Arc<Place>,
+    schema: &Schema,
+    rows: u64,
+) -> Result<MemoryReservation> {
+    let reservation = reserve(pool, place, schema)?;
+    let row = row_bytes(schema, None);
+    let held = (rows as usize).saturating_mul(row).min(columns(schema) * MOST_BYTES_PER_COLUMN + row * SPLIT_ROWS);
+    reservation.resize(held.min(limit(pool.as_ref()) / 4).max(reservation.size()));
+    Ok(reservation)
 }
 
 /// Lets the reservation of a file follow the bytes that it has taken in. Answers whether there is room; if not, the file is to end.

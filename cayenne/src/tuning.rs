@@ -23,7 +23,7 @@ pub struct Tuning {
     pub row_order: RowOrder,
     /// As [`PartitionOptions::indexes`].
     pub indexes: Vec<Vec<String>>,
-    /// Splits of a file that a scan decodes at once for each thread; `None` for up to four, as memory allows.
+    /// Splits of a file that a scan decodes at once; `None` for up to four for each core, as memory allows.
     pub scan_concurrency: Option<std::num::NonZeroUsize>,
     /// Settings of SQLite. Changing them waits for a commit that is under way.
     pub metastore: MetastoreTuning,

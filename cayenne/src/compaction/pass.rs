@@ -1,6 +1,7 @@
 //! One rewriting of files: read without the deleted rows, put in order, written in full, swapped in.
 
 use std::collections::HashSet;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use datafusion::error::DataFusionError;
@@ -159,7 +160,12 @@ impl Partition {
         let options = self.inner.tuning();
         let writing = WriteOptions { compression: options.compaction.compression, ..WriteOptions::default() };
         // Before sorting takes what is left. The pool of writers is not for this.
-        let _encoder = encoder_memory::reserve(resources.memory_pool(), &self.inner.place, &schema.logical)?;
+        let _memory = encoder_memory::reserve_rewriting(
+            resources.memory_pool(),
+            &self.inner.place,
+            &schema.logical,
+            stored.rows,
+        )?;
         let mut replacement = self.replace_files(pin, &ids, writing)?;
         replacement.for_compaction();
 
@@ -167,7 +173,12 @@ impl Partition {
         let read = |files: HashSet<Uuid>, in_order| {
             scan(
                 std::slice::from_ref(pin),
-                &ScanRequest { files: Some(Arc::new(files)), in_order, ..ScanRequest::default() },
+                &ScanRequest {
+                    files: Some(Arc::new(files)),
+                    in_order,
+                    splits: NonZeroUsize::new(1),
+                    ..ScanRequest::default()
+                },
             )
         };
         let plans = if let Some(ordering) = options.row_order.ordering(&schema.logical, &stored)? {

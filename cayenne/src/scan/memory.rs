@@ -1,7 +1,8 @@
 //! What a scan has decoded and not handed on yet, told to a pool.
 //!
 //! The file format decodes splits of a file ahead of the reader, so many for each core, and shows them only when they are taken.
-//! So each is charged as much as the largest that was seen, for as long as the file is read.
+//! So each is charged as much as the largest that was seen, for as long as the file is read. Where even one for each core is too
+//! much, the file is read in pieces, one after the other.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::{FileOpenFuture, FileOpener};
 use datafusion::error::Result as DFResult;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation};
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::ScanRequest;
 use super::reader::PinnedFile;
@@ -22,7 +23,7 @@ use crate::session::cores;
 /// Splits for each core where memory is plenty.
 const MOST_SPLITS: usize = 4;
 /// Rows of a split at most.
-const SPLIT_ROWS: usize = 100_000;
+pub(crate) const SPLIT_ROWS: usize = 100_000;
 /// A guess at a value whose type does not tell its size.
 const VALUE_BYTES: usize = 32;
 /// Scans may overdraw a pool by this part of it. An operator that can spill takes all that is free and gives it back only when it gets
@@ -32,58 +33,80 @@ const OVERDRAFT_SHARE: usize = 4;
 /// How far a scan reads ahead, and at whose cost.
 #[derive(Clone)]
 pub(crate) struct ReadAhead {
-    /// Splits of a file that are decoded at once, for each core.
-    pub(crate) splits: usize,
+    /// Splits of a file that are decoded at once.
+    splits: usize,
     pool: Option<Arc<dyn MemoryPool>>,
 }
 
 impl ReadAhead {
-    /// As many splits as `wanted`, or as fit into half of what is free now.
-    pub(crate) fn new(wanted: Option<NonZeroUsize>, request: &ScanRequest, schema: &Schema) -> Self {
+    /// As many splits as the request or else the table wants, or as fit into half of what is free now.
+    pub(crate) fn new(of_table: Option<NonZeroUsize>, request: &ScanRequest, schema: &Schema) -> Self {
         let pool = request.memory_pool.clone();
-        let read = schema
-            .fields()
-            .iter()
-            .enumerate()
-            .filter(|(at, _)| request.projection.as_ref().is_none_or(|columns| columns.contains(at)));
-        let row: usize = read.map(|(_, field)| field.data_type().primitive_width().unwrap_or(VALUE_BYTES)).sum();
         let free = pool.as_deref().map_or(usize::MAX, |pool| limit(pool).saturating_sub(pool.reserved()));
-        let fitting = free / 2 / (row * SPLIT_ROWS * cores() * request.streams).max(1);
-        Self { splits: wanted.map_or(fitting.clamp(1, MOST_SPLITS), NonZeroUsize::get), pool }
-    }
-
-    /// The same files, charged while they are read.
-    pub(crate) fn charging(&self, files: Arc<dyn FileOpener>) -> Arc<dyn FileOpener> {
-        match &self.pool {
-            Some(pool) => Arc::new(Charging { files, pool: Arc::clone(pool), splits: (self.splits * cores()) as u64 }),
-            None => files,
+        let fitting =
+            free / 2 / (row_bytes(schema, request.projection.as_deref()) * SPLIT_ROWS * request.streams).max(1);
+        Self {
+            splits: request.splits.or(of_table).map_or(fitting.clamp(1, MOST_SPLITS * cores()), NonZeroUsize::get),
+            pool,
         }
     }
-}
 
-struct Charging {
-    files: Arc<dyn FileOpener>,
-    pool: Arc<dyn MemoryPool>,
-    splits: u64,
-}
+    /// In the terms of the file format.
+    pub(crate) fn per_core(&self) -> usize {
+        (self.splits / cores()).max(1)
+    }
 
-impl FileOpener for Charging {
-    fn open(&self, file: PartitionedFile) -> DFResult<FileOpenFuture> {
+    /// The same files, read no further ahead than this and charged meanwhile.
+    pub(crate) fn around(&self, files: Arc<dyn FileOpener>) -> Arc<dyn FileOpener> {
+        Arc::new(Bounded { files, ahead: self.clone() })
+    }
+
+    /// What is to be read of a file, in the pieces that are read one by one; and about how many rows each has.
+    fn pieces(&self, file: PartitionedFile) -> (Vec<PartitionedFile>, usize) {
         let rows = file
             .extension::<PinnedFile>()
-            .map_or(u64::MAX, |file| file.selected_rows().unwrap_or(file.entry.file.summary.rows));
-        let (opening, pool, splits) = (self.files.open(file)?, Arc::clone(&self.pool), self.splits);
-        Ok(async move {
-            let memory = MemoryConsumer::new("cayenne scan").register(&pool);
-            let charged = opening.await?.map(move |batch| {
-                let batch = batch?;
-                let ahead = splits.min(rows.div_ceil(batch.num_rows().max(1) as u64));
-                charge(pool.as_ref(), &memory, usize::try_from(slice_bytes(&batch) * ahead).unwrap_or(usize::MAX))?;
-                Ok(batch)
-            });
-            Ok(charged.boxed())
+            .map_or(0, |file| file.selected_rows().unwrap_or(file.entry.file.summary.rows));
+        // The file format spreads rows evenly over the bytes of their file.
+        let (start, end) = file.range();
+        let rows = (u128::from(rows) * u128::from(end - start)).div_ceil(file.object_meta.size.max(1).into()) as usize;
+        let count = if self.splits < cores() { rows.div_ceil(self.splits * SPLIT_ROWS) } else { 1 };
+        if count <= 1 {
+            return (vec![file], rows);
         }
-        .boxed())
+        let step = (end - start).div_ceil(count as u64);
+        let piece = |from: u64| file.clone().with_range(from.cast_signed(), end.min(from + step).cast_signed());
+        ((start..end).step_by(step as usize).map(piece).collect(), rows.div_ceil(count))
+    }
+}
+
+/// About the bytes of a decoded row of these columns.
+pub(crate) fn row_bytes(schema: &Schema, projection: Option<&[usize]>) -> usize {
+    let read =
+        schema.fields().iter().enumerate().filter(|(at, _)| projection.is_none_or(|columns| columns.contains(at)));
+    read.map(|(_, field)| field.data_type().primitive_width().unwrap_or(VALUE_BYTES)).sum()
+}
+
+struct Bounded {
+    files: Arc<dyn FileOpener>,
+    ahead: ReadAhead,
+}
+
+impl FileOpener for Bounded {
+    fn open(&self, file: PartitionedFile) -> DFResult<FileOpenFuture> {
+        let ((pieces, rows), files) = (self.ahead.pieces(file), Arc::clone(&self.files));
+        let batches =
+            stream::iter(pieces).map(move |piece| files.open(piece)).and_then(|opening| opening).try_flatten();
+        let splits = self.ahead.per_core() * cores();
+        let account = self.ahead.pool.clone().map(|pool| (MemoryConsumer::new("cayenne scan").register(&pool), pool));
+        let charged = batches.map(move |batch| {
+            let batch = batch?;
+            if let Some((memory, pool)) = &account {
+                let ahead = rows.div_ceil(batch.num_rows().max(1)).clamp(1, splits);
+                charge(pool.as_ref(), memory, slice_bytes(&batch) as usize * ahead)?;
+            }
+            Ok(batch)
+        });
+        Ok(std::future::ready(Ok(charged.boxed())).boxed())
     }
 }
 
@@ -99,7 +122,8 @@ fn charge(pool: &dyn MemoryPool, memory: &MemoryReservation, bytes: usize) -> DF
     Ok(())
 }
 
-fn limit(pool: &dyn MemoryPool) -> usize {
+/// All that a pool has.
+pub(crate) fn limit(pool: &dyn MemoryPool) -> usize {
     match pool.memory_limit() {
         MemoryLimit::Finite(limit) => limit,
         MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,

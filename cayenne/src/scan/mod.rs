@@ -15,7 +15,7 @@
 mod cached;
 pub(crate) mod convert;
 pub(crate) mod evolve;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod mixed;
 pub(crate) mod prune;
 pub(crate) mod reader;
@@ -25,6 +25,7 @@ pub(crate) mod split;
 mod zones;
 
 use std::collections::HashSet;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, SchemaRef};
@@ -89,6 +90,8 @@ pub struct ScanRequest {
     pub count_zones: bool,
     /// What decoded rows are charged to until they are handed on; `None` for nothing. Without room the scan fails.
     pub memory_pool: Option<Arc<dyn MemoryPool>>,
+    /// Splits of a file that are decoded at once; `None` for what the partition is tuned to.
+    pub splits: Option<NonZeroUsize>,
 }
 
 impl Default for ScanRequest {
@@ -103,6 +106,7 @@ impl Default for ScanRequest {
             files: None,
             count_zones: false,
             memory_pool: None,
+            splits: None,
         }
     }
 }
@@ -173,7 +177,7 @@ fn scan_narrowed(
     let reads = MetricBuilder::new(vortex.metrics()).global_counter("reads");
     let vortex = vortex.with_vortex_reader_factory(Arc::new(LocalReaderFactory { bytes_read, reads }));
     let ahead = ReadAhead::new(pin.inner().tuning().scan_concurrency, request, &table.logical);
-    let vortex: Arc<dyn FileSource> = Arc::new(vortex.with_scan_concurrency(ahead.splits));
+    let vortex: Arc<dyn FileSource> = Arc::new(vortex.with_scan_concurrency(ahead.per_core()));
     let vortex = if request.in_order { in_order(&vortex)? } else { vortex };
     let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning, ahead));
     let (source, residual) = push_predicates(source, &predicates, table)?;

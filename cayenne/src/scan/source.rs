@@ -195,7 +195,7 @@ impl FileSource for CayenneSource {
         stream: usize,
     ) -> DFResult<Arc<dyn FileOpener>> {
         let vortex = self.vortex.create_file_opener(object_store, config, stream)?;
-        let mut vortex = self.ahead.charging(Arc::new(DamageFinder(vortex)));
+        let mut vortex = self.ahead.around(Arc::new(DamageFinder(vortex)));
         if self.pruning.count_zones {
             vortex = Arc::new(ZoneCounter::new(vortex, self, stream));
         }

@@ -46,3 +46,17 @@ async fn decoded_rows_are_charged_while_a_file_is_read() {
     let error = read(10_000).0.try_next().await.unwrap_err();
     assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
 }
+
+#[tokio::test]
+async fn a_file_that_is_read_in_pieces_gives_each_row_once_and_in_its_order() {
+    let dir = TempDir::new().unwrap();
+    let partition = create(dir.path(), Arc::new(numbers_schema().project(&[0]).unwrap()));
+    put(&partition, WriteMode::Append, &[numbers(0, 450_000).project(&[0]).unwrap()]).await;
+    delete(&partition, |id| id % 1000 == 0).await;
+    for streams in [1, 2] {
+        let request = ScanRequest { splits: 1.try_into().ok(), in_order: true, streams, ..ScanRequest::default() };
+        let plan = scan(&[partition.pin(None).unwrap()], &request).unwrap();
+        let batches = datafusion::physical_plan::collect_partitioned(plan, Arc::default()).await.unwrap().concat();
+        assert!(first_column(&batches).into_iter().eq((0..450_000).filter(|id| id % 1000 != 0)), "{streams}");
+    }
+}
