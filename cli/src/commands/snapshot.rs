@@ -93,7 +93,7 @@ struct Snapshot {
     location: Option<String>,
     #[serde(default)]
     current: bool,
-    /// Of a table of this name that was dropped.
+    /// Of another table of this name.
     #[serde(default)]
     former: bool,
 }
@@ -191,7 +191,7 @@ fn print(name: &str, listed: &Listed, out: &mut dyn Write) -> anyhow::Result<()>
     let newest = listed.snapshots.iter().rfind(|s| !s.former);
     let place = newest.and_then(|s| s.location.as_ref()).map_or(String::new(), |place| format!("; in {place}"));
     match newest.map(|s| listed.version.saturating_sub(s.version)) {
-        None => writeln!(out, "all are of a table {name} that was dropped")?,
+        None => writeln!(out, "all are of a table {name} that was dropped, made anew, or another cluster's")?,
         Some(0) => writeln!(out, "the newest holds what table {name} holds now{place}")?,
         Some(missing) => writeln!(out, "{missing} commits of table {name} are newer{place}")?,
     }

@@ -5,7 +5,6 @@ use ancho_common::error::{Error, Result};
 use cayenne::{Partition, PartitionIdentity};
 use futures::{StreamExt, stream};
 use tracing::{info, warn};
-use uuid::Uuid;
 
 use super::{
     Assignment, Assignments, Duty, PartitionHost, Wanted,
@@ -174,7 +173,7 @@ impl PartitionHost {
         let options =
             cayenne::PartitionOptions { in_memory: assignment.tuning.memory_bound, ..self.options.partitions.clone() };
         let (dir, schema, settings) = (slot.dir.clone(), Arc::clone(&assignment.schema), assignment.settings.clone());
-        let aside = self.aside.join(format!("{}-{}", slot.id, Uuid::new_v4()));
+        let aside = self.aside_of(slot);
         let created = tokio::task::spawn_blocking(move || {
             // What a crash left of a creation, or an empty partition that is damaged: kept for a look, not reused.
             if dir.exists() {

@@ -50,8 +50,17 @@ impl PartitionHost {
         tracing::warn!(%reason, "a partition is restored from the object store");
         if let Store::Open(partition) = slot.store() {
             self.leave_alone(&partition).await;
+            let (dir, aside) = (slot.dir.clone(), self.aside_of(slot));
+            let closed = tokio::task::spawn_blocking(move || {
+                let damaged = partition.damage().is_some();
+                partition.close();
+                // Opened again before the restore begins, it would have forgotten a damaged file of the right length.
+                if damaged && let Err(error) = cayenne::set_metastore_aside(&dir, &aside) {
+                    tracing::error!(%error, "a damaged partition could not be set aside");
+                }
+            });
             // If it stays open, the restore says so.
-            let _ = tokio::task::spawn_blocking(move || partition.close()).await;
+            let _ = closed.await;
         }
         slot.set_store(Store::Missing);
         self.bring_back(slot, assignment)
@@ -83,7 +92,7 @@ impl PartitionHost {
             place: place.clone(),
             snapshot: snapshot.clone(),
             dir: slot.dir.clone(),
-            aside: self.aside.join(format!("{}-{}", slot.id, uuid::Uuid::new_v4())),
+            aside: self.aside_of(slot),
             options: self.options.partitions.clone(),
         };
         let (host, hindered) = (Arc::downgrade(self), Arc::clone(slot));
@@ -111,6 +120,11 @@ impl PartitionHost {
         let hindrance = restore.hindrance();
         running.insert(slot.id, restore);
         hindrance
+    }
+
+    /// A new place for what is in the way of a partition.
+    pub(super) fn aside_of(&self, slot: &Slot) -> std::path::PathBuf {
+        self.aside.join(format!("{}-{}", slot.id, uuid::Uuid::new_v4()))
     }
 
     /// Nobody wants the partition here any more.

@@ -110,7 +110,8 @@ impl<'a> Applier<'a> {
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }
-        if let Some(done) = Box::pin(self.bootstrap(spec)).await? {
+        // One that appends goes on to what its source has beyond the snapshot.
+        if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends()) {
             return Ok(done);
         }
         let name = TableName::public(&spec.name);
@@ -174,13 +175,15 @@ impl<'a> Applier<'a> {
         if table.snapshot_policy()?.automatic.is_none() {
             return Ok(());
         }
+        let why = "it may have rows that its source has not, and is replaced without a last snapshot by \
+                   `mode: file_create` only";
         match Box::pin(self.engine.publisher().snapshot(&table.name)).await {
-Err(error) if table.is_reloadable() || spec.acceleration.recreate => {
-tracing::warn!(dataset = spec.name, %error, "a dataset is replaced without a last snapshot");
-Ok(())
-}
-made => made.map(drop).map_err(|e| e.context("it may have rows that its source has not, and is replaced without a last snapshot by `mode: file_create` only")),
-}
+            Err(error) if table.is_reloadable() || spec.acceleration.recreate => {
+                tracing::warn!(dataset = spec.name, %error, "a dataset is replaced without a last snapshot");
+                Ok(())
+            }
+            made => made.map(drop).map_err(|e| e.context(why)),
+        }
     }
 
     /// Makes a dataset anew that has lost a partition. All of it: the source may have changed, and a table shows one state of it.
@@ -363,9 +366,12 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
     }
     if spec.appends() {
         // It may hold rows that its source has no more.
-        return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(format!(
-"dataset {} appends, and its columns, key, partitions or fixed parameters changed; put them back, or apply it once \
-             with `mode: file_create`, which loses rows that the source does not have any more", spec.name)));
+        let refusal = format!(
+            "dataset {} appends, and its columns, key, partitions or fixed parameters changed; put them back, or \
+             apply it once with `mode: file_create`, which loses rows that the source does not have any more",
+            spec.name
+        );
+        return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(refusal));
     }
     Ok(match (dataset.definition == spec.definition(), alike) {
         // A source whose columns changed is loaded anew even if its declaration did not change.

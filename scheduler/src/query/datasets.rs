@@ -30,10 +30,13 @@ struct Refresh {
 /// Every table, and every dataset that is none yet: whether it is `ready` for queries, and what is wrong with it.
 pub(super) fn list(state: &ClusterState) -> Value {
     let waiting = state.awaited.keys().map(TableName::public).filter_map(|name| {
-let dataset = state.awaited(&name)?;
-let why = state.troubles.get(&name.table).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
-Some(json!({ "name": name.table, "from": dataset.from, "ready": false, "status": "Error", "error_message": format!("Not served: {why}") }))
-});
+        let dataset = state.awaited(&name)?;
+        let why = state.troubles.get(&name.table).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
+        Some(json!({
+            "name": name.table, "from": dataset.from, "ready": false, "status": "Error",
+            "error_message": format!("Not served: {why}"),
+        }))
+    });
     state.listed().map(|table| standing(state, table)).chain(waiting).collect()
 }
 

@@ -115,7 +115,8 @@ impl Applier<'_> {
     /// are to come from its source. What this cluster has published itself is of a table that somebody has dropped, and stays away.
     pub(super) async fn bootstrap(&self, spec: &DatasetSpec) -> Result<Option<Value>> {
         let policy = policy_of(spec)?;
-        if !policy.bootstraps || spec.acceleration.recreate || spec.acceleration.refresh_mode != "full" {
+        // A snapshot does not say how far a log of changes was followed.
+        if !policy.bootstraps || spec.acceleration.recreate || spec.follows_changes() {
             return Ok(None);
         }
         let state = self.engine().node().linearizable().await?;
@@ -214,9 +215,9 @@ impl Applier<'_> {
     }
 }
 
-/// The snapshot that the table is to show; none while nothing is published.
+/// The snapshot that the table is to show; none while nothing is published, or the head is older than what is served.
 fn wanted<'a>(name: &TableName, head: &'a Head, served: Option<&Served>) -> Option<&'a HeadEntry> {
-    let own = || served.and_then(|served| head.entry(served.id)).or_else(|| head.entry(head.current?));
+    let own = || served.and_then(|served| head.entry(served.id));
     match reader::choose(head, served) {
         Choice::Wait => None,
         Choice::Take(entry) => Some(entry),

@@ -107,14 +107,16 @@ fn listed(state: &ClusterState, table: &Table, head: Option<&Head>, entry: &Head
     let published = state.snapshots.published.get(&table.id);
     let known = published.into_iter().flatten().find(|snapshot| snapshot.id == entry.id);
     let is = |chosen: Option<Uuid>| chosen == Some(entry.id);
+    // Ids and versions of another cluster's tables say nothing of this one.
+    let foreign = head.is_some_and(|head| head.cluster_id != state.cluster_id) && !table.is_published_elsewhere();
     json!({
         "snapshot_id": entry.id, "version": entry.table_version, "rows": entry.rows, "bytes": entry.bytes,
         "uploaded_bytes": known.map(|known| known.uploaded_bytes), "epoch": entry.epoch,
         "published_ms": entry.published_ms,
         "location": known.map(|known| format!("{}/{}", known.location, known.folder)),
         "current": is(head.and_then(|head| head.current)), "pinned": is(head.and_then(|head| head.pinned)),
-        // Of a table of this name that was dropped.
-        "former": entry.table_id != table.id.0,
+        // Of another table of this name.
+        "former": foreign || entry.table_id != table.id.0,
     })
 }
 

@@ -87,8 +87,9 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
         .map_or_else(|_| partition.key.display(), |partitioner| partitioner.describe(&partition.key));
     let place = format!("table {}: partition {} ({described})", table.name, partition.id);
     let (damaged, why) = hindrance(state, partition);
-    if damaged && table.is_reloadable() {
-        return match state.troubles.get(&table.name.to_string()) {
+    let trouble = state.troubles.get(&table.name.to_string());
+    if (damaged || trouble.is_some()) && table.is_reloadable() {
+        return match trouble {
             None => Error::unavailable(format!("{place} is being loaded from its source again: {why}; try again")),
             Some(trouble) => Error::unavailable(format!("{place} waits for its source ({trouble}): {why}; try again")),
         };

@@ -238,3 +238,29 @@ fn a_promise_of_durability_that_failed_is_kept_when_its_request_comes_again() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn a_local_file_that_is_found_damaged_is_fetched_again() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let cluster = ProcessBuilder::default().executors(1).partition_wait(PATIENCE).start().await?;
+        let client = cluster.client(0)?;
+        let place = format!("snapshots_location = 'file://{}'", store.path().display());
+        fill(&client, "t", 20_000, &format!(" WITH ({place}, durability = 'object_store')")).await?;
+        let expected = contents(&client, "t").await?;
+        for (restores, how) in [(4.0, Damage::Flipped), (8.0, Damage::Cut), (12.0, Damage::Removed)] {
+            damage(&cluster.executor_dir(0).join("partitions"), ".vortex", how)?;
+            client.action("ancho.verify", "{}").await?;
+            wait_until("all four partitions are restored", PATIENCE, || async {
+                let counted = cluster.metric("ancho_executor_restores_total{outcome=\"newest\"}").await?;
+                Ok((counted >= restores).then_some(()))
+            })
+            .await?;
+            ensure!(contents(&client, "t").await? == expected, "{how:?}");
+            let report = client.action("ancho.verify", "{}").await?;
+            ensure!(!String::from_utf8_lossy(&report).contains(".vortex"), "{how:?}: {report:?}");
+        }
+        cluster.stop().await
+    });
+}

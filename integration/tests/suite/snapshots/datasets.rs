@@ -172,3 +172,39 @@ fn n19_pins_and_rebuilds_decide_what_a_dataset_shows_here_and_in_new_clusters() 
         other.stop().await.and(cluster.stop().await)
     });
 }
+
+#[test]
+fn a_dataset_that_appends_begins_with_its_snapshot_and_an_old_head_takes_no_reader_back() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let folder = tempfile::tempdir()?;
+        let (dir, head) = (folder.path(), folder.path().join("t/v1/dataset=t/metadata.json"));
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let other = ClusterBuilder::default().executors(1).start().await?;
+        let (client, reader) = (cluster.client()?, other.client()?);
+        let appending = spec(dir, "t", "snapshots: bootstrap_only, refresh_mode: append")
+            .replace("name: t,", "name: t, time_column: k,");
+        let mut heads = Vec::new();
+        for count in [50, 100] {
+            source(dir, "t", count)?;
+            client.apply(&appending).await?;
+            client.update("CREATE SNAPSHOT OF t").await?;
+            heads.push(fs::read(&head)?);
+        }
+
+        // The source has forgotten what the snapshot holds.
+        fs::write(dir.join("t.csv"), "k\n99\n100\n101\n")?;
+        reader.apply(&appending).await?;
+        ensure!(number(&reader, "SELECT count(*) FROM t").await? == 102);
+        let listed: Value = serde_json::from_slice(&reader.action("ancho.snapshots", r#"{"table": "t"}"#).await?)?;
+        ensure!(listed["snapshots"][1]["former"] == true, "{listed}");
+        reader.update("DROP TABLE t").await?;
+
+        let follower = spec(dir, "t", "refresh_mode: snapshot, snapshots: bootstrap_only");
+        reader.apply(&follower).await?;
+        fs::write(&head, &heads[0])?;
+        let refused = reader.try_apply(&follower).await?;
+        ensure!(refused[0].action == "failed" && rows(&reader, "t").await? == 100, "{refused:?}");
+        other.stop().await.and(cluster.stop().await)
+    });
+}
