@@ -3,7 +3,7 @@
 #   make demo     build, then show a cluster that answers the 22 queries of TPC-H   (DEMO_ARGS="--executors 4")
 #   make test     all tests
 #   make nightly  random histories of the storage engine, 2,000 and more of each kind   (RUNS=2000),
-#                 and all of the SQL corpus on all topologies
+#                 as many seeds of the simulation, more faults, and all of the SQL corpus on all topologies
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: 40 minutes on 2 cores, cold)
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make check    what a change must pass: format, lints
@@ -60,6 +60,8 @@ nightly: build
 	  cargo test --locked -p cayenne --test engine --profile $(PROFILE) -- --nocapture \
 	  model:: keyed_model:: columns:: transactions::random_histories lookup_index::random_histories types::
 	ANCHO_GATE=full cargo test --locked -p ancho-integration --test suite --profile $(PROFILE) -- --nocapture differential::
+	ANCHO_SIM_RUNS=$(RUNS) cargo test --locked --workspace --test seeds --profile $(PROFILE) -- --nocapture
+	ANCHO_FAULT_ROUNDS=5 cargo test --locked --workspace --test suite --profile $(PROFILE) -- --nocapture faults::series::
 
 release: setup
 	@echo "An optimised build: about 40 minutes on 2 cores when nothing is built yet."
