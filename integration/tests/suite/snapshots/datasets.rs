@@ -182,7 +182,7 @@ fn a_dataset_that_appends_begins_with_its_snapshot_and_an_old_head_takes_no_read
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let other = ClusterBuilder::default().executors(1).start().await?;
         let (client, reader) = (cluster.client()?, other.client()?);
-        let appending = spec(dir, "t", "snapshots: bootstrap_only, refresh_mode: append")
+        let appending = spec(dir, "t", "snapshots: enabled, snapshots_trigger: time_interval, refresh_mode: append")
             .replace("name: t,", "name: t, time_column: k,");
         let mut heads = Vec::new();
         for count in [50, 100] {
