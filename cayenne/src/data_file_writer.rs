@@ -23,6 +23,7 @@ use vortex::expr::stats::Stat;
 use vortex::file::{OpenOptionsSessionExt, VortexFile, WriteOptionsSessionExt};
 use vortex::layout::layouts::struct_::StructLayoutEncoding;
 
+use crate::checked_file::{BlockSums, block_sums};
 use crate::encoder_memory;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
@@ -34,7 +35,7 @@ use crate::partition::Inner;
 use crate::resident::ResidentWriter;
 use crate::schema::TableSchema;
 use crate::session::{BeginColumn, bounded_write_session, read_session, write_session, write_strategy};
-use crate::sink::{FileDigest, HashingSink, Medium, hash_file};
+use crate::sink::{FileDigest, HashingSink, Medium};
 use crate::stats::SummaryBuilder;
 
 /// A file is closed when it has taken in this many times the target size uncompressed, whatever it
@@ -211,6 +212,7 @@ impl DataFileWriter {
             schema_id: self.schema.id,
             path: self.name.clone(),
             sha256: digest.sha256,
+            sums: None,
             storage: self.resident.as_ref().map_or(Storage::File, |file| Storage::Memory(file.finish())),
             summary: summary.finish(digest.bytes),
             added: None,
@@ -221,29 +223,28 @@ impl DataFileWriter {
             runs,
         };
         self.inner.step(Step::VerifyFile)?;
-        self.verify(&record).await?;
-        Ok(record)
+        Ok(FileRecord { sums: self.verify(&record).await?, ..record })
     }
 
     /// Reads the file back: its hash, its footer, the row count of each column and the statistics that Vortex kept.
-    async fn verify(&self, record: &FileRecord) -> Result<()> {
+    async fn verify(&self, record: &FileRecord) -> Result<Option<BlockSums>> {
         if let Storage::Memory(resident) = &record.storage {
             let file = read_session().open_options().open_buffer(ByteBuffer::from(resident.bytes.clone()));
             let file = file.map_err(|source| vortex_error(&self.inner, "read back", &self.name, source))?;
-            return check_content(&file, record).map_err(|detail| self.damaged(detail));
+            return check_content(&file, record).map(|()| None).map_err(|detail| self.damaged(detail));
         }
-        let path = self.path.clone();
-        let digest = tokio::task::spawn_blocking(move || hash_file(&path))
+        let (path, bytes, sha256) = (self.path.clone(), record.summary.bytes, record.sha256);
+        let sums = tokio::task::spawn_blocking(move || block_sums(&File::open(path)?, bytes, &sha256))
             .await
             .map_err(|error| self.inner.died("reading a data file back", error))?
             .map_err(|source| Error::io("read back", &self.path, source))?;
-        if digest.bytes != record.summary.bytes || digest.sha256 != record.sha256 {
+        if sums.is_none() {
             return Err(self.damaged("what is on disk differs from what was written".to_owned()));
         }
         let file = open_vortex_file(&self.path, record.summary.bytes)
             .await
             .map_err(|source| vortex_error(&self.inner, "read back", &self.name, source))?;
-        check_content(&file, record).map_err(|detail| self.damaged(detail))
+        check_content(&file, record).map(|()| sums).map_err(|detail| self.damaged(detail))
     }
 }
 

@@ -21,6 +21,7 @@
 
 mod alter;
 mod cache;
+mod checked_file;
 mod compaction;
 mod deletion_vector;
 mod disk_space;

@@ -53,6 +53,7 @@ pub(crate) async fn encode(
     let mut summary = SummaryBuilder::new(&schema.logical);
     summary.update(rows);
     let record = FileRecord {
+        sums: None,
         schema_id: schema.id,
         path,
         sha256: Sha256::digest(&bytes).into(),

@@ -68,6 +68,8 @@ pub(crate) struct FileRecord {
     /// Relative to the partition directory.
     pub(crate) path: String,
     pub(crate) sha256: [u8; 32],
+    /// Of a file that was just read back; they are not stored.
+    pub(crate) sums: Option<crate::checked_file::BlockSums>,
     pub(crate) storage: Storage,
     /// Of all rows that the file holds.
     pub(crate) summary: DataSummary,
@@ -305,17 +307,26 @@ fn new_database(
     layout::remove_file(&temporary)?;
     let make = || {
         let mut connection = if in_memory { Connection::open_in_memory() } else { Connection::open(&temporary) }?;
-        connection.pragma_update(None, "synchronous", "FULL")?;
+        // Nobody counts on it under this name, so one sync at the end is enough.
+        connection.pragma_update(None, "synchronous", "OFF")?;
+        connection.pragma_update(None, "journal_mode", "MEMORY")?;
         let tx = connection.transaction()?;
         fill(&tx)?;
         tx.commit()?;
         if !in_memory {
+            connection.pragma_update(None, "journal_mode", "WAL")?;
             return connection.close().map(|()| None).map_err(|(_, source)| source);
         }
         connection.execute_batch("PRAGMA foreign_keys = ON; PRAGMA temp_store = MEMORY")?;
         Ok(Some(connection))
     };
-    make().map_err(|source| Error::Metastore { action, path: dir.to_path_buf(), source })
+    let made = make().map_err(|source| Error::Metastore { action, path: dir.to_path_buf(), source })?;
+    if !in_memory {
+        std::fs::File::open(&temporary)
+            .and_then(|file| file.sync_all())
+            .map_err(|source| Error::io("sync", &temporary, source))?;
+    }
+    Ok(made)
 }
 
 /// Opens the database and reads from it once. `exclusive` keeps the index of the log in memory.

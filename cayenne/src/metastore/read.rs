@@ -155,6 +155,7 @@ impl Metastore {
     fn file_from_row(&self, row: &rusqlite::Row<'_>) -> Result<FileRecord> {
         let read = || -> rusqlite::Result<(FileRecord, String, Vec<u8>, Vec<u8>)> {
             let record = FileRecord {
+                sums: None,
                 schema_id: row.get(10)?,
                 path: row.get(0)?,
                 sha256: [0; 32],

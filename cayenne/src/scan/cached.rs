@@ -1,37 +1,35 @@
-//! Reads of a data file through the segment cache. A hit saves the copy out of the system's page cache, and the way to a thread
+//! Reads of a data file through the segment cache. A hit saves the copy out of the system's page cache, its check, and the way to a thread
 //! that may block and back.
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use uuid::Uuid;
+
 use vortex::array::buffer::BufferHandle;
-use vortex::buffer::Alignment;
+use vortex::buffer::{Alignment, ByteBuffer};
 use vortex::error::VortexResult;
 use vortex::io::VortexReadAt;
-use vortex::io::std_file::FileReadAt;
+use vortex::io::runtime::Handle;
+use vortex::io::std_file::DEFAULT_CONCURRENCY;
 
 use crate::cache::segments::{Key, Piece, Segments};
+use crate::checked_file::CheckedFile;
 
 pub(super) struct CachedReads {
-    pub(super) reader: FileReadAt,
+    pub(super) reader: Arc<CheckedFile>,
     pub(super) cache: Arc<Segments>,
-    pub(super) file: Uuid,
+    pub(super) runtime: Handle,
     pub(super) modified: Option<SystemTime>,
 }
 
 impl VortexReadAt for CachedReads {
-    fn uri(&self) -> Option<&Arc<str>> {
-        self.reader.uri()
-    }
-
     fn concurrency(&self) -> usize {
-        self.reader.concurrency()
+        DEFAULT_CONCURRENCY
     }
 
     fn size(&self) -> BoxFuture<'static, VortexResult<u64>> {
-        self.reader.size()
+        std::future::ready(Ok(self.reader.file.summary.bytes)).boxed()
     }
 
     fn read_at(
@@ -40,19 +38,17 @@ impl VortexReadAt for CachedReads {
         length: usize,
         alignment: Alignment,
     ) -> BoxFuture<'static, VortexResult<BufferHandle>> {
-        let key = Key::Range { file: self.file, modified: self.modified, offset, length };
-        // Does nothing until it is awaited.
-        let from_disk = self.reader.read_at(offset, length, alignment);
-        let cache = Arc::clone(&self.cache);
+        let key = Key::Range { file: self.reader.file.id, modified: self.modified, offset, length };
+        let (reader, cache, runtime) = (Arc::clone(&self.reader), Arc::clone(&self.cache), self.runtime.clone());
         async move {
             if let Some(Piece::Bytes(bytes)) = cache.get(key).await {
                 return BufferHandle::new_host(bytes).ensure_aligned(alignment);
             }
-            let read = from_disk.await?;
-            if let Some(bytes) = read.as_host_opt() {
-                cache.put(key, Piece::Bytes(bytes.clone())).await;
-            }
-            Ok(read)
+            // A copy, so that the cache does not keep the rest of the blocks.
+            let read = move || reader.read(offset, length).map(|bytes| ByteBuffer::copy_from_aligned(bytes, alignment));
+            let bytes = runtime.spawn_blocking(read).await?;
+            cache.put(key, Piece::Bytes(bytes.clone())).await;
+            Ok(BufferHandle::new_host(bytes))
         }
         .boxed()
     }

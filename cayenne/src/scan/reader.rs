@@ -12,11 +12,9 @@ use object_store::ObjectMeta;
 use object_store::path::Path as ObjectPath;
 use roaring::RoaringTreemap;
 use vortex::array::buffer::BufferHandle;
-use vortex::array::memory::MemorySessionExt;
 use vortex::buffer::{Alignment, Buffer};
 use vortex::error::VortexResult;
 use vortex::io::session::RuntimeSessionExt;
-use vortex::io::std_file::FileReadAt;
 use vortex::io::{CoalesceConfig, VortexReadAt};
 use vortex::scan::selection::Selection;
 use vortex::scan::strict_sorted_buffer::StrictSortedBuffer;
@@ -25,6 +23,7 @@ use vortex_datafusion::VortexAccessPlan;
 use vortex_datafusion::reader::VortexReaderFactory;
 
 use super::cached::CachedReads;
+use crate::checked_file::CheckedFile;
 use crate::error::{Error, Result};
 use crate::pin::PinnedVersion;
 use crate::row_id;
@@ -58,9 +57,13 @@ impl PinnedFile {
         }
         // A file that was cut short or replaced behind our back must not look like one with fewer rows.
         let modified = inner.check_length(file)?;
-        let reader = FileReadAt::open_with_allocator(&file.path, session.handle(), session.allocator())
-            .map_err(|source| crate::data_file_writer::vortex_error(inner, "open", &file.name, source))?;
-        Ok(Arc::new(CachedReads { reader, cache: Arc::clone(inner.options.cache.segments()), file: file.id, modified }))
+        let reader = Arc::new(CheckedFile::open(file).map_err(|source| Error::io("open", &file.path, source))?);
+        Ok(Arc::new(CachedReads {
+            reader,
+            cache: Arc::clone(inner.options.cache.segments()),
+            runtime: session.handle(),
+            modified,
+        }))
     }
 
     /// How many rows are read, if they are known by their positions.

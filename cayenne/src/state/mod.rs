@@ -9,8 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use datafusion::common::Statistics;
+use parking_lot::Mutex;
 use uuid::Uuid;
 
+use crate::checked_file::BlockSums;
 use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Place, Result};
 use crate::keys::encoder::KeyEncoding;
@@ -37,6 +39,8 @@ pub(crate) struct DataFile {
     pub(crate) in_tail: bool,
     pub(crate) resident: Option<Arc<Resident>>,
     pub(crate) sha256: [u8; 32],
+    /// Known once the file at the path was found to have that hash.
+    pub(crate) sums: Mutex<Option<BlockSums>>,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
     pub(crate) statistics: Arc<Statistics>,
@@ -55,6 +59,7 @@ impl DataFile {
             in_tail: !matches!(record.storage, Storage::File),
             resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
             sha256: record.sha256,
+            sums: Mutex::new(record.sums.clone()),
             summary: record.summary.clone(),
             statistics: Arc::new(record.summary.statistics()),
         })

@@ -13,10 +13,12 @@ use bytes::Bytes;
 
 use super::manifest::ManifestFile;
 use super::runs::ManifestRun;
+use crate::checked_file::CheckedFile;
 use crate::partition::Partition;
 use crate::pin::PinnedVersion;
 use crate::state::DataFile;
 use crate::tail::TailReader;
+use crate::verify::verify_file;
 
 /// Gives the bytes of the data files of a manifest. What it gives is verified by whoever asks.
 #[async_trait]
@@ -62,7 +64,15 @@ pub(super) async fn read_file(partition: Partition, file: Arc<DataFile>, range: 
         let wanted = whole.as_slice().get(start..).and_then(|rest| rest.get(..length));
         return wanted.map(Bytes::copy_from_slice).ok_or_else(|| io::ErrorKind::UnexpectedEof.into());
     }
-    read_range(file.path.clone(), range).await
+    let read = move || {
+        let read = CheckedFile::open(&file).and_then(|checked| checked.read(range.start, length(&range)?));
+        // The partition is to know of its damage, and not only whoever copies it.
+        read.map_err(|error| match verify_file(&partition.inner, &file) {
+            Err(damage) => io::Error::new(error.kind(), damage),
+            Ok(_) => error,
+        })
+    };
+    tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?
 }
 
 fn length(range: &Range<u64>) -> io::Result<usize> {

@@ -279,6 +279,7 @@ pub(super) fn record_of(
 ) -> std::result::Result<FileRecord, String> {
     let columns = columns_of(&file.statistics, schema)?;
     Ok(FileRecord {
+        sums: None,
         schema_id: schema.id,
         path: file.name(),
         sha256: file.sha256.0,

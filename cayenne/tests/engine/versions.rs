@@ -231,6 +231,33 @@ async fn a_directory_can_be_moved() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_changed_bit_gives_another_value() {
+    let dir = TempDir::new().unwrap();
+    let create = |dir: &std::path::Path| {
+        Partition::create(dir, identity(), numbers_schema(), PartitionOptions::default()).unwrap()
+    };
+    for (place, reopened) in (0..=10).flat_map(|place| [(place, false), (place, true)]) {
+        let dir = dir.path().join(format!("{place}-{reopened}"));
+        let mut partition = create(&dir);
+        put(&partition, WriteMode::Append, &[numbers(0, 30_000)]).await;
+        let name = data_files(&dir)[0].clone();
+        let path = dir.join("files").join(&name);
+        let mut bytes = std::fs::read(&path).unwrap();
+        let at = (bytes.len() - 1) * place / 10;
+        bytes[at] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+        if reopened {
+            partition.close();
+            partition = Partition::open(&dir, PartitionOptions::default()).unwrap();
+        }
+        let plan = scan(&[partition.pin(None).unwrap()], &ScanRequest::default()).unwrap();
+        let read = datafusion::physical_plan::collect(plan, SessionContext::new().task_ctx()).await;
+        assert!(read.is_err_and(|error| error.to_string().contains(&name)), "byte {at}, reopened: {reopened}");
+        assert!(partition.damage().is_some());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_is_named_and_never_fewer_rows() {
     let dir = TempDir::new().unwrap();
     let partition = Partition::create(dir.path(), identity(), numbers_schema(), small_files()).unwrap();
