@@ -111,7 +111,11 @@ impl ColumnChange {
                 let index = find(schema, column.name())?;
                 let (from, to) = (fields[index].data_type(), column.data_type());
                 if !widens(from, to) && added_field(from, to).is_none() {
-                    let why = if from == to { "it has this type already" } else { "a value could be lost or changed" };
+                    let why = if from == to {
+                        "it has this type already"
+                    } else {
+                        "only a wider type of the same kind, in which no value is lost or changed, is offered"
+                    };
                     return Err(Error::invalid(format!(
                         "column {} cannot become {to} from {from}: {why}",
                         column.name()

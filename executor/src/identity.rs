@@ -112,9 +112,14 @@ impl DataDir {
         self.dir.join(PARTITIONS)
     }
 
-    /// Ends when the directory was deleted, or its disk taken away, under the running process.
+    /// Whether the directory was deleted, or its disk taken away, under the running process.
+    pub(crate) fn is_gone(&self) -> bool {
+        [self.path().join(FILE), self.partitions()].iter().any(|path| matches!(path.try_exists(), Ok(false)))
+    }
+
+    /// Ends when it [is gone](Self::is_gone).
     pub(crate) async fn lost(self: std::sync::Arc<Self>) -> Error {
-        while ![self.path().join(FILE), self.partitions()].iter().any(|path| matches!(path.try_exists(), Ok(false))) {
+        while !self.is_gone() {
             tokio::time::sleep(std::time::Duration::from_millis(500)).await;
         }
         Error::Stopped(format!(

@@ -50,7 +50,7 @@ pub struct RestoreLimits {
 
 impl Default for RestoreLimits {
     fn default() -> Self {
-        Self { memory_bytes: 128 << 20, partitions: 4 }
+        Self { memory_bytes: 128 << 20, partitions: 8 }
     }
 }
 

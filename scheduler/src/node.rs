@@ -198,21 +198,18 @@ impl Scheduler {
         ));
         let publisher = engine.publisher().clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);
-        let duties = futures::future::join4(
+        let duties = futures::future::join5(
             snapshots::automatic::run(node.clone(), publisher.clone()),
             snapshots::journals::run(node.clone()),
             snapshots::mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
             snapshots::reloading::run(Arc::clone(&engine), compute.clone(), absence),
+            crate::query::retention::run(Arc::clone(&engine), compute.clone()),
         );
         let stopped = stop.clone();
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(duties).await;
         }));
-        let retention = crate::query::retention::run(Arc::clone(&engine), compute.clone());
-        let stopped = stop.clone();
-        tasks.push(tokio::spawn(async move {
-            let _ = stopped.run_until_cancelled(retention).await;
-        }));
+
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },

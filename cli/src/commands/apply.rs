@@ -35,6 +35,8 @@ pub struct ApplyReply {
     /// What is better written otherwise.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// Where snapshots go from now on, if that has changed.
+    pub location: Option<String>,
 }
 
 /// What happened to one table.
@@ -84,7 +86,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     }
     let mut out = io::stdout().lock();
     let changed = reply.changes.iter().filter(|change| change.action != "unchanged" && change.error.is_none());
-    let mut any = false;
+    let mut any = reply.location.is_some();
+    if let Some(location) = &reply.location {
+        writeln!(out, "snapshots go to {location}")?;
+    }
     for change in changed {
         any = true;
         let rows = change.rows.map(|rows| counted(rows, "row"));

@@ -64,7 +64,7 @@ pub struct Args {
     #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = bytes)]
     restore_memory: u64,
     /// Partitions that are restored from the object store at a time; those that queries wait for come first
-    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..))]
     restores: u16,
     /// What it fails together with, as a rack or an availability zone: replicas are spread over zones
     #[arg(long, value_name = "NAME", env = "ANCHO_ZONE")]

@@ -19,7 +19,7 @@ use crate::{
 pub enum PartitionCommand {
     /// Read partitions again, and name what is damaged
     Verify(VerifyArgs),
-    /// Make a partition that nobody can serve an empty one
+    /// Give up a partition that nobody can serve: it goes back to the newest snapshot, or becomes empty
     Recover(RecoverArgs),
 }
 
@@ -45,6 +45,9 @@ pub struct RecoverArgs {
     /// Its rows are given up for good, also if the executor that has them comes back
     #[arg(long, required = true)]
     accept_loss: bool,
+    /// Take nothing from a snapshot
+    #[arg(long)]
+    empty: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -53,8 +56,9 @@ pub struct RecoverArgs {
 #[derive(Debug, Deserialize)]
 struct Recovered {
     table: String,
-    key: String,
     rows: u64,
+    snapshot_id: Option<String>,
+    restored_rows: u64,
 }
 
 /// What a scheduler answers.
@@ -122,11 +126,17 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
 
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let mut connection = Connection::open(&args.target.url).await?;
-    let body = serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss }).to_string();
+    let body = serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty })
+        .to_string();
     let reply = connection.act("ancho.recover", body.into_bytes()).await?;
-    let Recovered { table, key, rows } = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    let Recovered { table, rows, snapshot_id, restored_rows } =
+        serde_json::from_slice(&reply).context("read the cluster's answer")?;
     let mut out = io::stdout().lock();
-    writeln!(out, "table {table}: partition {key} is empty now; {} rows were given up", grouped(rows))?;
+    let now = snapshot_id.map_or_else(
+        || "an empty one".to_owned(),
+        |id| format!("one with its {} rows of snapshot {id}", grouped(restored_rows)),
+    );
+    writeln!(out, "table {table}: partition {} with {} rows was given up for {now}", args.partition, grouped(rows))?;
     Ok(())
 }
 

@@ -22,11 +22,16 @@ pub enum SnapshotCommand {
     /// Publish what a table holds now; nothing is done if the newest snapshot is that
     Create(TableArgs),
     /// Give those who read what is published this snapshot, until it is unpinned
+    #[command(alias = "set-snapshot")]
     Pin(SnapshotArgs),
     /// Give them the newest snapshot again
     Unpin(TableArgs),
     /// Put the rows of a snapshot in the place of those that the table has now
     Restore(SnapshotArgs),
+    /// Read the newest snapshot again; the next one uploads anew what is found damaged
+    Verify(TableArgs),
+    /// Publish where another cluster did, which cannot from then on; its snapshots stay
+    TakeOver(TableArgs),
 }
 
 /// Which.
@@ -72,6 +77,12 @@ struct Chosen {
 }
 
 #[derive(Debug, Deserialize)]
+struct Verified {
+    snapshot_id: String,
+    damaged: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
 struct Restored {
     rows: u64,
 }
@@ -109,6 +120,8 @@ pub async fn run(command: SnapshotCommand) -> anyhow::Result<()> {
         SnapshotCommand::Pin(args) => (&args.table, &args.target, json!({ "pin": args.snapshot })),
         SnapshotCommand::Unpin(args) => (&args.table, &args.target, json!({ "unpin": true })),
         SnapshotCommand::Restore(args) => (&args.table, &args.target, json!({ "restore": args.snapshot })),
+        SnapshotCommand::Verify(args) => (&args.table, &args.target, json!({ "verify": true })),
+        SnapshotCommand::TakeOver(args) => (&args.table, &args.target, json!({ "take_over": true })),
     };
     let mut wanted = wanted;
     wanted["table"] = json!(table);
@@ -136,6 +149,21 @@ fn show(command: &SnapshotCommand, table: &str, reply: &[u8], out: &mut dyn Writ
             )?;
         }
         SnapshotCommand::Pin(_) | SnapshotCommand::Unpin(_) => {
+            writeln!(out, "{}", chosen(table, &serde_json::from_slice(reply).context(unreadable)?))?;
+        }
+        SnapshotCommand::Verify(_) => {
+            let Verified { snapshot_id, damaged } = serde_json::from_slice(reply).context(unreadable)?;
+            for key in &damaged {
+                writeln!(out, "gone or changed: {key}")?;
+            }
+            anyhow::ensure!(
+                damaged.is_empty(),
+                "snapshot {snapshot_id} is damaged; `ancho snapshot create {table}` makes a sound one"
+            );
+            writeln!(out, "snapshot {snapshot_id} is sound")?;
+        }
+        SnapshotCommand::TakeOver(_) => {
+            writeln!(out, "this cluster publishes the snapshots of table {table} from now on")?;
             writeln!(out, "{}", chosen(table, &serde_json::from_slice(reply).context(unreadable)?))?;
         }
         SnapshotCommand::Restore(args) => {

@@ -46,7 +46,7 @@ pub enum Step {
 /// recognised; the rest is as for [`change_head`].
 ///
 /// # Errors
-/// `Conflict` where another cluster or a later epoch has been here; what `change` raises.
+/// `Invalid` where another cluster publishes; `Conflict` where a later epoch has been here; what `change` raises.
 pub fn step(
     found: Option<Head>,
     new: &Head,
@@ -72,7 +72,7 @@ pub fn step(
 /// yet, and names the cluster that changes it. `change` may be asked several times, each time with the newest head.
 ///
 /// # Errors
-/// `Conflict` where another cluster publishes there, where a later epoch has been here, or others came first each time; `Unavailable` where the store does not
+/// `Invalid` where another cluster publishes there; `Conflict` where a later epoch has been here, or others came first each time; `Unavailable` where the store does not
 /// answer; what `change` raises. The head may have been changed only in the case of `Unknown`.
 pub async fn change_head<S: HeadStore>(
     store: &S,
@@ -307,10 +307,7 @@ mod tests {
             let refused = change_with(&*store, ("f", epoch, &Head::new("t", "other")), change, |_| Duration::ZERO)
                 .await
                 .unwrap_err();
-            assert!(
-                refused.kind == ErrorKind::Conflict && refused.message.contains("cluster c publishes"),
-                "{refused}"
-            );
+            assert!(refused.kind == ErrorKind::Invalid && refused.message.contains("cluster c publishes"), "{refused}");
         }
         assert_eq!(store.head().unwrap().epoch, 7);
     }

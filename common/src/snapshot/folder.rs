@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::{
     probe::PROBE,
     set::sha256_hex,
-    store::{Conditional, Listed, ObjectVersion},
+    store::{Conditional, Listed, ObjectVersion, hex},
 };
 
 /// What the names of files that are being written begin with.
@@ -99,22 +99,20 @@ impl Folder {
         self.put(key, |file| file.write_all(bytes))
     }
 
-    /// Copies a file in, and answers the SHA-256 of what was copied. If that is wrong, it is the caller's to say so.
-    pub(super) fn copy_in(&self, key: &str, from: &Path) -> io::Result<String> {
+    /// Copies a file in if it has this SHA-256, and answers the one that it has.
+    pub(super) fn copy_in(&self, key: &str, from: &Path, sha256: &str) -> io::Result<String> {
         let mut source = File::open(from)?;
-        let mut hasher = Sha256::new();
-        self.put(key, |file| {
-            let mut buffer = vec![0; COPY_BYTES];
-            loop {
-                let length = source.read(&mut buffer)?;
-                if length == 0 {
-                    return Ok(());
-                }
+        let mut other = None;
+        let written = self.put(key, |file| {
+            let (mut hasher, mut buffer) = (Sha256::new(), vec![0; COPY_BYTES]);
+            while let length @ 1.. = source.read(&mut buffer)? {
                 hasher.update(&buffer[..length]);
                 file.write_all(&buffer[..length])?;
             }
-        })?;
-        Ok(hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+            other = Some(hex(hasher)).filter(|found| found != sha256);
+            if other.is_some() { Err(io::ErrorKind::InvalidData.into()) } else { Ok(()) }
+        });
+        other.map_or_else(|| written.map(|()| sha256.to_owned()), Ok)
     }
 
     pub(super) fn read_versioned(&self, key: &str) -> io::Result<(Bytes, ObjectVersion)> {

@@ -247,17 +247,31 @@ impl Head {
         count - self.snapshots.len()
     }
 
+    /// Makes another cluster the one that publishes here, which shuts the former one out. What is listed stays, and counts as older
+    /// than all that is to come and as of no table of the new cluster. Answers whether that changed anything.
+    pub fn hand_over(&mut self, cluster_id: &str) -> bool {
+        if self.cluster_id == cluster_id {
+            return false;
+        }
+        (self.cluster_id, self.epoch) = (cluster_id.to_owned(), 0);
+        for entry in &mut self.snapshots {
+            (entry.epoch, entry.table_id) = (0, 0);
+        }
+        true
+    }
+
     /// Whether this cluster may publish here.
     ///
     /// # Errors
-    /// `Conflict` where another one does.
+    /// `Invalid` where another one does.
     pub fn check_cluster(&self, cluster_id: &str) -> Result<()> {
-        if self.cluster_id == cluster_id {
+        let Self { cluster_id: other, dataset, .. } = self;
+        if other == cluster_id {
             return Ok(());
         }
-        Err(Error::conflict(format!(
-            "cluster {} publishes snapshots of {} here; give this cluster another location",
-            self.cluster_id, self.dataset
+        Err(Error::invalid(format!(
+            "cluster {other} publishes snapshots of {dataset} here; give this cluster another location, or shut \
+             that one out by `ancho snapshot take-over {dataset}`"
         )))
     }
 }

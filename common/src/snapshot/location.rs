@@ -131,6 +131,21 @@ fn no_pattern(url: &str) -> String {
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_wrong_parameter_is_refused_and_never_replaced_by_a_default() {
+        let parse = |name: &str, value: &str| {
+            SnapshotLocation::parse("s3://bucket/p", &[(name.to_owned(), value.to_owned())].into())
+        };
+        for (name, good, bad) in [
+            ("s3_auth", "iam_role", "key"),
+            ("client_timeout", "30s", "soon"),
+            ("s3_endpoint", "https://s3.test", "s3 test"),
+        ] {
+            assert!(parse(name, good).is_ok() && parse(name, bad).is_err(), "{name}");
+        }
+        assert!(parse("s3_regoin", "x").unwrap_err().contains("s3_regoin"));
+    }
+
     fn parse(url: &str, params: &[(&str, &str)]) -> Result<SnapshotLocation, String> {
         let params = params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         SnapshotLocation::parse(url, &params)

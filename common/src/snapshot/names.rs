@@ -47,6 +47,12 @@ pub fn head(folder: &str) -> String {
     format!("{folder}/metadata.json")
 }
 
+/// The folder of sets.
+#[must_use]
+pub fn sets(folder: &str) -> String {
+    format!("{folder}/sets")
+}
+
 /// The set of a snapshot.
 #[must_use]
 pub fn set(folder: &str, id: Uuid) -> String {

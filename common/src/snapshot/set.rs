@@ -74,6 +74,9 @@ pub struct SnapshotSet {
     pub id: Uuid,
     /// Name of the table.
     pub dataset: String,
+    /// URL of its source, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
     /// The cluster that made it.
     pub cluster_id: String,
     /// The table's id there.
@@ -166,6 +169,7 @@ mod tests {
             files: vec![Uuid::from_u128(3)],
         };
         let mut set = SnapshotSet {
+            source: None,
             format: FORMAT,
             id: Uuid::from_u128(1),
             dataset: "t".to_owned(),

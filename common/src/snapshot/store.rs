@@ -107,6 +107,26 @@ impl SnapshotStore {
         Ok(bytes)
     }
 
+    /// Whether an object of any size is there and is what it must be. Reads all of it.
+    ///
+    /// # Errors
+    /// `Unavailable` where the store does not answer.
+    pub async fn has(&self, object: &StoredObject) -> Result<bool> {
+        if self.look(&object.key).await?.is_none_or(|found| found.bytes != object.bytes) {
+            return Ok(false);
+        }
+        let mut hasher = Sha256::new();
+        for number in 0..object.bytes.div_ceil(PART_BYTES) {
+            let part = self
+                .read_range(&object.key, number * PART_BYTES..((number + 1) * PART_BYTES).min(object.bytes))
+                .await?;
+            hasher = tokio::task::spawn_blocking(move || hasher.chain_update(part))
+                .await
+                .map_err(|e| Error::internal(e.to_string()))?;
+        }
+        Ok(hex(hasher) == object.sha256)
+    }
+
     /// A part of an object.
     ///
     /// # Errors
@@ -140,8 +160,7 @@ impl SnapshotStore {
     /// Writes a file of a disk as an object that nobody else writes. Its bytes are checked on the way.
     ///
     /// # Errors
-    /// As [`write`](Self::write); `Corrupt` where the file is not what `object` says: then there is no such object, or its
-    /// name is in no list.
+    /// As [`write`](Self::write); `Corrupt` where the file is not what `object` says: then nothing was written.
     pub async fn write_file(&self, object: &StoredObject, path: PathBuf) -> Result<()> {
         let local = |e: std::io::Error| Error::internal(format!("reading {}: {e}", path.display()));
         let file = Arc::new(File::open(&path).map_err(local)?);
@@ -151,8 +170,8 @@ impl SnapshotStore {
         }
         let digest = match &self.backend {
             Backend::Folder(folder) => {
-                let path = path.clone();
-                self.on_disk(folder, &object.key, move |folder, key| folder.copy_in(key, &path)).await?
+                let (path, sha256) = (path.clone(), object.sha256.clone());
+                self.on_disk(folder, &object.key, move |folder, key| folder.copy_in(key, &path, &sha256)).await?
             }
             Backend::Bucket { store, .. } => {
                 let uploaded = self.upload(store, object, file);
@@ -179,8 +198,11 @@ impl SnapshotStore {
         let target = self.path(&object.key)?;
         if object.bytes <= PART_BYTES {
             let (bytes, hasher) = read_part(file, 0..object.bytes, Sha256::new()).await?;
-            store.put(&target, PutPayload::from_bytes(bytes)).await?;
-            return Ok(hex(hasher));
+            let digest = hex(hasher);
+            if digest == object.sha256 {
+                store.put(&target, PutPayload::from_bytes(bytes)).await?;
+            }
+            return Ok(digest);
         }
         let mut upload = store.put_multipart(&target).await?;
         let sent = send_parts(&mut *upload, file, object.bytes).await;
@@ -415,7 +437,7 @@ fn missing_is_none<T>(found: Result<T>) -> Result<Option<T>> {
     }
 }
 
-fn hex(hasher: Sha256) -> String {
+pub(super) fn hex(hasher: Sha256) -> String {
     hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

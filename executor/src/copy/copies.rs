@@ -204,6 +204,11 @@ impl Copies {
         Some(copy)
     }
 
+    /// Whether the last round of a copy has failed.
+    pub(crate) fn fails(&self, id: PartitionId) -> bool {
+        self.inner.running.lock().get(&id).is_some_and(|running| !running.state.lock().fault.is_empty())
+    }
+
     /// Removes what is left of a partition that has been taken over.
     pub(crate) fn taken(&self, id: PartitionId) {
         self.inner.in_memory.lock().remove(&id);

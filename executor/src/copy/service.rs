@@ -120,8 +120,8 @@ impl TransferService {
                  time"
             )));
         }
-        read.await.map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => Error::corrupt(format!("file {file}: {error}")),
+        read.await.inspect_err(|_| self.host.report_damage()).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::InvalidData => Error::corrupt(format!("file {file}: {error}")),
             _ => Error::internal(format!("reading file {file}: {error}")),
         })
     }

@@ -65,8 +65,12 @@ impl PartitionHost {
                 self.copies.taken(slot.id);
                 return Ok(());
             }
-            // In memory, the copy that it was handed over with has gone with a restart, and so may the former owner's: it is lost.
-            return match assignment.source.as_ref().filter(|_| assignment.tuning.memory_bound.is_none()) {
+            // If the former owner cannot give it either, it is restored or lost like any other.
+            return match assignment
+                .source
+                .as_ref()
+                .filter(|_| assignment.tuning.memory_bound.is_none() && !self.copies.fails(slot.id))
+            {
                 Some(source) => Err(Error::unavailable(format!(
                     "{}: it is still being copied from executor {}; try again",
                     assignment.place(),
@@ -76,6 +80,13 @@ impl PartitionHost {
                 None => Ok(()),
             };
         };
+        if matches!(store, Store::Missing) {
+            // A restore that is at work has the directory; one that pauses must not come back to it.
+            if self.is_restoring(slot) {
+                return Ok(());
+            }
+            self.end_restore(slot);
+        }
         self.give_way(&store).await;
         slot.set_store(Store::Missing);
         let (id, dir, options) = (slot.id, slot.dir.clone(), self.options.partitions.clone());

@@ -1,5 +1,5 @@
-//! Damage that shows while a partition is open. Where another replica or a journal has its rows, the partition is reported as
-//! hindered, which gets it replaced, and whoever met the damage is told to try again.
+//! Damage that shows while a partition is open. The partition is reported as hindered, which gets it replaced if a replica, the
+//! store or a source has its rows. Whoever met the damage is told to try again, and then hears from the schedulers how it stands.
 use std::time::{Duration, Instant};
 
 use ancho_common::{
@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use tracing::error;
 
-use super::{PartitionHost, slot::Slot};
+use super::{Duty, PartitionHost, slot::Slot};
 
 /// For so long after damage was seen, failures are put down to it: requests may outlast the partition's replacement.
 const AFTERMATH: Duration = Duration::from_secs(5);
@@ -34,26 +34,33 @@ impl PartitionHost {
         }
     }
 
-    /// Looks at partitions again as soon as they are reported, for as long as it is polled.
+    /// Looks at partitions again as soon as they are reported or verified, for as long as it is polled.
     pub(crate) async fn replace_damaged(self: std::sync::Arc<Self>) {
         loop {
             self.damage_reported.notified().await;
             for slot in self.all_slots() {
-                if damage(&slot).is_some() {
+                if slot.hindrance().is_some() {
                     self.try_again(&slot).await;
                 }
             }
         }
     }
 
-    /// Stops serving partitions that are damaged and can be had from elsewhere.
+    /// Stops serving partitions that are damaged.
     pub(crate) fn report_damage(&self) {
         for slot in self.all_slots() {
             let Some(damage) = damage(&slot) else { continue };
-            let Some(assignment) = slot.assignment().filter(|assignment| assignment.is_protected()) else { continue };
-            *self.damaged_at.lock() = Some(Instant::now());
+            let Some(assignment) =
+                slot.assignment().filter(|assignment| assignment.duty == Duty::Hold || assignment.is_protected())
+            else {
+                continue;
+            };
+            // Damage that stays must not excuse all other failures for ever.
+            if assignment.is_protected() || slot.hindrance().is_none() {
+                *self.damaged_at.lock() = Some(Instant::now());
+            }
             if slot.hindrance().is_none() {
-                error!(%damage, "a damaged partition is to be replaced");
+                error!(%damage, "a damaged partition is not served any more");
                 // Readers try again until it is known whether it can be replaced.
                 slot.hinder(assignment.epoch, Some(Error::stale_route(damage.message)));
                 self.announce();

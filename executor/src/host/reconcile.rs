@@ -96,9 +96,11 @@ impl PartitionHost {
         self.adopt_copy(slot, &assignment).await?;
         let mut partition = self.partition_for(slot, &assignment).await?;
         slot.check_follows()?;
-        if assignment.is_protected()
-            && let Some(damage) = super::damage::damage(slot)
-        {
+        if let Some(damage) = super::damage::damage(slot) {
+            // What is staged here alone may still be committed, and no snapshot has it.
+            if !assignment.is_protected() && !partition.staged().is_empty() {
+                return Err(damage);
+            }
             return Err(self.replace_from_store(slot, &assignment, damage).await);
         }
         let place = assignment.place();

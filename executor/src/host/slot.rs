@@ -73,11 +73,10 @@ struct State {
 }
 
 impl State {
-    /// What is lost here is not lost while there are other copies: a caller is sent back to the schedulers, who know of them all.
-    /// They also load again what lived in memory.
+    /// What is lost here may be had from a replica, the store or a source: a caller is sent back to the schedulers, who know of
+    /// them all.
     fn told(&self, hindrance: Error) -> Error {
-        let elsewhere = self.assignment.as_ref().is_some_and(|a| a.is_protected() || a.tuning.memory_bound.is_some());
-        if elsewhere && hindrance.kind == ErrorKind::Corrupt {
+        if self.assignment.is_some() && hindrance.kind == ErrorKind::Corrupt {
             Error::stale_route(hindrance.message)
         } else {
             hindrance

@@ -10,7 +10,8 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
     let kind = match &error {
         full if full.is_disk_full() => ErrorKind::Exhausted,
         E::MemoryBound { .. } => {
-            let help = "delete rows, raise cayenne_memory_limit_mb, or use `mode: file`";
+            let help = "raise cayenne_memory_limit_mb, or use `mode: file`; rows that are deleted give their room back \
+                        when the versions that have them expire";
             return Error::new(ErrorKind::Exhausted, format!("{error}: {help}"));
         }
         E::OutOfMemory { .. } => ErrorKind::Exhausted,

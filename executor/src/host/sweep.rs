@@ -25,8 +25,10 @@ impl PartitionHost {
                 self.renew_report();
                 continue;
             }
-            // Damage does not pass by itself.
-            if slot.hindrance().is_some_and(|hindrance| hindrance.kind != ErrorKind::Corrupt) {
+            // Damage does not pass by itself, but a copy may arrive, and a staged write that kept it from being replaced may go.
+            let hopeful =
+                slot.partition().is_ok() || slot.assignment().is_some_and(|assignment| assignment.source.is_some());
+            if slot.hindrance().is_some_and(|hindrance| hindrance.kind != ErrorKind::Corrupt || hopeful) {
                 self.try_again(&slot).await;
             }
             if let Ok(partition) = slot.partition()

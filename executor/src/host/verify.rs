@@ -25,6 +25,9 @@ impl PartitionHost {
         for slot in slots.iter().filter(|slot| wanted.is_empty() || wanted.contains(&slot.id)) {
             verified.push(verify_slot(slot).await);
         }
+        self.report_damage();
+        // A file may also have been put back.
+        self.damage_reported.notify_one();
         Ok(verified)
     }
 }

@@ -120,7 +120,8 @@ impl Session {
     /// it waits all the same.
     async fn take_leave(&self, mut inbound: Streaming<proto::SessionDown>, beats: Beats) {
         self.links.lease.end();
-        let goodbye = proto::SessionUp { body: Some(Up::Goodbye(proto::Goodbye {})) };
+        let goodbye =
+            proto::SessionUp { body: Some(Up::Goodbye(proto::Goodbye { for_good: self.data_dir.is_gone() })) };
         let left = async {
             beats.outbound.send(goodbye).await.ok()?;
             // The leader ends the session when it has written that; what else it says does not matter any more.

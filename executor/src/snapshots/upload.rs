@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::{PartitionId, WriteId},
     plan::host::ScanPartition,
     snapshot::{SnapshotStore, StoredObject, names},
@@ -48,7 +48,12 @@ impl PartitionHost {
         let dir = self.partition_dir(partition);
         let missing: Vec<_> = manifest.files.iter().filter(|file| !there.contains(&file.id)).collect();
         let (uploaded_files, data_bytes) = (missing.len() as u64, missing.iter().map(|file| file.bytes).sum::<u64>());
-        upload_files((&store, &request.folder), (&pin, &dir), &missing).await?;
+        if let Err(error) = upload_files((&store, &request.folder), (&pin, &dir), &missing).await {
+            if error.kind == ErrorKind::Corrupt {
+                self.verify(&[partition]).await?;
+            }
+            return Err(self.excuse(error));
+        }
         let (runs, run_bytes) = upload_runs((&store, &request.folder), &dir, &mut manifest, &there).await;
         let bytes = Bytes::from(manifest.encode().map_err(|e| from_storage("exporting a partition", e))?);
         let object = StoredObject::of(request.manifest_key.clone(), &bytes);

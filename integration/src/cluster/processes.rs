@@ -414,14 +414,6 @@ pub struct Processes {
 }
 
 impl Processes {
-    /// What a scheduler has logged so far.
-    ///
-    /// # Errors
-    /// The log cannot be read.
-    pub fn scheduler_log(&self, scheduler: usize) -> anyhow::Result<String> {
-        Ok(fs::read_to_string(&self.schedulers[scheduler].node.log)?)
-    }
-
     fn node(&self, binary: &Path, name: &str, environment: &[(String, String)]) -> Node {
         Node {
             name: name.to_owned(),

@@ -191,7 +191,11 @@ pub struct Beat {
 /// scheduler ends the session when this is written.
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Goodbye {}
+pub struct Goodbye {
+    /// It has lost its directory, so nobody is to wait for its restart.
+    #[prost(bool, tag = "1")]
+    pub for_good: bool,
+}
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Loaded {

@@ -2,6 +2,8 @@
 //!
 //! Each check says what the engine makes of the statement. One that a later release gets right goes, with its cases in the
 //! differential corpus.
+use std::sync::Arc;
+
 use ancho_common::error::{Error, Result};
 use datafusion::{
     arrow::datatypes::DataType,
@@ -13,6 +15,7 @@ use datafusion::{
         Expr, FetchType, LogicalPlan, SkipType, Subquery,
         expr::{Exists, InSubquery},
     },
+    optimizer::{Optimizer, OptimizerContext, optimize_projections::OptimizeProjections},
 };
 
 /// Checks a plan before subqueries become joins.
@@ -31,7 +34,26 @@ pub fn check(plan: &LogicalPlan) -> Result<()> {
         }
         Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
-    found.map_or(Ok(()), |what| Err(Error::unsupported(what)))
+    found.or_else(|| unused_assertion(plan)).map_or(Ok(()), |what| Err(Error::unsupported(what)))
+}
+
+/// A column that nobody reads is not computed, so its assertion would pass whatever the rows are.
+fn unused_assertion(plan: &LogicalPlan) -> Option<&'static str> {
+    let written = assertions(plan).filter(|count| *count > 0)?;
+    let pruning = Optimizer::with_rules(vec![Arc::new(OptimizeProjections::new())]);
+    let pruned = pruning.optimize(plan.clone(), &OptimizerContext::new(), |_, _| {}).ok()?;
+    (assertions(&pruned)? < written)
+        .then_some("assert is in a column that is not used, and would not be checked: put it among those of the result")
+}
+
+fn assertions(plan: &LogicalPlan) -> Option<usize> {
+    let mut count = 0;
+    let mut look = |expr: &Expr| {
+        count += usize::from(matches!(expr, Expr::ScalarFunction(call) if call.name() == "assert"));
+        Ok(TreeNodeRecursion::Continue)
+    };
+    plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut look))).ok()?;
+    Some(count)
 }
 
 /// The merged column is taken from the left side, where rows of the right side have NULL.

@@ -23,6 +23,14 @@ impl PublishedTable {
     pub fn new(source: SnapshotSource) -> Self {
         Self { source: Arc::new(source) }
     }
+
+    /// One of its partitions alone.
+    #[must_use]
+    pub fn only(&self, partition: ancho_common::ids::PartitionId) -> Self {
+        let mut source = SnapshotSource::clone(&self.source);
+        source.parts.retain(|part| part.partition == partition);
+        Self::new(source)
+    }
 }
 
 impl TableProvider for PublishedTable {

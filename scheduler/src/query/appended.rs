@@ -52,7 +52,9 @@ pub(super) async fn new_rows(
     let found = attempt.collect(newest).await?;
     let row =
         found.iter().find(|batch| batch.num_rows() > 0).ok_or_else(|| Error::internal("an aggregate has no row"))?;
-    let window = window(spec, ScalarValue::try_from_array(row.column(0), 0)?);
+    // After an accepted loss rows of any time may be missing.
+    let whole = table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some());
+    let window = if whole { window(spec, ScalarValue::try_from_array(row.column(0), 0)?) } else { lit(true) };
     let columns = table.schema.0.fields().iter().map(|f| cast(ident(f.name()), f.data_type().clone()).alias(f.name()));
     let read = LogicalPlanBuilder::from(source).project(columns)?.alias("read")?.filter(window.clone())?.build()?;
     let there = stored(table)?.filter(window)?.build()?;

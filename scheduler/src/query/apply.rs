@@ -3,9 +3,13 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
-    spec::{ClusterSpec, DatasetSpec, settings::keeps_repeats},
+    spec::{
+        ClusterSpec, DatasetSpec, FileFormat,
+        settings::{IN_MEMORY, keeps_repeats},
+    },
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -16,8 +20,8 @@ use datafusion::{
 use serde_json::{Value, json};
 
 use super::{
-    alter, appended, assigner::propose, attempt::Attempt, datasets, ddl, engine::QueryEngine, followed, retention,
-    source, write::WriteKind,
+    alter, appended, assigner::propose, attempt::Attempt, csv_format, datasets, ddl, engine::QueryEngine, followed,
+    mirror::policy_of, retention, source, write::WriteKind,
 };
 use crate::{
     frontend::caller::Caller,
@@ -87,10 +91,12 @@ impl<'a> Applier<'a> {
             let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
             Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
         })?;
+        let mut new_location = None;
         if let Some(location) = &spec.snapshots {
             let state = self.engine.node().linearizable().await?;
             if state.snapshots.location.as_ref() != Some(location) {
                 propose(self.engine.node(), Command::SetSnapshotLocation { location: location.clone() }).await?;
+                new_location = Some(location.to_string());
             }
         }
         for warning in &spec.warnings {
@@ -102,7 +108,7 @@ impl<'a> Applier<'a> {
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
             changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
         }
-        Ok(json!({ "changes": changes, "warnings": spec.warnings }))
+        Ok(json!({ "changes": changes, "warnings": spec.warnings, "location": new_location }))
     }
 
     /// Brings a dataset in line with its declaration; with `refresh`, its rows are loaded also if that has not changed.
@@ -110,6 +116,7 @@ impl<'a> Applier<'a> {
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }
+        let spec = &protected(&*self.engine.node().linearizable().await?, spec)?;
         // One that appends goes on to what its source has beyond the snapshot.
         if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends()) {
             return Ok(done);
@@ -163,7 +170,7 @@ impl<'a> Applier<'a> {
             .engine
             .attempts(|state, attempt| async move {
                 let (all, former) =
-                    (listing(&attempt, spec).await?.schema(), state.table(&TableName::public(&spec.name)));
+                    (listing(&attempt, &state, spec).await?.schema(), state.table(&TableName::public(&spec.name)));
                 Ok(if spec.follows_changes() { followed::columns(&all, former)? } else { all })
             })
             .await?;
@@ -191,6 +198,9 @@ impl<'a> Applier<'a> {
         let spec = &declared(lost)?.spec()?;
         if spec.source.is_published() {
             return self.mirror(spec, true).await.map(drop);
+        }
+        if Box::pin(self.bootstrap_again(spec, lost)).await? {
+            return Ok(());
         }
         if !takes(&lost.schema.0, &*self.columns_of(spec).await?) {
             return Err(Error::invalid("the columns of the source have changed; apply the dataset again to take them"));
@@ -236,11 +246,13 @@ impl<'a> Applier<'a> {
             .write_attempts(|state, attempt| async move {
                 let attempt = attempt_for(attempt, spec)?;
                 let table = loadable(&state, table)?;
-                let (source, applied) = (listing(&attempt, spec).await?, followed::applied(&table, spec));
+                let (source, applied) = (listing(&attempt, &state, spec).await?, followed::applied(&table, spec));
                 let (plan, end) = Box::pin(followed::news(&attempt, &table, source, applied)).await?;
                 let dataset = Dataset { position: Some(end), ..dataset_of(spec) };
                 let kind = match applied {
-                    Some(applied) if applied == end => return Ok(0),
+                    Some(applied) if applied == end => {
+                        return Ok(self.engine.writer().check_owners(&state, &table).map(|()| 0)?);
+                    }
                     Some(_) => WriteKind::Follow(&dataset),
                     None => lost.map_or(WriteKind::Refresh(&dataset), |lost| WriteKind::Reload(&dataset, lost)),
                 };
@@ -264,7 +276,7 @@ impl<'a> Applier<'a> {
             .attempts(|state, attempt| async move {
                 let attempt = attempt_for(attempt, spec)?;
                 let table = loadable(&state, table)?;
-                let source = listing(&attempt, spec).await?;
+                let source = listing(&attempt, &state, spec).await?;
                 let (mut plan, mut kind) = (matched(source, &table)?, WriteKind::Refresh(dataset));
                 if spec.appends() && table.load.is_none() {
                     plan = Box::pin(appended::new_rows(&attempt, spec, &table, plan)).await?;
@@ -280,6 +292,20 @@ impl<'a> Applier<'a> {
             })
             .await
     }
+}
+
+/// A dataset that cannot be had from its source again gets its durability from the object store, unless it says otherwise.
+fn protected(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
+    let (params, mut spec) = (spec.table_params(), spec.clone());
+    let departs = spec.appends() || spec.follows_changes();
+    let has_store = policy_of(&spec)?.creates && state.snapshots.location_for(&params).is_some();
+    if departs && has_store && durability::replicas(&params) == 1 && !params.contains_key(IN_MEMORY) {
+        spec.acceleration
+            .params
+            .entry(DURABILITY.to_owned())
+            .or_insert_with(|| Durability::ObjectStore.as_str().to_owned());
+    }
+    Ok(spec)
 }
 
 /// Which row a load keeps where the source repeats a key; `None` without a key.
@@ -417,10 +443,21 @@ fn attempt_for(attempt: Attempt, spec: &DatasetSpec) -> Result<Attempt> {
 }
 
 /// The files of a dataset as a table.
-async fn listing(attempt: &Attempt, spec: &DatasetSpec) -> Result<Arc<dyn TableProvider>> {
+async fn listing(attempt: &Attempt, state: &ClusterState, spec: &DatasetSpec) -> Result<Arc<dyn TableProvider>> {
+    // The types of a text file are guessed from its values, and the files that decided them may be gone.
+    let goes_on = (spec.appends() || spec.follows_changes()) && !spec.acceleration.recreate;
+    let stored = state
+        .table(&TableName::public(&spec.name))
+        .filter(|_| goes_on && matches!(spec.source.format, FileFormat::Csv(_)));
+    let declared = |found: SchemaRef| {
+        Ok(match stored {
+            Some(table) => Arc::new(csv_format::widened(&found, &table.schema.0)),
+            None => found,
+        })
+    };
     match &spec.source.s3 {
-        None => source::table(attempt.session(), &spec.source).await,
-        Some(options) => source::table(attempt.reaching(options)?.session(), &spec.source).await,
+        None => source::table_as(attempt.session(), &spec.source, declared).await,
+        Some(options) => source::table_as(attempt.reaching(options)?.session(), &spec.source, declared).await,
     }
 }
 

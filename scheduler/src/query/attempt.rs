@@ -101,7 +101,7 @@ impl Attempt {
     /// The statement is wrong or does not fit the parameters.
     pub async fn logical(&self, statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
         let statement = merged::separate(statement, &self.session)?;
-        let plan = self.session.statement_to_plan(statement).await?;
+        let plan = super::inner_values::plan(&self.session, statement).await?;
         bind(understood(plan)?, parameters)
     }
 

@@ -95,6 +95,19 @@ fn together(schemas: &[Schema]) -> Schema {
     Schema::new(fields)
 }
 
+/// The columns that were found, in the types of those that are stored where these hold their values.
+pub(super) fn widened(found: &Schema, stored: &Schema) -> Schema {
+    let typed = found.fields().iter().map(|field| {
+        let wider = match stored.field_with_name(field.name()).map(Field::data_type) {
+            Ok(text) if text.is_string() => &DataType::Utf8,
+            Ok(other) if holding(other, field.data_type()) == *other => other,
+            _ => field.data_type(),
+        };
+        field.as_ref().clone().with_data_type(wider.clone())
+    });
+    Schema::new(typed.collect::<Vec<_>>())
+}
+
 /// The type for the values of two, as the engine chooses it among the rows of one file.
 fn holding(a: &DataType, b: &DataType) -> DataType {
     let fineness = |data_type: &DataType| match data_type {

@@ -37,12 +37,18 @@ pub(super) fn list(state: &ClusterState) -> Value {
             "error_message": format!("Not served: {why}"),
         }))
     });
-    state.listed().map(|table| standing(state, table)).chain(waiting).collect()
+    state
+        .listed()
+        .filter(|table| !table.name.is_pinned_copy())
+        .map(|table| standing(state, table))
+        .chain(waiting)
+        .collect()
 }
 
 fn standing(state: &ClusterState, table: &Table) -> Value {
-    let lacking = table.partitions.values().find(|p| p.version > 0 && state.serving_owner(p).is_none());
-    let error = lacking.map(|partition| format!("Not served: {}", unserved(state, table, partition).message));
+    let shown = state.pinned_copy(table).map_or(table, AsRef::as_ref);
+    let lacking = shown.partitions.values().find(|p| p.version > 0 && state.serving_owner(p).is_none());
+    let error = lacking.map(|partition| format!("Not served: {}", unserved(state, shown, partition).message));
     let error = error.or_else(|| state.troubles.get(&table.name.to_string()).cloned());
     let status = match (&error, table.load) {
         (Some(_), _) => "Error",

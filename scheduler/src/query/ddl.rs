@@ -63,7 +63,7 @@ pub async fn create_request(
     }
     let has_query = create.query.is_some();
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
-    let plan = session.statement_to_plan(merged::separate(statement, session)?).await?;
+    let plan = super::inner_values::plan(session, merged::separate(statement, session)?).await?;
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };

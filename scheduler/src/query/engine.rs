@@ -335,6 +335,7 @@ impl QueryEngine {
     /// # Errors
     /// Those of the command, and of the log.
     pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
+        crate::snapshots::check_place(&self.node.state(), &command)?;
         let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
         let command = match caller.may_repeat() {
             true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },
@@ -660,7 +661,7 @@ impl QueryEngine {
             "ancho.undrain" => members::drain(self, &body, false).await?,
             "ancho.remove_executor" => members::remove(self, &body).await?,
             "ancho.rebalance" => members::rebalance(self, &body).await?,
-            "ancho.recover" => members::recover(self, &body).await?,
+            "ancho.recover" => super::recover::recover(self, &body).await?,
             other => {
                 return Err(Error::not_found(format!(
                     "action {other} does not exist; ListActions of Flight tells those that do"

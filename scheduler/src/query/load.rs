@@ -41,7 +41,9 @@ impl TableLoad {
     /// The declaration is wrong, or the name is taken and may not be.
     pub async fn begin(node: &RaftNode, table: NewTable, renewal: Duration) -> Result<Begun> {
         let table = NewTable { loading: true, ..table };
-        let outcome = propose(node, Command::CreateTable(Box::new(table))).await?;
+        let command = Command::CreateTable(Box::new(table));
+        crate::snapshots::check_place(&node.state(), &command)?;
+        let outcome = propose(node, command).await?;
         let (table, created) = ddl::created(&outcome)?;
         Ok(if created {
             Begun::Load(Self { node: node.clone(), table, renewal, settled: false })

@@ -1,8 +1,7 @@
-//! What operators do to executors and partitions: empty one, take it back, forget it, make the cluster even, and give up rows
-//! that are lost.
+//! What operators do to executors: empty one, take it back, forget it, and make the cluster even.
 use ancho_common::{
     error::{Error, Result},
-    ids::{ExecutorId, PartitionId},
+    ids::ExecutorId,
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -10,8 +9,7 @@ use serde_json::{Value, json};
 use super::{assigner::propose, engine::QueryEngine};
 use crate::{
     placement::{PlacementPolicy, moves},
-    sessions::unserved,
-    state::{ClusterState, Command, Executor, Outcome},
+    state::{ClusterState, Command, Executor},
 };
 
 #[derive(Debug, Deserialize)]
@@ -27,15 +25,6 @@ struct Rebalance {
     /// Only say what would be moved.
     #[serde(default)]
     dry_run: bool,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Recover {
-    partition: u64,
-    /// The rows are given up.
-    #[serde(default)]
-    accept_loss: bool,
 }
 
 pub(super) fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> {
@@ -128,33 +117,4 @@ pub(super) async fn rebalance(engine: &QueryEngine, body: &[u8]) -> Result<Value
         propose(engine.node(), plan.into_command()).await?;
     }
     Ok(json!({ "dry_run": wanted.dry_run, "bytes": bytes, "moves": listed }))
-}
-
-/// Makes a partition that nobody can serve an empty one.
-///
-/// # Errors
-/// `NotFound`; `Invalid` when the loss is not accepted; `Conflict` when the partition can be served.
-pub(super) async fn recover(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
-    let wanted: Recover = read("recover", body)?;
-    let id = PartitionId(wanted.partition);
-    let state = engine.node().linearizable().await?;
-    let (table, partition) = state.find_partition(id).ok_or_else(|| {
-        Error::not_found(format!("partition {id} does not exist; SELECT * FROM system.partitions lists them"))
-    })?;
-    if !wanted.accept_loss {
-        return Err(Error::invalid(format!(
-            "partition {id} of table {} has {} rows that would be given up for good; say accept_loss if that is meant",
-            table.name, partition.rows
-        )));
-    }
-    let why = unserved(&state, table, partition).message;
-    let command = Command::AcceptLoss { partition: id, epoch: partition.epoch, owners: Vec::new() };
-    let Outcome::Partitions { partitions } = propose(engine.node(), command).await? else {
-        return Err(Error::internal("the answer to a loss that was accepted is of another kind"));
-    };
-    tracing::warn!(table = %table.name, partition = %id, rows = partition.rows, why, "rows were given up");
-    Ok(json!({
-        "table": table.name.to_string(), "key": partition.key.display(), "partition": id, "rows": partition.rows,
-        "new_partition": partitions.first().map(|p| p.partition),
-    }))
 }

@@ -27,9 +27,8 @@ use super::{
 };
 use crate::{
     frontend::caller::Caller,
-    planner::published::PublishedTable,
     snapshots::contents::{Contents, head_of},
-    state::{Awaited, ClusterState, Command, Dataset, TableName},
+    state::{Awaited, ClusterState, Command, Dataset, Table, TableName},
 };
 
 /// [`Applier::mirror`] for whoever is not part of a statement.
@@ -106,7 +105,7 @@ impl Applier<'_> {
         if shown {
             return Ok(done(spec, "adjusted", table.rows()));
         }
-        let rows = self.load_published(&taken, (table.id, table.version), &contents.rows).await?;
+        let rows = self.load_published(WriteKind::Refresh(&taken), (table.id, table.version), &contents).await?;
         tell(&name, entry, rows);
         Ok(done(spec, "refreshed", rows))
     }
@@ -131,16 +130,46 @@ impl Applier<'_> {
             };
             let Choice::Take(entry) = reader::choose(&head, None) else { return Ok(None) };
             let published = Published { location: &location, store: &store, folder: &folder, head: &head };
+            // As in a running cluster: another source replaces the rows, unless the dataset appends.
+            let source =
+                Contents::open(&location, &store, &folder, entry).await.ok().and_then(|contents| contents.set.source);
+            if let Some(source) = source.filter(|source| *source != spec.source.from.to_string() && !spec.appends()) {
+                tracing::warn!(dataset = spec.name, source, "the snapshot is of another source, and is not used");
+                return Ok(None);
+            }
             let rows = self.first_that_loads(spec, &published, entry, None).await?;
             Ok(Some(done(&DatasetSpec { source: location.as_source(), ..spec.clone() }, "restored", rows)))
         };
         restored.await.or_else(|error: Error| {
             if policy.on_failure == OnFailure::Retry {
-                return Err(error);
+                return Err(error.context(&format!("with `retry` its rows come from {location} only; apply it again")));
             }
             tracing::warn!(dataset = spec.name, %error, "no snapshot could be restored; the source is read");
             Ok(None)
         })
+    }
+
+    /// Makes a dataset anew of the snapshot that it began with, if it still has just those rows. Answers whether it did.
+    pub(super) async fn bootstrap_again(&self, spec: &DatasetSpec, lost: &Table) -> Result<bool> {
+        let (dataset, state) = (declared(lost)?, self.engine().node().state());
+        let Some(served) = &dataset.served else { return Ok(false) };
+        let restored = async {
+            let contents = self.engine().publisher().contents(&state, lost, served.id).await?;
+            let table = table_of(spec, lost.name.clone(), Arc::clone(&contents.schema), dataset.clone())?;
+            self.create(table, Some(lost.id), |id| {
+                self.load_published(WriteKind::Reload(dataset, lost), (id, 0), &contents)
+            })
+            .await
+        };
+        match (restored.await, policy_of(spec)?.on_failure) {
+            (Ok(_), _) => Ok(true),
+            (Err(error), OnFailure::Retry) => Err(error),
+            (Err(error), OnFailure::Fallback) if error.kind == ErrorKind::Unavailable => Err(error),
+            (Err(error), _) => {
+                tracing::warn!(dataset = spec.name, %error, "no snapshot could be restored; the source is read");
+                Ok(false)
+            }
+        }
     }
 
     /// Makes a table that has no rows to show of a snapshot, or of an older one if that is damaged and the dataset falls back.
@@ -175,10 +204,12 @@ impl Applier<'_> {
     ) -> Result<u64> {
         let contents = Contents::open(published.location, published.store, published.folder, entry).await?;
         let (name, mirrors) = (TableName::of_dataset(&spec.name), spec.source.is_published());
-        let taken = Dataset { served: mirrors.then(|| Served::of(published.head, entry)), ..dataset_of(spec) };
+        let taken = Dataset { served: Some(Served::of(published.head, entry)), ..dataset_of(spec) };
         let layout = if mirrors { completed(spec, &contents.set) } else { spec.clone() };
         let table = table_of(&layout, name.clone(), Arc::clone(&contents.schema), taken.clone())?;
-        let rows = self.create(table, former, |id| self.load_published(&taken, (id, 0), &contents.rows)).await?;
+        let rows = self
+            .create(table, former, |id| self.load_published(WriteKind::Refresh(&taken), (id, 0), &contents))
+            .await?;
         tell(&name, entry, rows);
         Ok(rows)
     }
@@ -196,9 +227,9 @@ impl Applier<'_> {
     /// Puts the rows of a snapshot in the place of those that the table has at this version, in one commit.
     async fn load_published(
         &self,
-        taken: &Dataset,
+        kind: WriteKind<'_>,
         (table, version): (TableId, u64),
-        rows: &Arc<PublishedTable>,
+        contents: &Contents,
     ) -> Result<u64> {
         let loaded = self.engine().attempts(|state, attempt| async move {
             let table = loadable(&state, table)?;
@@ -207,11 +238,11 @@ impl Applier<'_> {
                     format!("table {} was brought to another snapshot meanwhile; it is looked at again", table.name);
                 return Err(Error::conflict(text).into());
             }
-            let plan = matched(Arc::clone(rows) as _, &table)?;
+            let plan = matched(Arc::clone(&contents.rows) as _, &table)?;
             let (writer, caller) = (self.engine().writer(), Caller::default());
-            writer.write(&attempt, &state, &table, plan, WriteKind::Refresh(taken), &caller).await
+            writer.write(&attempt, &state, &table, plan, kind, &caller).await
         });
-        loaded.await.map_err(|e| e.context(&format!("loading a snapshot from {}", taken.from)))
+        loaded.await.map_err(|e| e.context(&format!("loading snapshot {}", contents.set.id)))
     }
 }
 
@@ -251,7 +282,7 @@ fn completed(spec: &DatasetSpec, set: &SnapshotSet) -> DatasetSpec {
     completed
 }
 
-fn policy_of(spec: &DatasetSpec) -> Result<SnapshotPolicy> {
+pub(super) fn policy_of(spec: &DatasetSpec) -> Result<SnapshotPolicy> {
     SnapshotPolicy::of(&spec.acceleration.snapshots, true)
         .map_err(|(option, problem)| Error::invalid(format!("{option}: {problem}")))
 }
@@ -281,6 +312,7 @@ mod tests {
         };
         let params = [("cayenne_sort_columns", "id"), ("indexes", "id")];
         let set = SnapshotSet {
+            source: None,
             format: FORMAT,
             id: Uuid::nil(),
             dataset: "t".into(),

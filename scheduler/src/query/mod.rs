@@ -7,6 +7,7 @@
 //! * [`names`] – result columns of one name; `merged`: columns that joins merge
 //! * [`rows`] – rows as values, taken apart; [`casts`]: casts that show in names;
 //!   [`forms`]: what means the same; `calls`: likewise, of calls and operators
+//! * `inner_values` – `VALUES` within the query of an `INSERT`
 //! * `positions` – numbers of columns in grouping sets
 //! * `precedence` – operands that the parser takes too far
 //! * [`recent`] – plans of announced queries, kept until they are run
@@ -29,7 +30,7 @@
 //! * [`source`] – the files of a dataset; [`csv_format`]: how those of text are read
 //! * [`assigner`] – changes of the replicated state, and partitions that a write meets for the first time
 //! * `snapshots` – `ancho snapshot`; `snapshot_sql`: the statements
-//! * `verify` – what executors hold is read again
+//! * `verify` – what executors hold is read again; `recover`: what they have lost is given up
 //! * [`status`] – the cluster at a glance
 pub mod alter;
 mod appended;
@@ -52,6 +53,7 @@ mod figures;
 mod followed;
 pub mod forms;
 mod ingest;
+mod inner_values;
 pub mod load;
 pub mod members;
 mod merged;
@@ -62,6 +64,7 @@ mod pinning;
 mod positions;
 mod precedence;
 pub mod recent;
+mod recover;
 pub(crate) mod retention;
 pub mod retry;
 pub mod rows;

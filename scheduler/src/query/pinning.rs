@@ -47,5 +47,8 @@ pub(super) async fn choose(engine: &QueryEngine, name: &TableName, pin: Option<U
     let told = |e: Error| {
         e.context(&format!("snapshot {id} is pinned, but dataset {name} shows here what it showed; pin it again"))
     };
-    mirrored(engine, &copy).await.map(|_| head).map_err(told)
+    match mirrored(engine, &copy).await {
+        Ok(_) => Ok(head),
+        Err(error) => Err(told(engine.publisher().suspect(name, error).await)),
+    }
 }

@@ -74,10 +74,9 @@ async fn evict(engine: &QueryEngine, table: TableId) -> Result<u64> {
         .write_attempts(|state, attempt| async move {
             let Some(table) = state.tables.get(&table) else { return Ok(0) };
             let Some(rows) = expired(table, (now_ms() / 1000).cast_signed())? else { return Ok(0) };
-            engine
-                .writer()
-                .write(&attempt, &state, table, rows, WriteKind::Change(WriteForm::Deletes), &Caller::default())
-                .await
+            let as_loaded = table.dataset.as_ref().filter(|dataset| dataset.loaded_version == table.version);
+            let kind = as_loaded.map_or(WriteKind::Change(WriteForm::Deletes), WriteKind::Expire);
+            engine.writer().write(&attempt, &state, table, rows, kind, &Caller::default()).await
         })
         .await
 }
@@ -88,7 +87,7 @@ fn policy(spec: &DatasetSpec) -> Option<(String, Retention)> {
 
 fn policy_of(table: &Table) -> Option<(String, Retention)> {
     let dataset = table.dataset.as_ref().filter(|_| table.load.is_none())?;
-    policy(&DatasetSpec::from_definition(&dataset.definition).ok()?)
+    policy(&dataset.spec().ok()?)
 }
 
 /// The names of the rows that are too old at `now`, in seconds since 1970. Those without a time never are.

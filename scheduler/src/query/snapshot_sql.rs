@@ -166,7 +166,7 @@ pub(super) fn snapshot_id(text: &str) -> Result<Uuid> {
 /// Puts the rows of a listed snapshot in the place of those that a table has, by one commit. Answers how many they are.
 ///
 /// # Errors
-/// `NotFound`; `Conflict` where the table has other columns; as [`Contents::open`], and those of a write.
+/// `NotFound`; `Invalid` where the table has other columns; as [`Contents::open`], and those of a write.
 pub(super) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, caller: &Caller) -> Result<u64> {
     let restored = engine.write_attempts(|state, attempt| async move {
         let table = existing(&state, name)?;
@@ -177,17 +177,25 @@ pub(super) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, ca
         let plan = fitted(&contents, &table)?;
         engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
-    restored.await.map_err(|e| e.context(&format!("restoring table {name} from snapshot {id}")))
+    match restored.await {
+        Ok(rows) => Ok(rows),
+        Err(error) => Err(engine
+            .publisher()
+            .suspect(name, error)
+            .await
+            .context(&format!("restoring table {name} from snapshot {id}"))),
+    }
 }
 
 /// The rows of a snapshot with the columns of a table. Columns that were added since are NULL; those that were dropped or
 /// renamed since would be lost without a word, so they are an error.
-fn fitted(contents: &Contents, table: &Table) -> Result<LogicalPlan> {
+pub(super) fn fitted(contents: &Contents, table: &Table) -> Result<LogicalPlan> {
     let columns = &table.schema.0;
-    let odd = |what: String| Error::conflict(format!("{what}; nothing was changed"));
+    let odd = |what: String| Error::invalid(format!("{what}; nothing was changed"));
     if let Some(gone) = contents.schema.fields().iter().find(|field| columns.index_of(field.name()).is_err()) {
         return Err(odd(format!(
-            "the snapshot has a column {} that table {} does not have any more; add one of type {} first",
+            "the snapshot has a column {} that table {} does not have any more; give it that name again if it was \
+             renamed, or else add one of type {} first",
             gone.name(),
             table.name,
             gone.data_type()

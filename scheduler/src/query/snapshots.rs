@@ -34,9 +34,13 @@ struct Wanted {
     unpin: bool,
     /// The id of a snapshot.
     restore: Option<String>,
+    #[serde(default)]
+    verify: bool,
+    #[serde(default)]
+    take_over: bool,
 }
 
-/// Lists the snapshots of a table, newest last, makes one, pins or unpins one, or puts the rows of one into the table.
+/// Lists the snapshots of a table, newest last, or does one of the other things with them.
 ///
 /// # Errors
 /// `NotFound` for a table or snapshot that does not exist; as the methods of [`Publisher`](crate::snapshots::Publisher).
@@ -45,19 +49,32 @@ pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
         .map_err(|e| Error::invalid(format!("what to do with snapshots cannot be read: {e}")))?;
     let name = ddl::table_name(&TableReference::from(wanted.table.as_str()))?;
     let publisher = engine.publisher();
-    let answer = match (wanted.create, &wanted.pin, wanted.unpin, &wanted.restore) {
-        (false, None, false, None) => return list(engine, &name).await,
-        (true, None, false, None) => {
+    let asked =
+        [wanted.create, wanted.pin.is_some(), wanted.unpin, wanted.restore.is_some(), wanted.verify, wanted.take_over];
+    if asked.iter().filter(|asked| **asked).count() > 1 {
+        return Err(Error::invalid("of what can be done with snapshots one is possible at a time"));
+    }
+    let answer = match &wanted {
+        Wanted { create: true, .. } => {
             let made = publisher.snapshot(&name).await?;
             json!({ "new": made.new, "snapshot": described(&made.snapshot) })
         }
-        (false, Some(id), false, None) => chosen(&pinning::choose(engine, &name, Some(snapshot_id(id)?)).await?),
-        (false, None, true, None) => chosen(&pinning::choose(engine, &name, None).await?),
-        (false, None, false, Some(id)) => {
+        Wanted { pin: Some(id), .. } => chosen(&pinning::choose(engine, &name, Some(snapshot_id(id)?)).await?),
+        Wanted { unpin: true, .. } => chosen(&pinning::choose(engine, &name, None).await?),
+        Wanted { restore: Some(id), .. } => {
             let rows = restore(engine, &name, snapshot_id(id)?, &Caller::default()).await?;
             json!({ "snapshot_id": id, "rows": rows })
         }
-        _ => return Err(Error::invalid("of `create`, `pin`, `unpin` and `restore` one is possible at a time")),
+        Wanted { verify: true, .. } => {
+            let (id, damaged) = publisher.verify(&name).await?;
+            json!({ "snapshot_id": id, "damaged": damaged })
+        }
+        Wanted { take_over: true, .. } => {
+            // A pin that it inherits holds for its own queries from now on.
+            let pinned = publisher.take_over(&name).await?.pinned;
+            chosen(&pinning::choose(engine, &name, pinned).await?)
+        }
+        _ => return list(engine, &name).await,
     };
     let Value::Object(mut answer) = answer else { return Err(Error::internal("an answer that is no object")) };
     answer.insert("table".to_owned(), json!(name.to_string()));

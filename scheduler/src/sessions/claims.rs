@@ -59,10 +59,15 @@ impl Claims {
         }
     }
 
-    /// The command that says that the process has stopped.
+    /// The command that says that the process has stopped; unless that is `for_good`, its restart is waited for.
     #[must_use]
-    pub fn farewell(&self) -> Command {
-        Command::ExecutorStopped { executor: self.id.clone(), incarnation: self.hello.incarnation.clone() }
+    pub fn farewell(&self, for_good: bool) -> Command {
+        let (executor, incarnation) = (self.id.clone(), self.hello.incarnation.clone());
+        if for_good {
+            Command::ExecutorDown { executor, incarnation }
+        } else {
+            Command::ExecutorStopped { executor, incarnation }
+        }
     }
 
     /// What brings the state in line with a session that is held.

@@ -32,7 +32,7 @@ const NAME_TIMEOUT: Duration = Duration::from_secs(5);
 /// Shortest time between two assignments that differ in nothing but versions.
 const VERSIONS_INTERVAL: Duration = Duration::from_millis(200);
 /// Shortest time between two attempts to correct what the state says of this executor.
-const CORRECTION_INTERVAL: Duration = Duration::from_millis(100);
+const CORRECTION_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Why a session ends.
 enum End {
@@ -193,8 +193,7 @@ impl Session {
                     Some(Ok(SessionUp { body: Some(Up::Hello(_)) })) => {
                         return Err(End::Failed(Error::invalid("a session has one hello; open another session")));
                     }
-                    Some(Ok(SessionUp { body: Some(Up::Goodbye(_)) })) => {
-                        self.let_go(held).await?;
+                    Some(Ok(SessionUp { body: Some(Up::Goodbye(goodbye)) })) => { self.let_go(held, goodbye.for_good).await?;
                         return Err(End::Quiet("the executor stopped"));
                     }
                     // A message of a newer release.
@@ -248,10 +247,10 @@ impl Session {
 
     /// Writes that an executor has stopped, which says that it serves nothing any more. If that cannot be written, its
     /// silence will tell.
-    async fn let_go(&mut self, held: &mut Held) -> Ended<()> {
+    async fn let_go(&mut self, held: &mut Held, for_good: bool) -> Ended<()> {
         self.check_term(held)?;
         ended_by(self.inner.ledger.lock().standing(held.term, &held.id, held.key))?;
-        self.inner.propose(held.term, held.claims.farewell()).await.map_err(End::Failed)?;
+        self.inner.propose(held.term, held.claims.farewell(for_good)).await.map_err(End::Failed)?;
         tracing::info!(executor = %held.id, "executor stopped");
         Ok(())
     }

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use crate::state::{ClusterState, Liveness, Partition, Table};
+use crate::state::{ClusterState, Executor, Liveness, Partition, Table};
 
 /// Why a wait ended without what it waited for.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -94,11 +94,26 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
             Some(trouble) => Error::unavailable(format!("{place} waits for its source ({trouble}): {why}; try again")),
         };
     }
+    let way_out = format!("`ancho partition recover {} --accept-loss`", partition.id);
     if damaged {
         // Waiting mends nothing.
-        return Error::corrupt(format!("{place} is damaged: {why}"));
+        let help = if why.contains(&way_out) {
+            String::new()
+        } else {
+            format!("; put it back and run `ancho partition verify`, or {way_out}")
+        };
+        return Error::corrupt(format!("{place} is damaged: {why}{help}"));
     }
-    Error::unavailable(format!("{place} cannot be served now: {why}; try again"))
+    let help = if state.live_executors().any(|e| partition.owners.contains(&e.id)) {
+        String::new()
+    } else if partition.version > 0 && !state.is_restorable(table, partition) && !table.is_reloadable() {
+        format!(" when that is back, since nothing else has all its rows; if it is gone for good, {way_out}")
+    } else if !state.executors.values().any(Executor::may_take) {
+        " when an executor is up that is not drained".to_owned()
+    } else {
+        String::new()
+    };
+    Error::unavailable(format!("{place} cannot be served now: {why}; try again{help}"))
 }
 
 /// What keeps a partition from being served that no owner can serve now, and whether that is damage, which does not pass.

@@ -68,7 +68,9 @@ pub(super) async fn purge(
     // Since when it is gone, by the store's clock.
     let mark = format!("{folder}/dropped-{table}");
     let Some(since) = store.look(&mark).await? else { return store.write(&mark, "\n".into()).await.map(|()| false) };
-    let Some(seen) = head_of(store, folder).await? else { return Ok(true) };
+    let Some(seen) = head_of(store, folder).await?.filter(|head| head.cluster_id == state.cluster_id) else {
+        return Ok(true);
+    };
     if since.modified_ms > before(now_ms, dropped.retention + GRACE) {
         return Ok(false);
     }
@@ -141,6 +143,7 @@ mod tests {
             files,
         };
         let set = SnapshotSet {
+            source: None,
             format: FORMAT,
             id,
             dataset: "t".into(),

@@ -18,11 +18,19 @@ pub(super) const AT_ONCE: usize = 16;
 /// The objects below a folder at one moment, by key.
 pub(super) struct Inventory(pub(super) BTreeMap<String, Listed>);
 
-/// A data file, as manifests of versions and of writes both name it.
+/// A data file or the run of an index, as manifests of versions and of writes both name it.
 #[derive(Deserialize)]
 pub(super) struct File {
     pub(super) id: Uuid,
     bytes: u64,
+    sha256: String,
+}
+
+impl File {
+    /// What it must be in a table's folder.
+    pub(super) fn object(&self, folder: &str) -> StoredObject {
+        StoredObject { key: names::file(folder, self.id), bytes: self.bytes, sha256: self.sha256.clone() }
+    }
 }
 
 impl Inventory {
@@ -62,17 +70,22 @@ impl Inventory {
     }
 }
 
-/// The data files that a manifest names.
+/// The files that a manifest names.
 pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> Result<Vec<File>> {
     #[derive(Deserialize)]
     struct Manifest {
         files: Vec<File>,
+        #[serde(default)]
+        runs: Vec<File>,
     }
     let read = serde_json::from_slice::<Manifest>(&store.read_checked(manifest).await?);
-    Ok(read.map_err(|e| Error::corrupt(format!("{} is no manifest: {e}", manifest.key)))?.files)
+    let Manifest { files, runs } = read.map_err(|e| Error::corrupt(format!("{} is no manifest: {e}", manifest.key)))?;
+    // Short runs are in the manifest itself.
+    Ok(files.into_iter().chain(runs).filter(|file| !file.id.is_nil()).collect())
 }
 
-/// The partitions of a snapshot that the next one can build on: their manifests are sound, and their files there at full length.
+/// The partitions of a snapshot that the next one can build on: their manifests are sound, and their files are there at full length
+/// and were not written to since.
 pub(super) async fn sound_parts(
     store: &SnapshotStore,
     snapshot: &PublishedSnapshot,
@@ -80,10 +93,16 @@ pub(super) async fn sound_parts(
     let set = store.read_checked(&snapshot.set).await.and_then(|bytes| SnapshotSet::decode(&bytes));
     let Some(set) = unless_damaged(set)? else { return Ok(HashMap::new()) };
     let there = &Inventory::of(store, &names::files(&snapshot.folder)).await?;
+    // From a listing too: stores tell times in other ways less exactly.
+    let sets = Inventory::of(store, &names::sets(&snapshot.folder)).await?;
+    let published_ms = sets.0.get(&snapshot.set.key).map_or(0, |set| set.modified_ms);
     let checked = |part: SetPartition| async move {
         let files = unless_damaged(files_of(store, &part.manifest).await)?;
         let is_there = |file: &File| {
-            there.0.get(&names::file(&snapshot.folder, file.id)).is_some_and(|found| found.bytes == file.bytes)
+            there
+                .0
+                .get(&names::file(&snapshot.folder, file.id))
+                .is_some_and(|found| found.bytes == file.bytes && found.modified_ms <= published_ms)
         };
         let sound =
             snapshot.partitions.contains_key(&part.partition) && files.is_some_and(|files| files.iter().all(is_there));

@@ -14,7 +14,7 @@
 //! * [`automatic`] – snapshots that are made unasked; `due`: when
 //! * [`mirroring`] – what other clusters publish is brought here; `mirrors`: when it is looked for
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
-//! * `inventory` – whether what a snapshot names is there
+//! * `inventory` – whether what a snapshot names is there; `verify`: and unchanged
 //! * [`reloading`] – datasets that have lost a partition are loaded from their source again
 //! * `metrics` – what is counted
 pub mod automatic;
@@ -31,8 +31,9 @@ mod pins;
 mod place;
 pub mod publisher;
 pub mod reloading;
+pub(crate) mod verify;
 
 pub use self::{
-    place::location_of,
+    place::{check_place, location_of},
     publisher::{Made, Publisher},
 };

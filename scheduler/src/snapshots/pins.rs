@@ -30,7 +30,7 @@ impl Publisher {
     /// become current. Answers the head as it is then.
     ///
     /// # Errors
-    /// `NotFound` for a table or snapshot that is not there; `Conflict` where objects of the snapshot are gone, or another
+    /// `NotFound` for a table or snapshot that is not there; `Conflict` where objects of the snapshot are gone; `Invalid` where another
     /// cluster publishes there; `Unsupported` where the store keeps no conditions.
     pub async fn pin(&self, name: &TableName, id: Uuid) -> Result<Head> {
         self.choose(name, Some(id)).await
@@ -42,6 +42,28 @@ impl Publisher {
     /// As [`pin`](Self::pin).
     pub async fn unpin(&self, name: &TableName) -> Result<Head> {
         self.choose(name, None).await
+    }
+
+    /// Makes this cluster the one that publishes a table where another one did, which cannot from then on. Answers the head.
+    ///
+    /// # Errors
+    /// `NotFound` where nothing is published; `Invalid` for a table that publishes nothing; `Conflict` where the other cluster
+    /// published just then.
+    pub async fn take_over(&self, name: &TableName) -> Result<Head> {
+        let state = self.node().linearizable().await?;
+        let table = existing(&state, name)?;
+        if table.is_published_elsewhere() || !table.snapshot_policy()?.creates {
+            return Err(Error::invalid(format!("table {name} publishes no snapshots, so it takes none over")));
+        }
+        let (store, folder) =
+            (self.probed().open_anew(&location_of(&state, &table)?).await?, names::dataset_folder(&name.to_string()));
+        let seen = head_of(&store, &folder)
+            .await?
+            .ok_or_else(|| Error::not_found(format!("no snapshots of table {name} are in {}", store.place())))?;
+        let head = change_head(&store, &folder, seen.epoch, &seen, |head| Ok(head.hand_over(&state.cluster_id).into()))
+            .await?;
+        tracing::info!(table = %name, former = seen.cluster_id, "this cluster publishes the snapshots from now on");
+        Ok(head)
     }
 
     /// What is listed of a table where its snapshots go now, or where it mirrors them from; `None` if nothing was published there.

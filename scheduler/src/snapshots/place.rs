@@ -5,12 +5,13 @@ use ancho_common::{
     error::{Error, Result},
     snapshot::{
         SnapshotLocation, SnapshotStore,
+        policy::SnapshotPolicy,
         probe::{Verdict, probe},
     },
 };
 use parking_lot::Mutex;
 
-use crate::state::{ClusterState, Table};
+use crate::state::{ClusterState, Command, Table};
 
 /// Where a table's snapshots go.
 ///
@@ -24,6 +25,28 @@ pub fn location_of(state: &ClusterState, table: &Table) -> Result<SnapshotLocati
             table.name
         ))
     })
+}
+
+/// Refuses to define a table whose snapshots are to be made unasked and have nowhere to go.
+///
+/// # Errors
+/// `Invalid`.
+pub fn check_place(state: &ClusterState, command: &Command) -> Result<()> {
+    let (params, has_source) = match command {
+        Command::CreateTable(new) => (&new.params, new.dataset.is_some()),
+        Command::SetParams { table, params, .. } => {
+            (params, state.tables.get(table).is_some_and(|table| table.dataset.is_some()))
+        }
+        _ => return Ok(()),
+    };
+    let unasked = SnapshotPolicy::of(params, has_source).is_ok_and(|policy| policy.automatic.is_some());
+    if unasked && state.snapshots.location_for(params).is_none() {
+        return Err(Error::invalid(
+            "snapshots are to be made, and no place for them is known; set the option snapshots_location, or apply \
+             a spec with runtime.state.location first",
+        ));
+    }
+    Ok(())
 }
 
 /// Where what is listed of a table is: for one that mirrors what another cluster publishes, there.

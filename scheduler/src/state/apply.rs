@@ -84,7 +84,8 @@ impl ClusterState {
                     return Ok(Outcome::Repeated { rows });
                 }
                 self.check_columns(table, write_id, schema_version)?;
-                let refreshed = refreshed.map(|dataset| Dataset { refreshed_at_ms: Some(now_ms), ..dataset });
+                let refreshed = refreshed
+                    .map(|dataset| Dataset { refreshed_at_ms: dataset.refreshed_at_ms.or(Some(now_ms)), ..dataset });
                 let outcome = self.commit_write(
                     table,
                     MadeBy { write_id, at_ms: now_ms },
@@ -100,6 +101,12 @@ impl ClusterState {
             }
             Command::SetSnapshotLocation { location } => {
                 self.snapshots.location = Some(location);
+                Ok(Outcome::Done)
+            }
+            Command::DistrustSnapshot { partitions } => {
+                for partition in partitions {
+                    self.snapshots.distrust(partition);
+                }
                 Ok(Outcome::Done)
             }
             Command::TakeSnapshotLease { table, holder, length_ms } => {

@@ -191,7 +191,7 @@ pub struct Dataset {
     /// The version of the table that this refresh made: a later one has what the source has not.
     #[serde(default)]
     pub loaded_version: u64,
-    /// The snapshot whose rows the table has, of one that mirrors such.
+    /// The snapshot whose rows the table has, of one that mirrors such or began with one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served: Option<Served>,
     /// The last change that the table has, of one whose source is a log of changes.

@@ -218,6 +218,11 @@ pub enum Command {
         /// The place.
         location: SnapshotLocation,
     },
+    /// What the newest snapshot has of partitions is damaged: it is neither restored nor shared with the next one.
+    DistrustSnapshot {
+        /// Which.
+        partitions: Vec<PartitionId>,
+    },
     /// Takes the right to publish snapshots of a table.
     TakeSnapshotLease {
         /// Which.

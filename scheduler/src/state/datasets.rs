@@ -56,7 +56,8 @@ impl Table {
     #[must_use]
     pub fn is_reloadable(&self) -> bool {
         let as_loaded = |dataset: &Dataset| dataset.refresh_mode == "full" && dataset.loaded_version == self.version;
-        let may = || self.snapshot_policy().is_ok_and(|policy| policy.on_failure != OnFailure::Retry);
+        let from_snapshot = self.dataset.as_ref().is_some_and(|dataset| dataset.served.is_some());
+        let may = || from_snapshot || self.snapshot_policy().is_ok_and(|policy| policy.on_failure != OnFailure::Retry);
         self.load.is_none()
             && (self.is_published_elsewhere()
                 || self.is_in_memory()

@@ -377,6 +377,17 @@ impl ClusterState {
         let changed = Arc::make_mut(&mut table);
         let Some(lost) = changed.partitions.remove(&id) else { return Ok(Outcome::Done) };
         let new = self.add_partition(changed, NewPartition { key: lost.key.clone(), owners });
+        if let Some(dataset) = &mut changed.dataset {
+            // How far it had come in its source holds no longer: the next load reads all of that.
+            (dataset.refreshed_at_ms, dataset.position, dataset.served) = (None, None, None);
+            self.troubles.insert(
+                changed.name.to_string(),
+                format!(
+                    "partition {id} was given up; `ancho refresh {}` loads what the source has of it",
+                    changed.name
+                ),
+            );
+        }
         changed.version += 1;
         changed.columns = merged_columns(changed);
         let partitions = changed.partitions.get(&new).map(|p| AssignedPartition {

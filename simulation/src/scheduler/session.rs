@@ -21,7 +21,7 @@ use crate::{
 /// Shortest time between two assignments that differ in nothing but versions.
 const VERSIONS_INTERVAL: Duration = Duration::from_millis(200);
 /// Shortest time between two attempts to correct what the state says.
-const CORRECTION_INTERVAL: Duration = Duration::from_millis(100);
+const CORRECTION_INTERVAL: Duration = Duration::from_millis(25);
 
 /// One session.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ impl Scheduler {
                 let standing = self.standing(connection);
                 let Some(session) = self.sessions.get(&connection) else { return };
                 if standing == Some(Standing::Held) {
-                    let (term, farewell) = (session.term, session.claims.farewell());
+                    let (term, farewell) = (session.term, session.claims.farewell(false));
                     self.propose_in_term(term, farewell, Then::LeftBehind(connection), context);
                 } else {
                     self.hang_up(connection, context);

@@ -32,6 +32,56 @@ pub(super) async fn refused(client: &Client, sql: &str, kind: ErrorKind, reason:
     Ok(())
 }
 
+#[test]
+fn values_that_are_read_from_keep_their_own_columns_and_types() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        for query in [
+            "SELECT x, 3 FROM (VALUES (1)) AS l(x)",
+            "SELECT x, y * 2 FROM (VALUES (1, 1.5)) AS l(x, y)",
+            "SELECT z, length(x) FROM (VALUES ('007', 0, 1)) AS l(x, y, z)",
+            "WITH l(x) AS (VALUES ('abc')) SELECT 1, length(x) FROM l",
+            "SELECT 1, 3 WHERE 'a' IN (SELECT * FROM (VALUES ('a')))",
+            "VALUES (1, 3) EXCEPT VALUES (1, 3.25)",
+            "VALUES (1, 3)",
+        ] {
+            changes(&client, &format!("CREATE OR REPLACE TABLE t (k BIGINT, v BIGINT) AS {query}"), 1, &[(1, 3)])
+                .await?;
+            changes(&client, &format!("INSERT INTO t (v, k) {query}"), 1, &[(1, 3), (3, 1)]).await?;
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn merges_that_meet_at_a_new_key_all_count_and_no_assertion_is_passed_over() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT)").await?;
+        for k in 0..8 {
+            // They plan together, and bring their rows one after the other.
+            let merges = [1, 100_000, 400_000].map(|work| {
+                format!(
+                    "MERGE INTO t USING (SELECT min(value % 7) + {k} AS k FROM range(0, {work})) AS s ON t.k = s.k \
+                     WHEN MATCHED THEN UPDATE SET v = v + 1 WHEN NOT MATCHED THEN INSERT VALUES (s.k, 1)"
+                )
+            });
+            futures::future::try_join_all(merges.iter().map(|sql| client.update(sql))).await?;
+        }
+        ensure!(rows_of(&client, "t").await? == rows(&(0..8).map(|k| (k, 3)).collect::<Vec<_>>()));
+        let gated =
+            |columns: &str| format!("INSERT INTO t SELECT {columns} FROM (SELECT k, assert(v < 0) AS a FROM t)");
+        refused(&client, &gated("k, 1"), ErrorKind::Unsupported, "would not be checked").await?;
+        refused(&client, &gated("count(*), 1"), ErrorKind::Unsupported, "would not be checked").await?;
+        refused(&client, &gated("k, CAST(a AS INT)"), ErrorKind::Invalid, "assertion failed").await?;
+        cluster.stop().await
+    });
+}
+
 async fn reset(client: &Client) -> anyhow::Result<()> {
     client.update("TRUNCATE TABLE t").await?;
     client.update("INSERT INTO t VALUES (1, 10), (2, 20), (3, 30), (4, 40), (5, 50)").await?;

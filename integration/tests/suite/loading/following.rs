@@ -57,6 +57,15 @@ fn changes_are_applied_once_by_key_in_the_order_of_their_positions() {
         shows("3=31").await?;
         client.update("TRUNCATE TABLE d").await?;
         fails(&client, &spec, "changes 1 to 12 are missing").await?;
+        // Files that come later are read with the types that the first ones decided.
+        for (first, later, shown) in [("1.5", "2", "2.0"), ("x", "007", "007")] {
+            client.update("DROP TABLE d").await?;
+            file("c.csv", &format!("1,c,1,{first}"))?;
+            apply(&client, &spec, "created").await?;
+            file("c.csv", &format!("2,c,2,{later}"))?;
+            apply(&client, &spec, "followed").await?;
+            shows(&format!("1={first} 2={shown}")).await?;
+        }
         cluster.stop().await
     });
 }

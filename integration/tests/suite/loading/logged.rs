@@ -21,9 +21,9 @@ fn a_load_says_which_row_of_a_key_it_keeps_and_that_late_rows_are_missed() {
             ("name: f, time_column: k", "refresh_mode: append", Some("late rows that are older")),
             ("name: g, time_column: day", "refresh_mode: append, refresh_append_overlap: 24h", None),
         ] {
-            let before = cluster.scheduler_log(0)?.len();
+            let before = cluster.log("scheduler-1")?.len();
             apply(&client, &SpecText::of_csv(dir.path(), dataset, acceleration), "created").await?;
-            let log = cluster.scheduler_log(0)?.split_off(before);
+            let log = cluster.log("scheduler-1")?.split_off(before);
             let silent = !log.contains("late rows") && !log.contains("of one key");
             ensure!(expected.map_or(silent, |words| log.contains(words)), "{dataset}: {log}");
         }

@@ -204,7 +204,12 @@ fn n16_objects_that_are_removed_by_hand_are_told_and_brought_again() {
         fill(&client, "t", 2000, &format!(" WITH (snapshots_location = 'file://{}')", store.path().display())).await?;
         let expected = contents(&client, "t").await?;
         client.update("CREATE SNAPSHOT OF t").await?;
-        for (ending, how) in [(".vortex", Damage::Removed), (".vortex", Damage::Cut), (".cayenne", Damage::Removed)] {
+        for (ending, how) in [
+            (".vortex", Damage::Removed),
+            (".vortex", Damage::Flipped),
+            (".vortex", Damage::Cut),
+            (".cayenne", Damage::Removed),
+        ] {
             damage(store.path(), ending, how)?;
             let listed: serde_json::Value =
                 serde_json::from_slice(&client.action("ancho.snapshots", r#"{"table": "t"}"#).await?)?;

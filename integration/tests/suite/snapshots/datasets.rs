@@ -13,21 +13,21 @@ use serde_json::Value;
 use super::{Damage, PATIENCE, damage, number, pinning::http, wait_for_rows, wipe};
 
 /// Makes the source of a dataset hold so many rows.
-fn source(dir: &Path, name: &str, rows: usize) -> anyhow::Result<()> {
+pub(super) fn source(dir: &Path, name: &str, rows: usize) -> anyhow::Result<()> {
     Ok(fs::write(dir.join(format!("{name}.csv")), (0..rows).fold("k\n".to_owned(), |text, k| format!("{text}{k}\n")))?)
 }
 
-fn spec(dir: &Path, name: &str, more: &str) -> String {
+pub(super) fn spec(dir: &Path, name: &str, more: &str) -> String {
     let dir = dir.display();
     let acceleration = format!("partition_by: ['bucket(2, k)'], snapshots_location: 'file://{dir}/{name}', {more}");
     format!("datasets: [{{from: 'file://{dir}/{name}.csv', name: {name}, acceleration: {{{acceleration}}}}}]")
 }
 
-async fn rows(client: &Client, table: &str) -> anyhow::Result<i64> {
+pub(super) async fn rows(client: &Client, table: &str) -> anyhow::Result<i64> {
     number(client, &format!("SELECT count(DISTINCT k) FROM {table}")).await
 }
 
-async fn standing(client: &Client, table: &str) -> anyhow::Result<Value> {
+pub(super) async fn standing(client: &Client, table: &str) -> anyhow::Result<Value> {
     let all: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
     all.into_iter().find(|dataset| dataset["name"] == table).context("it is not listed")
 }

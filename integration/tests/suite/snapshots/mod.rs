@@ -1,6 +1,7 @@
 //! Snapshots of tables in folders and on S3: what is published, and what comes back.
 mod automatic;
 mod bootstrap;
+mod damaged;
 mod datasets;
 mod dialects;
 mod faults;
@@ -8,14 +9,15 @@ mod mirroring;
 mod pinning;
 mod publishing;
 mod restoring;
+mod successor;
 mod taken_over;
 
-use std::{collections::BTreeMap, fs, path::Path, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, fs, path::Path, process::Command, time::Duration};
 
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},
-    cluster::processes::Processes,
+    cluster::processes::{Processes, binary},
     wait_until,
 };
 use anyhow::Context;
@@ -31,6 +33,25 @@ async fn wipe(cluster: &mut Processes, executor: usize) -> anyhow::Result<()> {
     wait_until("the executor listens", PATIENCE, || async { cluster.executor_is_ready(executor).await.map(Some) })
         .await
         .map(drop)
+}
+
+/// Runs a command of `ancho` against a cluster. Answers what it printed, or fails with that.
+async fn ancho(cluster: &Processes, command: &str) -> anyhow::Result<String> {
+    let mut process = Command::new(binary()?);
+    process.args(command.split(' ')).args(["--url", &cluster.flight_url(0)]);
+    let output = tokio::task::spawn_blocking(move || process.output()).await??;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    anyhow::ensure!(output.status.success(), "{text}");
+    Ok(text)
+}
+
+/// Whether something has failed with these words.
+fn fails<T: Debug, E: Debug>(outcome: Result<T, E>, words: &str) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        outcome.as_ref().is_err_and(|error| format!("{error:?}").contains(words)),
+        "{outcome:?} instead of {words:?}"
+    );
+    Ok(())
 }
 
 async fn number(client: &Client, sql: &str) -> anyhow::Result<i64> {
@@ -51,6 +72,8 @@ async fn wait_for_rows(client: &Client, count: i64, from: &str) -> anyhow::Resul
 #[derive(Debug, Clone, Copy)]
 enum Damage {
     Flipped,
+    /// Flipped, and its time is as before.
+    Rotten,
     Cut,
     Removed,
 }
@@ -66,6 +89,10 @@ fn damage(dir: &Path, ending: &str, how: Damage) -> anyhow::Result<()> {
         bytes[middle] ^= 1;
         match how {
             Damage::Flipped => fs::write(path, bytes),
+            Damage::Rotten => {
+                let time = fs::metadata(&path)?.modified()?;
+                fs::write(&path, bytes).and_then(|()| fs::File::open(path)?.set_modified(time))
+            }
             Damage::Cut => fs::write(path, &bytes[..middle]),
             Damage::Removed => fs::remove_file(path),
         }?;

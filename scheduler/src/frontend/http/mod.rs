@@ -74,6 +74,7 @@ pub fn router(service: SharedService) -> Router {
         .route("/v1/datasets/{name}/acceleration/snapshots/pin", put(pin_snapshot).delete(unpin_snapshot))
         .route("/v1/datasets/{name}/acceleration/snapshots/current", post(pin_snapshot))
         .route("/v1/datasets/{name}/acceleration/snapshots/restore", post(restore_snapshot))
+        .route("/v1/datasets/{name}/acceleration/snapshots/verify", post(verify_snapshot))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
@@ -178,6 +179,13 @@ async fn list_snapshots(
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     snapshots(&statements, &json!({ "table": name })).await
+}
+
+async fn verify_snapshot(
+    State(statements): State<Arc<Statements>>,
+    Path(name): Path<String>,
+) -> Result<Response, HttpError> {
+    snapshots(&statements, &json!({ "table": name, "verify": true })).await
 }
 
 async fn create_snapshot(

@@ -52,6 +52,7 @@ impl Writer {
                     WriteKind::Refresh(dataset)
                     | WriteKind::Reload(dataset, _)
                     | WriteKind::Extend(dataset)
+                    | WriteKind::Expire(dataset)
                     | WriteKind::Follow(dataset) => Some(dataset.clone()),
                     _ => None,
                 },

@@ -14,7 +14,7 @@ mod target;
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     ids::{PartitionId, TableId},
     plan::{
         changes::{KeyRule, WriteForm},
@@ -51,6 +51,8 @@ pub enum WriteKind<'a> {
     Append,
     /// Adds the first rows of a new table, which cannot be read before.
     Fill,
+    /// Adds older rows to a partition whose loss was accepted; none takes the place of one that was written since.
+    Refill,
     /// The rows replace all rows of the table.
     Overwrite,
     /// As `Overwrite`, and ends a load of a dataset under this definition.
@@ -61,6 +63,8 @@ pub enum WriteKind<'a> {
     Extend(&'a Dataset),
     /// Applies the changes that are new in the source of a dataset, and notes how far it has come.
     Follow(&'a Dataset),
+    /// Deletes rows of a dataset that are too old. It counts as being what its source gives, as it did before.
+    Expire(&'a Dataset),
     /// Rows go, and others may take their place.
     Change(WriteForm),
 }
@@ -73,6 +77,7 @@ impl WriteKind<'_> {
     fn form(self) -> WriteForm {
         match self {
             Self::Change(form) => form,
+            Self::Expire(_) => WriteForm::Deletes,
             Self::Follow(_) => WriteForm::Changes,
             _ => WriteForm::Rows,
         }
@@ -84,7 +89,7 @@ impl WriteKind<'_> {
         match self {
             Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
             Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
-            Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
+            Self::Refill | Self::Expire(_) | Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
         }
     }
 
@@ -138,7 +143,28 @@ impl Writer {
         let staged = Staged::new(self, &target);
         let sent = self.send(attempt, input, &target, caller).await?;
         let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
-        Ok(self.end(&target, sent, commit, caller, staged).await?)
+        let touched: Vec<PartitionId> = sent.keys().copied().collect();
+        match self.end(&target, sent, commit, caller, staged).await {
+            // A key that it did not find may have been added since; run again, it finds it.
+            Err(error)
+                if kind.form() == WriteForm::Changes
+                    && error.condition == Some(Condition::DuplicateKey)
+                    && self.written_since(table, &touched).await? =>
+            {
+                Err(Error::conflict(format!("{}; other writes came between, run it again", error.message)).into())
+            }
+            ended => Ok(ended?),
+        }
+    }
+
+    /// Whether any of these partitions has a newer version than in this state of its table.
+    async fn written_since(&self, table: &Table, partitions: &[PartitionId]) -> Result<bool> {
+        let version = |table: &Table, id: &PartitionId| table.partitions.get(id).map_or(0, |p| p.version);
+        let state = self.node.linearizable().await?;
+        Ok(state
+            .tables
+            .get(&table.id)
+            .is_some_and(|now| partitions.iter().any(|id| version(now, id) != version(table, id))))
     }
 
     /// As [`write`](Self::write), inside a transaction that has staged `own` so far: the rows are staged on top of it, and
@@ -321,8 +347,16 @@ impl Writer {
                 lost.name
             )));
         }
-        // Changes that concern no row have been applied, too.
-        if sent.is_empty() && !commit.kind.fills() && !matches!(commit.kind, WriteKind::Follow(_)) {
+        // Changes that concern no row have been applied, too, and a source that has nothing to make up for a loss has been read.
+        let after_loss = matches!(commit.kind, WriteKind::Extend(_))
+            && self
+                .node
+                .state()
+                .tables
+                .get(&target.table_id)
+                .and_then(|table| table.dataset.as_ref())
+                .is_some_and(|dataset| dataset.refreshed_at_ms.is_none());
+        if sent.is_empty() && !commit.kind.fills() && !matches!(commit.kind, WriteKind::Follow(_)) && !after_loss {
             staged.settle();
             return self.found_nothing(target, &commit, caller).await;
         }

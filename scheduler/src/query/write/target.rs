@@ -88,8 +88,8 @@ pub(super) fn based_on(
         // Its owner may be back, and have taken a write.
         return Ok(Some((lost.id, lost.version)));
     }
-    if matches!(kind, WriteKind::Extend(_) | WriteKind::Follow(_)) {
-        // Of two who find the same new rows, one adds them.
+    if matches!(kind, WriteKind::Extend(_) | WriteKind::Follow(_) | WriteKind::Expire(_)) {
+        // Of two who find the same new rows, one adds them; and a write in between must not pass for a part of the source.
         return Ok(Some((table.id, table.version)));
     }
     let ended = match table.load {
