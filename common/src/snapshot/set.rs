@@ -77,6 +77,9 @@ pub struct SnapshotSet {
     /// URL of its source, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
+    /// The last change that it has, if that source is a log of changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<i64>,
     /// The cluster that made it.
     pub cluster_id: String,
     /// The table's id there.
@@ -170,6 +173,7 @@ mod tests {
         };
         let mut set = SnapshotSet {
             source: None,
+            position: None,
             format: FORMAT,
             id: Uuid::from_u128(1),
             dataset: "t".to_owned(),

@@ -215,7 +215,7 @@ impl ExecutorService for Ingest {
     }
 
     async fn compact(&self, request: Request<proto::CompactRequest>) -> Result<Response<proto::CompactReply>, Status> {
-        Ok(Response::new(self.compact_all(&request.into_inner()).await?))
+        Ok(Response::new(self.compact_all(&request.into_inner()).await.map_err(|e| self.host.excuse(e))?))
     }
 
     async fn verify(&self, request: Request<proto::VerifyRequest>) -> Result<Response<proto::VerifyReply>, Status> {

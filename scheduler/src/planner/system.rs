@@ -233,6 +233,8 @@ fn snapshots(state: &ClusterState) -> Result<RecordBatch> {
         ("location", text(all.iter().map(|(_, s)| format!("{}/{}", s.location, s.folder)).collect())),
         ("epoch", number(&|s| s.epoch)),
         ("published_at", moments(all.iter().map(|(_, s)| s.published_ms))),
+        // A partition of it was found damaged, or was given up since.
+        ("damaged", Arc::new(all.iter().map(|(_, s)| Some(s.damaged)).collect::<arrow::array::BooleanArray>())),
     ])
 }
 

@@ -117,8 +117,9 @@ impl<'a> Applier<'a> {
             return self.mirror(spec, false).await;
         }
         let spec = &protected(&*self.engine.node().linearizable().await?, spec)?;
-        // One that appends goes on to what its source has beyond the snapshot.
-        if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends()) {
+        // One that appends or follows changes goes on to what its source has beyond the snapshot.
+        if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends() && !spec.follows_changes())
+        {
             return Ok(done);
         }
         let name = TableName::public(&spec.name);

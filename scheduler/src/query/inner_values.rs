@@ -45,6 +45,7 @@ fn has_inner_values(query: &Query) -> bool {
 
 fn is_list(query: &Query) -> bool {
     match query.body.as_ref() {
+        _ if query.order_by.is_some() => false,
         SetExpr::Query(inner) => is_list(inner),
         body => matches!(body, SetExpr::Values(_)),
     }

@@ -114,8 +114,7 @@ impl Applier<'_> {
     /// are to come from its source. What this cluster has published itself is of a table that somebody has dropped, and stays away.
     pub(super) async fn bootstrap(&self, spec: &DatasetSpec) -> Result<Option<Value>> {
         let policy = policy_of(spec)?;
-        // A snapshot does not say how far a log of changes was followed.
-        if !policy.bootstraps || spec.acceleration.recreate || spec.follows_changes() {
+        if !policy.bootstraps || spec.acceleration.recreate {
             return Ok(None);
         }
         let state = self.engine().node().linearizable().await?;
@@ -204,7 +203,12 @@ impl Applier<'_> {
     ) -> Result<u64> {
         let contents = Contents::open(published.location, published.store, published.folder, entry).await?;
         let (name, mirrors) = (TableName::of_dataset(&spec.name), spec.source.is_published());
-        let taken = Dataset { served: Some(Served::of(published.head, entry)), ..dataset_of(spec) };
+        let same_log = spec.follows_changes() && contents.set.source == Some(spec.source.from.to_string());
+        let taken = Dataset {
+            served: Some(Served::of(published.head, entry)),
+            position: contents.set.position.filter(|_| same_log),
+            ..dataset_of(spec)
+        };
         let layout = if mirrors { completed(spec, &contents.set) } else { spec.clone() };
         let table = table_of(&layout, name.clone(), Arc::clone(&contents.schema), taken.clone())?;
         let rows = self
@@ -313,6 +317,7 @@ mod tests {
         let params = [("cayenne_sort_columns", "id"), ("indexes", "id")];
         let set = SnapshotSet {
             source: None,
+            position: None,
             format: FORMAT,
             id: Uuid::nil(),
             dataset: "t".into(),

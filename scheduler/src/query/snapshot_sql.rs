@@ -1,9 +1,9 @@
 //! Statements about snapshots: `CREATE SNAPSHOT OF t`, `PIN SNAPSHOT 'id' OF t`, `UNPIN SNAPSHOT OF t`,
 //! `RESTORE TABLE t FROM SNAPSHOT 'id'`. The parser of the query engine knows none of them.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    alter,
+    alter::{self, ColumnChange},
     error::{Error, Result},
 };
 use datafusion::{
@@ -174,7 +174,7 @@ pub(super) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, ca
             return Err(read_only(&table).into());
         }
         let contents = engine.publisher().contents(&state, &table, id).await?;
-        let plan = fitted(&contents, &table)?;
+        let plan = fitted(&contents, &table, &[])?;
         engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
     });
     match restored.await {
@@ -188,11 +188,23 @@ pub(super) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, ca
 }
 
 /// The rows of a snapshot with the columns of a table. Columns that were added since are NULL; those that were dropped or
-/// renamed since would be lost without a word, so they are an error.
-pub(super) fn fitted(contents: &Contents, table: &Table) -> Result<LogicalPlan> {
+/// renamed since would be lost without a word, so they are an error, unless that is among the `changes` to be followed.
+pub(super) fn fitted(contents: &Contents, table: &Table, changes: &[&ColumnChange]) -> Result<LogicalPlan> {
+    let mut named: BTreeMap<&String, _> = contents.schema.fields().iter().map(|field| (field.name(), field)).collect();
+    for change in changes {
+        match change {
+            ColumnChange::Drop { name } => drop(named.remove(name)),
+            ColumnChange::Rename { name, to } => {
+                if let Some(field) = named.remove(name) {
+                    named.insert(to, field);
+                }
+            }
+            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
+        }
+    }
     let columns = &table.schema.0;
     let odd = |what: String| Error::invalid(format!("{what}; nothing was changed"));
-    if let Some(gone) = contents.schema.fields().iter().find(|field| columns.index_of(field.name()).is_err()) {
+    if let Some((_, gone)) = named.iter().find(|(name, _)| columns.index_of(name).is_err()) {
         return Err(odd(format!(
             "the snapshot has a column {} that table {} does not have any more; give it that name again if it was \
              renamed, or else add one of type {} first",
@@ -202,13 +214,12 @@ pub(super) fn fitted(contents: &Contents, table: &Table) -> Result<LogicalPlan> 
         )));
     }
     let wanted = columns.fields().iter().map(|field| {
-        let stored = contents.schema.field_with_name(field.name());
-        let value = match stored {
-            Ok(stored) if stored.data_type() == field.data_type() => column(field.name()),
-            Ok(stored) if alter::widens(stored.data_type(), field.data_type()) => {
-                cast(column(field.name()), field.data_type().clone())
+        let value = match named.get(field.name()) {
+            Some(stored) if stored.data_type() == field.data_type() => column(stored.name()),
+            Some(stored) if alter::widens(stored.data_type(), field.data_type()) => {
+                cast(column(stored.name()), field.data_type().clone())
             }
-            Ok(stored) => {
+            Some(stored) => {
                 return Err(odd(format!(
                     "column {} is {} in the snapshot and {} in table {}",
                     field.name(),
@@ -217,8 +228,8 @@ pub(super) fn fitted(contents: &Contents, table: &Table) -> Result<LogicalPlan> 
                     table.name
                 )));
             }
-            Err(_) if field.is_nullable() => lit(ScalarValue::try_new_null(field.data_type())?),
-            Err(_) => {
+            None if field.is_nullable() => lit(ScalarValue::try_new_null(field.data_type())?),
+            None => {
                 return Err(odd(format!("the snapshot has no column {}, which takes no NULL", field.name())));
             }
         };

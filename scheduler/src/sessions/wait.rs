@@ -104,7 +104,9 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
         };
         return Error::corrupt(format!("{place} is damaged: {why}{help}"));
     }
-    let help = if state.live_executors().any(|e| partition.owners.contains(&e.id)) {
+    let help = if partition.journal.is_some() && partition.owners.iter().all(|id| state.reports_damage(id, partition)) {
+        format!(" when the store is mended, or {way_out}")
+    } else if state.live_executors().any(|e| partition.owners.contains(&e.id)) {
         String::new()
     } else if partition.version > 0 && !state.is_restorable(table, partition) && !table.is_reloadable() {
         format!(" when that is back, since nothing else has all its rows; if it is gone for good, {way_out}")

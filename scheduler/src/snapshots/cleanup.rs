@@ -144,6 +144,7 @@ mod tests {
         };
         let set = SnapshotSet {
             source: None,
+            position: None,
             format: FORMAT,
             id,
             dataset: "t".into(),

@@ -31,7 +31,7 @@ mod pins;
 mod place;
 pub mod publisher;
 pub mod reloading;
-pub(crate) mod verify;
+mod verify;
 
 pub use self::{
     place::{check_place, location_of},

@@ -407,6 +407,7 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
         id,
         dataset: table.name.to_string(),
         source: table.dataset.as_ref().map(|dataset| dataset.from.clone()),
+        position: table.dataset.as_ref().and_then(|dataset| dataset.position),
         cluster_id: cluster_id.to_owned(),
         table_id: table.id.0,
         table_version: table.version,

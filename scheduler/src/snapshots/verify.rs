@@ -62,7 +62,7 @@ impl Publisher {
 }
 
 /// The keys of what is gone or changed of one partition.
-pub(crate) async fn damaged(store: &SnapshotStore, folder: &str, manifest: &StoredObject) -> Result<Vec<String>> {
+async fn damaged(store: &SnapshotStore, folder: &str, manifest: &StoredObject) -> Result<Vec<String>> {
     let Some(files) = unless_damaged(files_of(store, manifest).await)? else { return Ok(vec![manifest.key.clone()]) };
     let mut keys = Vec::new();
     for file in files {

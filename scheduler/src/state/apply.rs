@@ -66,7 +66,9 @@ impl ClusterState {
             Command::ChangeReplicas { changes } => self.change_replicas(changes),
             Command::StartMoves { moves } => self.start_moves(moves, now_ms),
             Command::AdvanceMoves { steps } => self.advance_moves(steps),
-            Command::AcceptLoss { partition, epoch, owners } => self.accept_loss(partition, epoch, owners),
+            Command::AcceptLoss { partition, epoch, owners, substitute } => {
+                self.accept_loss(partition, epoch, owners, substitute)
+            }
             Command::SetDraining { executor, draining } => self.set_draining(&executor, draining),
             Command::CommitWrite {
                 table,

@@ -199,14 +199,17 @@ pub enum Command {
         /// It is, or is not any more.
         draining: bool,
     },
-    /// Puts an empty partition in the place of one that nobody can serve: its rows are given up.
+    /// Puts another partition in the place of one that nobody can serve: its rows are given up.
     AcceptLoss {
         /// Which.
         partition: PartitionId,
         /// Only if it has not changed hands since.
         epoch: u64,
-        /// Owners chosen for the empty one.
+        /// Owners chosen for an empty one.
         owners: Vec<ExecutorId>,
+        /// The table whose only partition takes the place, and which goes; without one it is an empty partition.
+        #[serde(default)]
+        substitute: Option<TableId>,
     },
     /// Forgets an executor that holds nothing.
     RemoveExecutor {

@@ -25,6 +25,12 @@ impl TableName {
         }
     }
 
+    /// Of the table in which the substitute for one of its lost partitions is made.
+    #[must_use]
+    pub fn recovered(&self) -> Self {
+        Self { schema: "recovered".into(), table: self.to_string() }
+    }
+
     /// Of the copy of its pinned snapshot.
     #[must_use]
     pub fn pinned(&self) -> Self {
@@ -96,8 +102,10 @@ impl ClusterState {
     pub(super) fn forget_dataset(&mut self, name: &TableName) {
         self.troubles.remove(&name.to_string());
         self.troubles.remove(&name.pinned().to_string());
-        if let Some(copy) = self.table(&name.pinned()) {
-            self.remove_table(copy.id);
+        for name in [name.pinned(), name.recovered()] {
+            if let Some(copy) = self.table(&name) {
+                self.remove_table(copy.id);
+            }
         }
     }
 }

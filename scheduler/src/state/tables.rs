@@ -357,9 +357,15 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
-    /// Puts an empty partition in the place of one that nobody can serve. It has an id of its own: whoever comes back with the
+    /// Puts another partition in the place of one that nobody can serve. It has an id of its own: whoever comes back with the
     /// rows of the former one has nothing to serve any more.
-    pub(super) fn accept_loss(&mut self, id: PartitionId, epoch: u64, owners: Vec<ExecutorId>) -> Applied {
+    pub(super) fn accept_loss(
+        &mut self,
+        id: PartitionId,
+        epoch: u64,
+        owners: Vec<ExecutorId>,
+        substitute: Option<TableId>,
+    ) -> Applied {
         let Some((table, partition)) = self.find_partition(id) else {
             return Err(Error::not_found(format!("partition {id} does not exist")));
         };
@@ -373,10 +379,32 @@ impl ClusterState {
         if let Some(owner) = self.serving_owner(partition) {
             return Err(Error::conflict(format!("{place} is served by executor {}; nothing was given up", owner.url)));
         }
+        let prepared = substitute.map(|other| {
+            let other = self
+                .tables
+                .get(&other)
+                .filter(|other| other.name == table.name.recovered() && other.schema == table.schema);
+            let found = other.and_then(|other| other.partitions.values().find(|p| p.key == partition.key));
+            found
+                .cloned()
+                .ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was given up")))
+        });
+        let prepared = prepared.transpose()?;
         let mut table = Arc::clone(table);
         let changed = Arc::make_mut(&mut table);
         let Some(lost) = changed.partitions.remove(&id) else { return Ok(Outcome::Done) };
-        let new = self.add_partition(changed, NewPartition { key: lost.key.clone(), owners });
+        let new = match prepared.zip(substitute) {
+            None => self.add_partition(changed, NewPartition { key: lost.key.clone(), owners }),
+            Some((mut prepared, other)) => {
+                self.remove_table(other);
+                // Its owners serve it again once they know of which table it is now.
+                prepared.epoch += 1;
+                for commit in &mut prepared.commits {
+                    commit.table_version = changed.version + 1;
+                }
+                changed.partitions.entry(prepared.id).or_insert(prepared).id
+            }
+        };
         if let Some(dataset) = &mut changed.dataset {
             // How far it had come in its source holds no longer: the next load reads all of that.
             (dataset.refreshed_at_ms, dataset.position, dataset.served) = (None, None, None);
@@ -396,7 +424,7 @@ impl ClusterState {
             epoch: p.epoch,
             owners: p.owners.clone(),
         });
-        // What a snapshot has of it is of another past than the empty one's.
+        // What a snapshot has of it is of another past than the new one's.
         self.snapshots.distrust(id);
         self.tables.insert(table.id, table);
         self.moves.remove(&id);

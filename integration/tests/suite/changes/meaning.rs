@@ -45,6 +45,7 @@ fn values_that_are_read_from_keep_their_own_columns_and_types() {
             "WITH l(x) AS (VALUES ('abc')) SELECT 1, length(x) FROM l",
             "SELECT 1, 3 WHERE 'a' IN (SELECT * FROM (VALUES ('a')))",
             "VALUES (1, 3) EXCEPT VALUES (1, 3.25)",
+            "VALUES (2, '10'), (1, '3') ORDER BY 2 DESC LIMIT 1",
             "VALUES (1, 3)",
         ] {
             changes(&client, &format!("CREATE OR REPLACE TABLE t (k BIGINT, v BIGINT) AS {query}"), 1, &[(1, 3)])

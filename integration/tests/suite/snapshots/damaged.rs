@@ -236,3 +236,54 @@ fn nobody_waits_for_an_executor_that_has_lost_its_directory() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn lost_partitions_go_back_to_a_sound_snapshot_at_once_or_not_at_all() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let mut cluster =
+            ProcessBuilder::default().session_ttl(Duration::from_secs(4)).partition_wait(PATIENCE).start().await?;
+        let client = cluster.client(0)?;
+        let place = format!("snapshots_location = 'file://{}'", store.path().display());
+        client
+            .update(&format!(
+                "CREATE TABLE t (k BIGINT PRIMARY KEY, a INT, b INT) WITH ({place}) PARTITION BY (bucket(4, k))"
+            ))
+            .await?;
+        for rows in ["0, 100", "100, 200"] {
+            client.update(&format!("INSERT INTO t SELECT value, 1, 1 FROM range({rows})")).await?;
+            client.update("CREATE SNAPSHOT OF t").await?;
+            damage(store.path(), ".cayenne", Damage::Rotten)?;
+        }
+        // The manifests of the first snapshot were flipped twice, so only those of the second are damaged.
+        for change in ["RENAME COLUMN a TO c", "DROP COLUMN b", "ADD COLUMN b INT"] {
+            client.update(&format!("ALTER TABLE t {change}")).await?;
+        }
+        client.update("INSERT INTO t (k) SELECT value FROM range(200, 300)").await?;
+        cluster.kill_executor(1)?;
+        wait_for_rows(&client, 2, "system.partitions WHERE state <> 'served'").await?;
+        let lost = partitions(&client, "state <> 'served'").await?;
+        let recover = async |id: &str| ancho(&cluster, &format!("partition recover {id} --accept-loss")).await;
+        damage(store.path(), ".vortex", Damage::Rotten)?;
+        fails(recover(&lost[0]).await, "nothing was given up")?;
+        damage(store.path(), ".vortex", Damage::Rotten)?;
+
+        let old = "SELECT count(c) - count(b) FROM t WHERE k < 100";
+        let (seen, written, recovered) = tokio::join!(
+            number(&client, old),
+            client.update("INSERT INTO t (k, c) SELECT value, 2 FROM range(0, 20)"),
+            async { recover(&lost[0]).await.and(recover(&lost[1]).await) }
+        );
+        recovered?;
+        ensure!((seen?, written?) == (100, 20) && number(&client, "SELECT count(*) FROM system.tables").await? == 1);
+
+        // They are partitions like any other, also when their former owner is back.
+        cluster.start_executor(1)?;
+        client.update("ALTER TABLE t RENAME COLUMN c TO d").await?;
+        client.update("CREATE SNAPSHOT OF t").await?;
+        wipe(&mut cluster, 0).await?;
+        ensure!(number(&client, "SELECT sum(d) FROM t WHERE k < 100").await? == 120);
+        cluster.stop().await
+    });
+}

@@ -34,6 +34,15 @@ fn it_lives_on_the_snapshots_of_its_predecessor_and_takes_them_over() {
             .apply(&spec(dir, "t", "refresh_mode: snapshot, snapshots: bootstrap_only, refresh_check_interval: 1s"))
             .await?;
 
+        // A log of changes is followed from where its snapshot ends.
+        let following = spec(dir, "log", "snapshots: enabled, refresh_mode: changes, primary_key: k");
+        fs::write(dir.join("log.csv"), "_position,_op,k\n1,c,1\n2,c,2\n3,c,3\n")?;
+        old.apply(&following).await?;
+        old.update("CREATE SNAPSHOT OF log").await?;
+        fs::write(dir.join("log.csv"), "_position,_op,k\n4,d,1\n")?;
+        new.apply(&following).await?;
+        ensure!(rows(&new, "log").await? == 2);
+
         // The same name with another source is another dataset.
         source(dir, "other", 7)?;
         new.apply(&declared.replace("t.csv", "other.csv")).await?;

@@ -51,8 +51,6 @@ pub enum WriteKind<'a> {
     Append,
     /// Adds the first rows of a new table, which cannot be read before.
     Fill,
-    /// Adds older rows to a partition whose loss was accepted; none takes the place of one that was written since.
-    Refill,
     /// The rows replace all rows of the table.
     Overwrite,
     /// As `Overwrite`, and ends a load of a dataset under this definition.
@@ -89,7 +87,7 @@ impl WriteKind<'_> {
         match self {
             Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
             Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
-            Self::Refill | Self::Expire(_) | Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
+            Self::Expire(_) | Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
         }
     }
 
