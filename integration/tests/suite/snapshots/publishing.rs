@@ -114,7 +114,7 @@ fn a_place_is_named_by_the_table_or_the_cluster() {
         fill(&stranger, "t", 50, &format!(" WITH (snapshots_location = 'file://{place}')")).await?;
         let before = files(&other.path().join("v1/dataset=t"))?.get("metadata.json").copied();
         let refused = stranger.update("CREATE SNAPSHOT OF t").await;
-        ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Conflict), "{refused:?}");
+        ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Invalid), "{refused:?}");
         ensure!(
             files(&other.path().join("v1/dataset=t"))?.get("metadata.json").copied() == before,
             "the head has changed"

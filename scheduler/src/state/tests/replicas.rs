@@ -143,7 +143,7 @@ async fn a_journal_has_no_gap_and_the_store_keeps_what_it_names() {
         (location.open().unwrap(), names::journal(&cluster.0.cluster_id, cluster.partition(table, 0).id));
     let mut manifests = Vec::new();
     for file in [(); 3].map(|()| uuid::Uuid::new_v4()) {
-        let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4}}]}}"#);
+        let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4, "sha256": ""}}]}}"#);
         manifests.push(StoredObject::of(names::checkpoint(&folder, file), json.as_bytes()));
         store.write(&names::checkpoint(&folder, file), json.into()).await.unwrap();
         store.write(&names::file(&folder, file), "rows".into()).await.unwrap();
