@@ -257,8 +257,10 @@ impl From<tonic::Status> for Error {
             Code::DeadlineExceeded => ErrorKind::Deadline,
             _ => ErrorKind::Internal,
         };
-        // A transport fault of tonic (refused, reset, broken pipe) arrives as `Unknown` with a source.
-        if status.code() == Code::Unknown && std::error::Error::source(&status).is_some() {
+        // A transport fault of tonic (refused, reset, broken pipe) arrives as `Unknown` with a source; a request whose connection
+        // closed under it as `Cancelled`, which is also the code of the caller's own time limit.
+        let closed = status.code() == Code::Cancelled && status.message() == "operation was canceled";
+        if (closed || status.code() == Code::Unknown) && std::error::Error::source(&status).is_some() {
             return Self::unavailable(format!("connection lost: {}", status.message()));
         }
         Self::from_text(status.message(), fallback)
@@ -295,6 +297,17 @@ mod tests {
                 assert_eq!(Error::from(status), error);
                 assert_eq!(Error::from(DataFusionError::from(error.clone())), error);
             }
+        }
+    }
+
+    #[test]
+    fn a_connection_that_closes_is_no_cancelled_statement() {
+        for (text, kind) in
+            [("operation was canceled", ErrorKind::Unavailable), ("Timeout expired", ErrorKind::Cancelled)]
+        {
+            let mut status = tonic::Status::cancelled(text);
+            status.set_source(std::sync::Arc::new(std::io::Error::other(text)));
+            assert_eq!(Error::from(status).kind, kind);
         }
     }
 

@@ -50,6 +50,14 @@ fn add(total: &mut Counts, counts: Counts) {
 }
 
 #[test]
+fn seeds_that_have_found_something_pass() {
+    // A move whose new owner lost a commit never ended; a publisher whose lease was over read a newer state than its successor.
+    for seed in [513, 992] {
+        assert_eq!(run(seed, false).broken, None, "seed {seed}");
+    }
+}
+
+#[test]
 fn no_seed_breaks_an_invariant() {
     if let Some(seed) = setting("ANCHO_SIM_SEED") {
         let report = run(seed, true);

@@ -201,6 +201,7 @@ fn behind(place: &str, local: u64, committed: u64, slot: &Slot) -> Error {
     );
     Error::unavailable(format!(
         "{place}: version {local} is on disk and version {committed} is committed; version {next} cannot be made: \
-         {missing}; restore the table"
+         {missing}; put its directory back, or `ancho partition recover {} --accept-loss`",
+        slot.id
     ))
 }

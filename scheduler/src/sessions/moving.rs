@@ -170,7 +170,9 @@ impl MoveWatch {
                 return Some(MoveAction::Return);
             }
             let waited = now.duration_since(seen.since) >= self.options.leave_grace;
-            return (served && (waited || up(&known.from).is_none())).then_some(MoveAction::Finish);
+            // A copy that lacks a commit is no help, and a move that stays keeps all others from beginning.
+            let outdated = partition.version > known.version;
+            return ((served || outdated) && (waited || up(&known.from).is_none())).then_some(MoveAction::Finish);
         }
         let target = up(&known.to);
         // An owner that is away, or cannot serve it, has nothing to give.

@@ -232,6 +232,9 @@ impl Publisher {
     ) -> Result<PublishedSnapshot> {
         let snapshot_id = Uuid::now_v7();
         let uploaded = until_served(&self.node, self.partition_wait, |state, _| async move {
+            if state.tables.contains_key(&id) {
+                state.check_lease(id, lease.epoch())?;
+            }
             Ok(self.upload(&state, id, location, folder, store).await?)
         });
         let Parts { table, partitions, mut uploaded_bytes } = Box::pin(uploaded).await?;

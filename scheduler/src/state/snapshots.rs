@@ -303,7 +303,11 @@ impl ClusterState {
         needs_no_rows && part.version + count == partition.version
     }
 
-    fn check_lease(&self, id: TableId, epoch: u64) -> Result<(), Error> {
+    /// Whether a lease is the table's. A snapshot is made of a state in which it is, so that a later epoch never has an older version.
+    ///
+    /// # Errors
+    /// `Conflict`.
+    pub fn check_lease(&self, id: TableId, epoch: u64) -> Result<(), Error> {
         match self.snapshots.leases.get(&id) {
             Some(lease) if lease.epoch == epoch && lease.holder.is_some() => Ok(()),
             _ => Err(Error::conflict(format!("the lease of epoch {epoch} for snapshots of table {id} is over"))),

@@ -93,8 +93,9 @@ impl Scheduler {
     /// Asks the primaries for the versions that one state names.
     pub(super) fn upload(&mut self, number: u64, known: bool, context: &mut Context<'_>) {
         let Some(publication) = self.publications.get_mut(&number) else { return };
+        let held = self.state.check_lease(publication.table.id, publication.epoch).is_ok();
         let Some(table) =
-            self.state.tables.get(&publication.table.id).filter(|table| known && table.version > 0).cloned()
+            self.state.tables.get(&publication.table.id).filter(|table| known && held && table.version > 0).cloned()
         else {
             return self.end_publication(number, context);
         };
