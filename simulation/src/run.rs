@@ -87,8 +87,10 @@ fn check_settled(world: &mut World) {
         }
     }
     for disk in &world.disks {
-        if !disk.copies.is_empty() {
-            let left = disk.copies.keys().collect::<Vec<_>>();
+        // What there is of a partition that is lost stays until somebody accepts the loss.
+        let unserved = |id| state.find_partition(id).is_some_and(|(_, p)| state.serving_owner(p).is_none());
+        let left: Vec<_> = disk.copies.keys().filter(|id| !(lost.contains(id) && unserved(**id))).collect();
+        if !left.is_empty() {
             world.oracle.fail("SETTLE", format!("copies of {left:?} are left on {}", disk.id));
         }
         for (id, partition) in &disk.partitions {
