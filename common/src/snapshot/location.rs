@@ -133,9 +133,7 @@ mod tests {
 
     #[test]
     fn a_wrong_parameter_is_refused_and_never_replaced_by_a_default() {
-        let parse = |name: &str, value: &str| {
-            SnapshotLocation::parse("s3://bucket/p", &[(name.to_owned(), value.to_owned())].into())
-        };
+        let parse = |name, value| parse("s3://bucket/p", &[(name, value)]);
         for (name, good, bad) in [
             ("s3_auth", "iam_role", "key"),
             ("client_timeout", "30s", "soon"),

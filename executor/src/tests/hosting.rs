@@ -126,6 +126,7 @@ async fn lost_and_damaged_partitions_are_not_served_and_not_replaced() {
     node.assign(1, vec![assignment(2, 1, 0, &[])]).await;
     assert_eq!(node.loaded(), []);
     let ahead = node.keys(&[(2, 1, 0, None)]).await.unwrap_err();
+    assert_eq!(ahead.kind, ErrorKind::StaleRoute, "{ahead}");
     assert!(ahead.message.contains("put back to another time"), "{ahead}");
 }
 

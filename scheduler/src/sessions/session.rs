@@ -193,7 +193,8 @@ impl Session {
                     Some(Ok(SessionUp { body: Some(Up::Hello(_)) })) => {
                         return Err(End::Failed(Error::invalid("a session has one hello; open another session")));
                     }
-                    Some(Ok(SessionUp { body: Some(Up::Goodbye(goodbye)) })) => { self.let_go(held, goodbye.for_good).await?;
+                    Some(Ok(SessionUp { body: Some(Up::Goodbye(goodbye)) })) => {
+                        self.let_go(held, goodbye.for_good).await?;
                         return Err(End::Quiet("the executor stopped"));
                     }
                     // A message of a newer release.
