@@ -18,3 +18,4 @@ pub mod schema;
 pub mod snapshot;
 pub mod spec;
 pub mod storable;
+pub mod workarounds;

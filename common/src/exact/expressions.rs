@@ -9,7 +9,7 @@ use datafusion::{
 ///
 /// # Errors
 /// The columns of a scanned table do not make a schema.
-pub(super) fn columns_of(node: &LogicalPlan) -> Result<DFSchema> {
+pub(crate) fn columns_of(node: &LogicalPlan) -> Result<DFSchema> {
     let mut schema = merge_schema(&node.inputs());
     if let LogicalPlan::TableScan(scan) = node {
         schema.merge(&DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?);
@@ -21,7 +21,7 @@ pub(super) fn columns_of(node: &LogicalPlan) -> Result<DFSchema> {
 ///
 /// # Errors
 /// Those of the library's walk.
-pub(super) fn changed(
+pub(crate) fn changed(
     node: LogicalPlan,
     mut change: impl FnMut(Expr) -> Transformed<Expr>,
 ) -> Result<Transformed<LogicalPlan>> {

@@ -16,7 +16,7 @@
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
 //! * [`literals`] decides which numbers of a statement are decimals.
 pub mod case;
-mod expressions;
+pub(crate) mod expressions;
 pub mod floats;
 pub mod interval_length;
 pub mod literals;
@@ -36,7 +36,7 @@ use datafusion::{
     optimizer::{Analyzer, AnalyzerRule},
 };
 
-use crate::assertion;
+use crate::{assertion, workarounds};
 
 /// Scalar functions that plans of any session refer to.
 #[must_use]
@@ -48,13 +48,13 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         interval_length::interval_length(),
         assertion::assert(),
     ];
-    operators::Operation::ALL.into_iter().map(operators::function).chain(others).collect()
+    operators::Operation::ALL.into_iter().map(operators::function).chain(others).chain(workarounds::functions()).collect()
 }
 
 /// Aggregates that stand in for the engine's.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    vec![sum::checked_sum()]
+    std::iter::once(sum::checked_sum()).chain(workarounds::aggregates()).collect()
 }
 
 /// The rules of a session that plans: the engine's own between ours.
@@ -62,7 +62,9 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     let mut rules: Vec<Arc<dyn AnalyzerRule + Send + Sync>> =
         vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail)];
+    rules.extend(workarounds::before_coercion());
     rules.extend(Analyzer::new().rules);
+    rules.extend(workarounds::after_coercion());
     rules.push(Arc::new(year_bounds::YearsWithinBounds));
     rules.push(Arc::new(rule::ExactArithmetic));
     rules.push(Arc::new(case::BranchesOfCase));

@@ -1,0 +1,57 @@
+//! Runs queries on unmodified DataFusion, to tell whether a workaround is still needed.
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::{
+    error::Result,
+    prelude::{SessionConfig, SessionContext},
+};
+
+/// Passes while DataFusion fails on the last of `statements` or answers it with other rows than `right`.
+///
+/// A row is written as its values joined by `|`, with `NULL` for null. Rows are compared in order only if the query
+/// ends with an `ORDER BY`.
+pub(crate) async fn still_wrong(statements: &[&str], right: &[&str]) {
+    still_wrong_in(&context(), statements, right).await;
+}
+
+/// Like [`still_wrong`], in a session that the caller has prepared.
+pub(crate) async fn still_wrong_in(context: &SessionContext, statements: &[&str], right: &[&str]) {
+    let (query, setup) = statements.split_last().expect("a query");
+    for statement in setup {
+        rows(context, statement).await.unwrap_or_else(|error| panic!("{statement}: {error}"));
+    }
+    let Ok(mut answer) = rows(context, query).await.inspect_err(|error| println!("{query}\nfails: {error}")) else {
+        return;
+    };
+    println!("{query}\nanswers: {answer:?}");
+    let mut right = right.to_vec();
+    if !is_ordered(query) {
+        answer.sort_unstable();
+        right.sort_unstable();
+    }
+    assert_ne!(answer, right, "DataFusion answers this correctly now; remove the workaround: {query}");
+}
+
+/// A session with none of Ancho's rules or functions.
+pub(crate) fn context() -> SessionContext {
+    let mut config = SessionConfig::new().with_target_partitions(2);
+    config.options_mut().sql_parser.parse_float_as_decimal = true;
+    SessionContext::new_with_config(config)
+}
+
+fn is_ordered(query: &str) -> bool {
+    query.rsplit_once("ORDER BY").is_some_and(|(_, rest)| rest.matches(')').count() == rest.matches('(').count())
+}
+
+/// The rows of a statement, as [`still_wrong`] writes them.
+pub(crate) async fn rows(context: &SessionContext, sql: &str) -> Result<Vec<String>> {
+    let options = FormatOptions::new().with_null("NULL");
+    let mut rows = Vec::new();
+    for batch in context.sql(sql).await?.collect().await? {
+        let columns = batch.columns().iter().map(|column| ArrayFormatter::try_new(column, &options));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
+        for row in 0..batch.num_rows() {
+            rows.push(columns.iter().map(|column| column.value(row).to_string()).collect::<Vec<_>>().join("|"));
+        }
+    }
+    Ok(rows)
+}

@@ -1,0 +1,41 @@
+//! Workarounds for wrong results and failures in the query libraries.
+//!
+//! Each file names its upstream report and has a canary: a test that runs a query on unmodified DataFusion and passes
+//! only while the answer is still wrong. When an upgrade fails a canary, remove that workaround. The right answers are
+//! held by the SQL corpus (`integration/sql/`).
+#[cfg(test)]
+mod canary;
+pub mod floats;
+pub mod functions;
+pub mod time;
+
+use std::sync::Arc;
+
+use datafusion::{
+    logical_expr::{AggregateUDF, ScalarUDF},
+    optimizer::AnalyzerRule,
+};
+
+/// Scalar functions that every session registers.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    [floats::functions(), time::functions(), functions::functions()].concat()
+}
+
+/// Aggregate functions that every session registers.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    [floats::aggregates(), time::aggregates(), functions::aggregates()].concat()
+}
+
+/// Analyzer rules that run before type coercion.
+#[must_use]
+pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    [time::before_coercion(), functions::before_coercion(), floats::before_coercion()].concat()
+}
+
+/// Analyzer rules that run after type coercion.
+#[must_use]
+pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    [time::after_coercion(), functions::after_coercion(), floats::after_coercion()].concat()
+}
