@@ -1,0 +1,51 @@
+"""The statement with a given seed and number, and the checks that it gets."""
+
+from dataclasses import dataclass
+from enum import Enum
+from random import Random
+
+from . import dml, probes, queries
+from .dml import Statement
+from .expressions import conditional, numeric, predicates, strings, subqueries, temporal
+from .layouts import Database
+from .scope import Context, Scope
+
+GRAMMAR = (
+    conditional.GRAMMAR | numeric.GRAMMAR | predicates.GRAMMAR | strings.GRAMMAR | subqueries.GRAMMAR | temporal.GRAMMAR
+)
+
+_WRITE_SHARE = 0.1
+_PROBE_SHARE = 0.3
+
+# A statement costs in proportion to the tables that it reads, and most faults show with two.
+_MAX_TABLES = (1, 2, 2, 2, 2, 2, 3, 3, 3, 5)
+
+
+class Check(Enum):
+    """What Ancho's answer is compared with."""
+
+    DUCKDB = "DuckDB"
+    RULES_OFF = "optimizations off"
+    PARTITIONING = "ternary partitioning"
+
+
+# How many of the queries get each check. Ternary partitioning costs three more queries, where it applies.
+_CHECK_SHARES = {Check.DUCKDB: 1.0, Check.RULES_OFF: 0.25, Check.PARTITIONING: 0.4}
+
+
+@dataclass(frozen=True)
+class Generated:
+    """A statement and its checks."""
+
+    statement: Statement
+    checks: tuple[Check, ...]
+
+
+def generate(database: Database, seed: int, number: int) -> Generated:
+    """Depends on its arguments only, and not on the statements before it or on their results."""
+    rng = Random(f"{seed}/{number}")
+    scope = Scope(Context(rng, database, GRAMMAR, rng.choice(_MAX_TABLES)))
+    if scope.chance(_WRITE_SHARE):
+        return Generated(dml.write(scope, number), (Check.DUCKDB,))
+    query = probes.probe(scope) if scope.chance(_PROBE_SHARE) else queries.query(scope, outermost=True)
+    return Generated(query, tuple(check for check, share in _CHECK_SHARES.items() if scope.chance(share)))

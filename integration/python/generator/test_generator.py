@@ -1,0 +1,121 @@
+"""Tests of the generator that need no cluster. A second DuckDB, with faults put in, stands in for Ancho."""
+
+import math
+import re
+import unittest
+from decimal import Decimal
+
+from oracle.engine import SqlError
+
+from .checks import RULES_OFF_HINT, Outcome
+from .comparison import mismatch, normalized
+from .engines import DuckDb, Engine, Engines
+from .layouts import random_database
+from .refusals import is_documented_refusal
+from .relational import Query
+from .runner import Runner
+from .statements import Check, generate
+from .syntax import Dialect
+
+
+class Faulty(DuckDb):
+    """Changes each statement before it runs."""
+
+    def __init__(self, change):
+        super().__init__()
+        self.change = change
+
+    def query(self, sql):
+        return super().query(self.change(sql))
+
+    def execute(self, sql):
+        return super().execute(self.change(sql))
+
+
+def run(change, statements, oracle_too=False, shrink=0):
+    oracle = Faulty(change) if oracle_too else DuckDb()
+    printed = []
+    engines = Engines(Engine(Faulty(change), Dialect.DUCKDB), Engine(oracle, Dialect.DUCKDB))
+    runner = Runner(engines, printed.append, shrink)
+    runner.run(1, statements)
+    return runner, [text for text in printed if text.startswith("-- DIFFERENCE")]
+
+
+def checks_of(reports):
+    return {re.search(r"\(check: (.*)\)", report).group(1) for report in reports}
+
+
+class Checks(unittest.TestCase):
+    def test_statements_are_valid_and_a_correct_engine_passes(self):
+        runner, reports = run(lambda sql: sql, 200)
+        self.assertEqual(reports, [])
+        self.assertLessEqual(runner.summary.count(Outcome.SKIPPED), 2)
+        self.assertTrue(all(runner.summary.checks[check] >= 10 for check in Check), runner.summary)
+
+    def test_a_fault_that_duckdb_shares_is_found_by_partitioning(self):
+        def forgets_null(sql):
+            return re.sub(r"(WHERE|HAVING) \((.*) IS NULL\)$", r"\1 FALSE", sql)
+
+        _, reports = run(forgets_null, 150, oracle_too=True)
+        self.assertEqual(checks_of(reports), {Check.PARTITIONING.value})
+
+    def test_a_fault_without_optimizations_is_found(self):
+        _, reports = run(lambda sql: f"SELECT * FROM ({sql}) OFFSET 1" if RULES_OFF_HINT in sql else sql, 50)
+        self.assertEqual(checks_of(reports), {Check.RULES_OFF.value})
+
+    def test_a_wrong_write_is_found_in_the_table(self):
+        _, reports = run(lambda sql: re.sub(r"^(INSERT .* SELECT )(\d+) \+ row", r"\1\2 + 1 + row", sql), 150)
+        self.assertTrue(reports and all("afterwards" in report for report in reports), reports)
+
+    def test_an_error_is_shrunk_and_can_be_repeated(self):
+        def fails(sql):
+            if " LEFT JOIN " in sql:
+                raise SqlError("ancho[unsupported]: not in the documentation")
+            return sql
+
+        runner, reports = run(fails, 20, shrink=300)
+        for report in reports:
+            statement = next(line for line in report.splitlines() if " LEFT JOIN " in line)
+            self.assertLess(len(statement), 200, report)
+            self.assertNotIn("INSERT", report)
+        seed, number = map(int, re.search(r"SEED=(\d+) ONLY=(\d+)", reports[0]).groups())
+        again = []
+        Runner(runner.engines, again.append, 300).repeat(seed, number)
+        self.assertEqual(again, reports[:1])
+
+
+class Parts(unittest.TestCase):
+    def test_comparison_is_exact(self):
+        def differs(expected, actual):
+            return mismatch([(normalized(expected),)], [(normalized(actual),)]) is not None
+
+        for pair in [(1, Decimal("1.00")), (math.nan, -math.nan), (0.0, -0.0), (None, None)]:
+            self.assertFalse(differs(*pair), pair)
+        for pair in [(1, True), (0.3, 0.1 + 0.2), (2**63 - 1, float(2**63)), (None, math.nan), ("1", 1)]:
+            self.assertTrue(differs(*pair), pair)
+        self.assertIsNotNone(mismatch([(1,), (1,), (2,)], [(1,), (2,), (2,)]))
+
+    def test_order_counts_in_the_sorted_columns_only(self):
+        expected = [(1, "a"), (1, "b"), (2, "a")]
+        self.assertIsNone(mismatch(expected, [(1, "b"), (1, "a"), (2, "a")], [0]))
+        self.assertIsNotNone(mismatch(expected, [(1, "a"), (2, "a"), (1, "b")], [0]))
+
+    def test_a_refusal_needs_its_documented_form(self):
+        statements = (generate(random_database(1), 1, number).statement for number in range(1, 51))
+        simple = next(s for s in statements if sum(isinstance(node, Query) for node in s.walk()) == 1)
+        self.assertFalse(is_documented_refusal(simple, "ancho[unsupported]: a subquery in this place or form"))
+
+    def test_the_grammar_covers_its_forms(self):
+        text = []
+        for seed in range(1, 21):
+            database = random_database(seed)
+            text += [sql for stored in database.stored for sql in stored.statements(Dialect.ANCHO)]
+            text += [generate(database, seed, number).statement.sql(Dialect.ANCHO) for number in range(1, 51)]
+        forms = (
+            "PRIMARY KEY|indexes =|sort_columns =|CLUSTER BY|bucket(|tail_max_bytes = 0|OPTIMIZE|ADD COLUMN|'NaN'|"
+            "LEFT JOIN|RIGHT JOIN|FULL JOIN|CROSS JOIN|ANTI JOIN|LATERAL|USING (|IS NOT DISTINCT FROM|WITH w|RECURSIVE|"
+            "UNION ALL|INTERSECT|EXCEPT|NOT EXISTS|NOT IN (SELECT|ALL (SELECT|FILTER (|(DISTINCT |ROLLUP|CUBE|"
+            "GROUPING SETS|HAVING|QUALIFY|ROWS BETWEEN|RANGE BETWEEN|GROUPS BETWEEN|OFFSET|LIKE|TRY_CAST|MERGE INTO"
+        )
+        joined = "\n".join(text)
+        self.assertEqual([form for form in forms.split("|") if form not in joined], [])
