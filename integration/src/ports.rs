@@ -14,7 +14,8 @@ use anyhow::{Context, bail};
 use crate::turns::scratch_dir;
 
 const FIRST: u16 = 15_000;
-const COUNT: u16 = 15_000;
+/// The range ends where that of `ancho up` begins, which other tests run meanwhile and which takes no locks.
+const COUNT: u16 = 5_000;
 
 /// Where to look next, and the locks of the ports given out.
 static TAKEN: Mutex<(u16, Vec<File>)> = Mutex::new((0, Vec::new()));

@@ -1,6 +1,6 @@
-//! Who may use the machine: tests that measure time or kill processes run alone, the others side by side.
+//! Who may use the machine under plain `cargo test`: tests that measure time or kill processes run alone, the others side by side.
 //!
-//! A lock on a file serves test runners that start a process per test as well as those that start a thread.
+//! Under nextest no lock is taken: it schedules the tests as `.config/nextest.toml` says.
 use std::{env, fs::File, path::PathBuf};
 
 use anyhow::Context;
@@ -8,7 +8,7 @@ use anyhow::Context;
 /// Held for as long as a test runs.
 #[derive(Debug)]
 pub struct Turn {
-    _file: File,
+    _file: Option<File>,
 }
 
 /// Waits for a turn together with other shared ones.
@@ -28,12 +28,15 @@ pub async fn alone() -> anyhow::Result<Turn> {
 }
 
 async fn take(alone: bool) -> anyhow::Result<Turn> {
+    if env::var_os("NEXTEST").is_some() {
+        return Ok(Turn { _file: None });
+    }
     tokio::task::spawn_blocking(move || {
         let path = scratch_dir()?.join("turns.lock");
         let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
         let locked = if alone { file.lock() } else { file.lock_shared() };
         locked.with_context(|| format!("lock {}", path.display()))?;
-        Ok(Turn { _file: file })
+        Ok(Turn { _file: Some(file) })
     })
     .await
     .context("wait for a turn")?

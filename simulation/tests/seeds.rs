@@ -7,8 +7,10 @@ use std::{
 
 use ancho_simulation::{oracle::Counts, run};
 
-/// Runs in the ordinary test run.
-const RUNS: u64 = 200;
+/// Seeds of `make test`, and of `make test-full`.
+fn default_runs() -> u64 {
+    if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 200 } else { 50 }
+}
 
 fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
@@ -68,7 +70,7 @@ fn no_seed_breaks_an_invariant() {
         assert_eq!(report.broken, None, "seed {seed}");
         return;
     }
-    let runs = setting("ANCHO_SIM_RUNS").unwrap_or(RUNS);
+    let runs = setting("ANCHO_SIM_RUNS").unwrap_or_else(default_runs);
     let first = setting("ANCHO_SIM_FIRST").unwrap_or(1);
     let began = Instant::now();
     let next = AtomicU64::new(first);

@@ -131,8 +131,10 @@ async fn every_engine_gives_the_reference_answers() {
 
     // The same engines against each other, as at a scale without stored answers.
     options.scale = 0.5;
+    let queries = if std::env::var("ANCHO_GATE").is_ok_and(|gate| gate == "full") { 22 } else { 3 };
+    options.queries = (1..=queries).collect();
     let (report, text) = run(&mut engines, &options).await;
-    assert_eq!((report.passed(), report.failed()), (22, 0), "{text}");
+    assert_eq!((report.passed(), report.failed()), (queries, 0), "{text}");
 }
 
 /// The engines against each other at scale 1, where no answers are stored.

@@ -21,9 +21,11 @@ use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 
 const RUNS: u64 = 40;
+const QUICK_RUNS: u64 = 6;
 const STEPS: usize = 14;
 
 /// A column of the model. Values are kept by its number, which no other column ever has.
@@ -391,7 +393,7 @@ async fn columns_behave_like_those_of_rows_in_memory() {
     if let Ok(seed) = std::env::var("CAYENNE_COLUMNS_SEED") {
         return one_run(seed.parse().unwrap()).await;
     }
-    let runs = std::env::var("CAYENNE_COLUMNS_RUNS").map_or(RUNS, |runs| runs.parse().unwrap());
+    let runs = std::env::var("CAYENNE_COLUMNS_RUNS").map_or(gate::pick(QUICK_RUNS, RUNS), |runs| runs.parse().unwrap());
     for seed in 0..runs {
         eprintln!("CAYENNE_COLUMNS_SEED={seed}");
         one_run(seed).await;

@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 
 fn resources() -> CompactionResources {
@@ -468,11 +469,12 @@ async fn a_little_more_than_the_pool_holds_is_sorted_all_the_same() {
     let usual = Shape { numbers: 3, texts: 1, words: 4, rows: 420_000 };
     let many_columns = Shape { numbers: 11, texts: 5, words: 1, rows: 208_000 };
     let long_texts = Shape { numbers: 1, texts: 1, words: 128, rows: 22_000 };
-    for (shape, row_order) in [
+    let cases = [
+        (long_texts, RowOrder::Sorted(named(&["n0"]))),
         (usual, RowOrder::Clustered(named(&["n0", "n1", "n2"]))),
         (many_columns, RowOrder::Sorted(named(&["n1", "t3", "n0"]))),
-        (long_texts, RowOrder::Sorted(named(&["n0"]))),
-    ] {
+    ];
+    for (shape, row_order) in gate::sample(cases, 3) {
         let what = format!("{shape:?} {row_order:?}");
         let dir = TempDir::new().unwrap();
         let options = PartitionOptions { row_order: row_order.clone(), ..eager() };

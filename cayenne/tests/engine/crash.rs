@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::failing_step::At;
+use crate::gate;
 use crate::harness::*;
 
 fn options(failpoints: Option<Arc<dyn Failpoints>>) -> PartitionOptions {
@@ -264,9 +265,9 @@ async fn run_with(beginning: &Beginning, step: Step, skip: usize, outcome: Outco
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_at_any_step_keeps_the_last_published_version() {
     let beginning = Beginning::new(prepare).await;
-    for step in Step::ALL {
+    for step in gate::sample(Step::ALL, 3) {
         let mut met = 0;
-        for skip in [0, 1, 4, 11] {
+        for skip in gate::sample([0, 1, 4, 11], 2) {
             if !run_with(&beginning, step, skip, Outcome::Crash).await {
                 break;
             }
@@ -279,8 +280,8 @@ async fn a_crash_at_any_step_keeps_the_last_published_version() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_at_any_step_keeps_the_last_published_version() {
     let beginning = Beginning::new(prepare).await;
-    for step in Step::ALL {
-        for skip in [0, 2] {
+    for step in gate::sample(Step::ALL.into_iter().rev(), 4) {
+        for skip in gate::sample([0, 2], 2) {
             if !run_with(&beginning, step, skip, Outcome::Fail).await {
                 break;
             }

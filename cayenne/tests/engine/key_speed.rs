@@ -1,4 +1,4 @@
-//! How fast keyed writes and look-ups are. Run by hand: `cargo nextest run -p cayenne --run-ignored all key_speed --no-capture`.
+//! How fast keyed writes and look-ups are. `make test-ignored` runs it.
 
 use std::time::Instant;
 

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::failing_step::At;
+use crate::gate;
 use crate::harness::*;
 use crate::keyed::*;
 
@@ -242,9 +243,9 @@ fn steps() -> impl Iterator<Item = Step> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_at_any_step_leaves_one_row_per_key() {
     let beginning = Beginning::new(prepare).await;
-    for step in steps() {
+    for step in gate::sample(steps(), 4) {
         let mut met = 0;
-        for (skip, in_memory) in [(0, true), (1, false), (3, true)] {
+        for (skip, in_memory) in [(0, true), (1, false), (3, true)].into_iter().take(gate::pick(2, 3)) {
             if !run_with(&beginning, step, skip, Outcome::Crash, in_memory).await {
                 break;
             }
@@ -257,7 +258,7 @@ async fn a_crash_at_any_step_leaves_one_row_per_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_error_at_any_step_leaves_one_row_per_key() {
     let beginning = Beginning::new(prepare).await;
-    for step in steps() {
+    for step in gate::sample(steps(), 7) {
         for (skip, in_memory) in [(0, true), (2, false)] {
             run_with(&beginning, step, skip, Outcome::Fail, in_memory).await;
         }

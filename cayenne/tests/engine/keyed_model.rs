@@ -17,10 +17,12 @@ use cayenne::{
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 use crate::keyed::*;
 
 const RUNS: u64 = 24;
+const QUICK_RUNS: u64 = 4;
 const STEPS: usize = 30;
 const KEYS: u64 = 12;
 
@@ -521,7 +523,7 @@ async fn random_histories_of_keyed_tables() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = match number("CAYENNE_MODEL_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("CAYENNE_MODEL_RUNS").unwrap_or(RUNS),
+        None => 0..number("CAYENNE_MODEL_RUNS").unwrap_or(gate::pick(QUICK_RUNS, RUNS)),
     };
     for seed in seeds {
         let run = tokio::spawn(World::new(seed).run());

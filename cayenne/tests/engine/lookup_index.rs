@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use crate::any_type::AnyType;
+use crate::gate;
 use crate::harness::*;
 
 fn names(indexes: &[&[&str]]) -> Vec<Vec<String>> {
@@ -309,7 +310,9 @@ async fn random_histories_give_the_rows_of_a_plain_scan() {
     let seeds: Vec<u64> = match std::env::var("CAYENNE_INDEX_SEED") {
         Ok(seed) => vec![seed.parse().unwrap()],
         Err(_) => {
-            let runs = std::env::var("CAYENNE_MODEL_RUNS").ok().map_or(5, |runs| runs.parse::<u64>().unwrap() / 20);
+            let runs = std::env::var("CAYENNE_MODEL_RUNS")
+                .ok()
+                .map_or(gate::pick(1, 5), |runs| runs.parse::<u64>().unwrap() / 20);
             (0..runs.max(1)).collect()
         }
     };

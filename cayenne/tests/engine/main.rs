@@ -9,6 +9,7 @@ mod deletes;
 mod failing_step;
 mod file_order;
 mod format;
+mod gate;
 mod harness;
 mod in_memory;
 mod key_speed;

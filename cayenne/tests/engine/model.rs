@@ -24,9 +24,11 @@ use datafusion::logical_expr::Operator;
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::{comparison, data_files, identity, rewrite, row_ids, run, stage_update};
 
 const RUNS: u64 = 100;
+const QUICK_RUNS: u64 = 15;
 const OPS_PER_RUN: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -592,7 +594,7 @@ async fn a_partition_behaves_like_a_map() {
     if let Some(seed) = setting("CAYENNE_MODEL_SEED") {
         return one_run(seed).await;
     }
-    let runs = setting("CAYENNE_MODEL_RUNS").unwrap_or(RUNS);
+    let runs = setting("CAYENNE_MODEL_RUNS").unwrap_or(gate::pick(QUICK_RUNS, RUNS));
     // Ordinary runs are always the same ones; more of them start where these end.
     for seed in 0..runs {
         one_run(seed).await;

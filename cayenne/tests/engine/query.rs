@@ -14,6 +14,7 @@ use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr, 
 use datafusion::prelude::SessionContext;
 use tempfile::TempDir;
 
+use crate::gate;
 use crate::harness::*;
 
 struct Rng(u64);
@@ -201,7 +202,7 @@ async fn filters_give_the_rows_that_memory_gives() {
 async fn combined_filters_give_the_rows_that_memory_gives() {
     let (_home, ours, memory) = mixed_table(5, 3).await;
     let mut rng = Rng(99);
-    for _ in 0..60 {
+    for _ in 0..gate::pick(20, 60) {
         let mut combined = PREDICATES[rng.below(PREDICATES.len() as u64) as usize].to_owned();
         for _ in 0..1 + rng.below(3) {
             let other = PREDICATES[rng.below(PREDICATES.len() as u64) as usize];

@@ -10,6 +10,7 @@ use cayenne::{
 };
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 
 fn keyed_table(dir: &Path) -> Partition {
@@ -236,7 +237,7 @@ impl Numbers {
 
 #[tokio::test]
 async fn random_histories_leave_the_same_rows_on_both() {
-    for seed in 0..4 {
+    for seed in 0..gate::pick(2, 4) {
         let mut random = Numbers(seed);
         let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let make = if seed % 2 == 0 { plain_table } else { keyed_table };

@@ -13,6 +13,7 @@ use datafusion::logical_expr::Operator;
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 use crate::keyed::{by_id, counts, create_keyed, found, keyed_schema, reopen, row, rows, upsert};
 
@@ -174,16 +175,12 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    fn new() -> Option<Self> {
+    fn new() -> Self {
         let home = TempDir::new().unwrap();
         let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=3m", "tmpfs"]).arg(home.path()).output();
-        match mount {
-            Ok(output) if output.status.success() => Some(Self { home }),
-            other => {
-                eprintln!("SKIPPED: a small file system cannot be mounted: {other:?}");
-                None
-            }
-        }
+        let mounted = mount.as_ref().is_ok_and(|output| output.status.success());
+        assert!(mounted, "this test needs the right to mount, else `make test` skips it: {mount:?}");
+        Self { home }
     }
 
     fn path(&self) -> &Path {
@@ -210,7 +207,7 @@ impl Drop for SmallDisk {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partition_on_a_full_disk_opens_and_reads_and_recovers() {
-    let Some(disk) = SmallDisk::new() else { return };
+    let disk = SmallDisk::new();
     let dir = disk.path().join("p");
     let options = || PartitionOptions {
         retention: Retention { versions: 0, grace: Duration::ZERO },
@@ -284,8 +281,8 @@ const REWRITING: [Step; 14] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_fills_up_during_a_rewriting_costs_no_row_and_leaves_nothing() {
     let index = |column: &str| vec![vec![column.to_owned()]];
-    for step in REWRITING {
-        let Some(disk) = SmallDisk::new().map(Arc::new) else { return };
+    for step in gate::sample(REWRITING, 3) {
+        let disk = Arc::new(SmallDisk::new());
         let dir = disk.path().join("p");
         let hook = Arc::new(FillAt { step, disk: Arc::clone(&disk), done: AtomicBool::new(false) });
         let options = |failpoints| PartitionOptions {

@@ -11,6 +11,7 @@ use cayenne::{
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::gate;
 use crate::harness::*;
 use crate::keyed::*;
 
@@ -287,11 +288,15 @@ impl Random {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_histories() {
     let (mut commits, mut conflicts) = (0, 0);
-    let runs = std::env::var("CAYENNE_MODEL_RUNS").ok().and_then(|text| text.parse().ok()).unwrap_or(RUNS);
-    for seed in 0..runs {
+    let runs: Option<u64> = std::env::var("CAYENNE_MODEL_RUNS").ok().and_then(|text| text.parse().ok());
+    for seed in 0..runs.unwrap_or(RUNS) {
         let (committed, lost) = history(seed).await;
         commits += committed;
         conflicts += lost;
+        // A quick run ends as soon as it has seen enough of both outcomes.
+        if runs.is_none() && !gate::is_full() && commits > 3 && conflicts > 3 {
+            break;
+        }
     }
     println!("{commits} transactions were committed, {conflicts} ended in a conflict");
     assert!(commits > 3 && conflicts > 3, "the histories are one-sided: {commits} commits, {conflicts} conflicts");

@@ -9,6 +9,7 @@ use cayenne::{Partition, PartitionOptions, WriteMode, check_schema};
 use tempfile::TempDir;
 
 use crate::any_type::{AnyType, without_dictionaries};
+use crate::gate;
 use crate::harness::*;
 
 /// In the order of the first column, which numbers the rows.
@@ -80,7 +81,7 @@ async fn random_tables_come_back_as_they_were() {
     if let Ok(seed) = std::env::var("CAYENNE_TYPES_SEED") {
         return round_trip(seed.parse().unwrap()).await;
     }
-    let runs = std::env::var("CAYENNE_TYPES_RUNS").map_or(60, |runs| runs.parse().unwrap());
+    let runs = std::env::var("CAYENNE_TYPES_RUNS").map_or(gate::pick(15, 60), |runs| runs.parse().unwrap());
     for seed in 0..runs {
         round_trip(seed).await;
     }

@@ -441,6 +441,19 @@ impl Processes {
         format!("grpc://{}:{}", self.schedulers[scheduler].node.address, self.schedulers[scheduler].ports.flight)
     }
 
+    /// Where a scheduler (from 0) serves HTTP.
+    #[must_use]
+    pub fn http_address(&self, scheduler: usize) -> (Ipv4Addr, u16) {
+        (self.schedulers[scheduler].node.address, self.schedulers[scheduler].ports.http)
+    }
+
+    /// The ids of the running processes, the schedulers' first.
+    #[must_use]
+    pub fn pids(&self) -> Vec<u32> {
+        let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
+        nodes.filter_map(|node| node.child.as_ref().map(Child::id)).collect()
+    }
+
     /// A client of a scheduler (from 0).
     ///
     /// # Errors
@@ -628,6 +641,24 @@ impl Processes {
             waited?;
         }
         Ok(())
+    }
+
+    /// As [`wait_ready`](Self::wait_ready), and until every running executor says so itself: one that is restarted within
+    /// its session counts as up for the schedulers all the time.
+    ///
+    /// # Errors
+    /// As [`wait_ready`](Self::wait_ready).
+    pub async fn wait_executors_ready(&mut self) -> anyhow::Result<()> {
+        for executor in 0..self.executors.len() {
+            if self.executors[executor].child.is_some() {
+                let what = format!("{} ready", self.executors[executor].name);
+                let ready = || async { Ok(self.executor_is_ready(executor).await?.then_some(())) };
+                let waited = wait_until(&what, READY_LIMIT, ready).await;
+                self.check_alive()?;
+                waited?;
+            }
+        }
+        self.wait_ready().await
     }
 
     /// Fails with the end of its log if a node has ended that was not killed.

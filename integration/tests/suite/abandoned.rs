@@ -13,7 +13,7 @@ use ancho_integration::{
         executors_up,
         processes::{ProcessBuilder, Processes, binary},
     },
-    run, turns, wait_until,
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
 use tokio::time::{sleep, timeout};
@@ -134,7 +134,7 @@ fn a_killed_client_takes_its_statement_with_it() {
     run(async {
         let _turn = turns::alone().await?;
         let (mut cluster, client) = start().await?;
-        for (what, sql) in ENDLESS {
+        for (what, sql) in gate::sample(ENDLESS, 5) {
             abandon(&cluster, &client, what, sql).await?;
         }
         // A write that is not committed yet is undone, the table it was to fill included.
@@ -178,7 +178,7 @@ fn a_deadline_leaves_nothing_open_at_any_moment() {
     run(async {
         let _turn = turns::alone().await?;
         let (cluster, client) = start().await?;
-        for millis in (20..=800).step_by(20) {
+        for millis in gate::sample((20..=800).step_by(20), 6) {
             let hasty = client.with_server_deadline(Duration::from_millis(millis));
             let Err(failure) = hasty.query(PAIRS).await else { bail!("an answer within {millis} ms") };
             ensure!(matches!(failure.kind(), ErrorKind::Deadline | ErrorKind::Cancelled), "{millis} ms: {failure}");

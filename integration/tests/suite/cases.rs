@@ -15,12 +15,15 @@ use ancho_integration::{
         processes::{ProcessBuilder, Processes},
         relays::Relays,
     },
-    run, turns, wait_until,
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::{TryStreamExt, future::join_all};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
 use tonic::transport::Channel;
 
 /// Names of tables that are names of files, folders and devices elsewhere, or differ in little.
@@ -73,7 +76,7 @@ fn k08_one_value_in_other_types_has_one_partition() {
                 ensure!(client.update(&update).await? == rows);
             }
         }
-        for _ in 0..100 {
+        for _ in 0..gate::pick(10, 100) {
             ensure!(single_integer(&client.query("SELECT count(*) FROM t").await?)? == rows);
         }
         let partitions = "SELECT count(*) FROM system.partitions WHERE table_name = 't'";
@@ -117,10 +120,10 @@ async fn sum(client: &Client, limit: Duration) -> anyhow::Result<bool> {
 fn k02_all_executors_die() {
     run(async {
         let _turn = turns::alone().await?;
-        let wait = Duration::from_secs(12);
+        let wait = Duration::from_secs(gate::pick(6, 12));
         let (mut cluster, client) = start(Duration::from_secs(3), wait).await?;
         // While statements run, and while they are being sent out; back soon, and only after the statements gave up.
-        for (moment, away) in [(0, 2), (150, 2), (0, 20), (150, 20)] {
+        for (moment, back_soon) in gate::sample([(0, true), (150, true), (0, false), (150, false)], 3) {
             let asked: Vec<_> = (0..4)
                 .map(|_| {
                     let client = client.clone();
@@ -134,7 +137,14 @@ fn k02_all_executors_die() {
             let killed = Instant::now();
             let late = client.clone();
             let late = tokio::spawn(async move { sum(&late, wait + Duration::from_secs(15)).await });
-            sleep(Duration::from_secs(away)).await;
+            if back_soon {
+                sleep(Duration::from_secs(2)).await;
+            } else {
+                wait_until("the statements give up", wait + Duration::from_secs(30), || async {
+                    Ok(asked.iter().chain([&late]).all(JoinHandle::is_finished).then_some(()))
+                })
+                .await?;
+            }
             for executor in 0..2 {
                 cluster.start_executor(executor)?;
             }
@@ -142,8 +152,8 @@ fn k02_all_executors_die() {
             for outcome in join_all(asked.into_iter().chain([late])).await {
                 right += usize::from(outcome??);
             }
-            println!("away for {away} s: {right} of 5 answered after {:.1?}", killed.elapsed());
-            cluster.wait_ready().await?;
+            println!("back soon: {back_soon}; {right} of 5 answered after {:.1?}", killed.elapsed());
+            cluster.wait_executors_ready().await?;
             ensure!(sum(&client, Duration::from_secs(30)).await?, "it does not answer with all executors up");
         }
         cluster.stop().await
@@ -157,15 +167,16 @@ fn k04_busy_is_not_dead() {
         let (cluster, client) = start(Duration::from_secs(2), Duration::from_secs(10)).await?;
         // More work than there are cores, for several sessions' length.
         let busy = "SELECT count(*) FROM t a JOIN t b ON a.v = b.v JOIN t c ON b.v = c.v WHERE a.id + b.id <> c.id";
+        let seconds = gate::pick(6, 11);
         let working: Vec<_> = (0..8)
             .map(|_| {
-                let client = client.with_server_deadline(Duration::from_secs(12));
+                let client = client.with_server_deadline(Duration::from_secs(seconds + 1));
                 tokio::spawn(async move { client.query(busy).await.map(|_| ()) })
             })
             .collect();
         let begun = Instant::now();
         let mut seen = BTreeSet::new();
-        while begun.elapsed() < Duration::from_secs(11) {
+        while begun.elapsed() < Duration::from_secs(seconds) {
             let status = client.status().await?;
             for executor in status["executors"].as_array().context("executors in the status")? {
                 seen.insert(executor["state"].to_string().to_lowercase());
@@ -191,7 +202,7 @@ fn k11_nodes_start_in_any_order() {
         let (mut cluster, client) = start(Duration::from_secs(3), Duration::from_secs(10)).await?;
         // 0 is the scheduler, 1 and 2 are executors.
         let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
-        for (round, order) in orders.iter().enumerate() {
+        for (round, order) in gate::sample(orders.iter().enumerate(), 3) {
             cluster.kill_scheduler(0)?;
             for executor in 0..2 {
                 cluster.kill_executor(executor)?;
@@ -256,7 +267,7 @@ fn k28_a_burst_is_answered_or_refused_and_memory_returns() {
             sleep(Duration::from_secs(2)).await;
             single_integer(&client.query("SELECT 1").await?)
         };
-        let (outcomes, one) = tokio::join!(join_all((0..50).map(|_| client.query(groups))), small);
+        let (outcomes, one) = tokio::join!(join_all((0..gate::pick(20, 50)).map(|_| client.query(groups))), small);
         ensure!(one? == 1);
         for outcome in outcomes {
             match outcome {

@@ -13,8 +13,11 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Answer, Client, Failure,
     client::single_integer,
-    cluster::processes::{ProcessBuilder, Processes},
-    run, turns, wait_until,
+    cluster::{
+        executors_up,
+        processes::{ProcessBuilder, Processes},
+    },
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
 use futures::future::join_all;
@@ -27,7 +30,9 @@ use tokio::{
 const ROWS: i64 = 60_000;
 
 /// Times that an executor is killed.
-const ROUNDS: u32 = 10;
+fn rounds() -> u32 {
+    gate::pick(3, 10)
+}
 
 /// How long the schedulers wait for a partition without an owner.
 const PARTITION_WAIT: Duration = Duration::from_secs(3);
@@ -104,14 +109,21 @@ fn killed_while_queries_run() {
         let readers: Vec<_> = (0..QUERIES.len())
             .map(|n| tokio::spawn(read(client.clone(), n, Arc::clone(&expected), Arc::clone(&stop))))
             .collect();
-        for round in 0..ROUNDS {
+        for round in 0..rounds() {
             sleep(Duration::from_millis(400 + u64::from(round) * 130)).await;
             let victim = round as usize % 2;
             cluster.kill_executor(victim)?;
             // Sometimes back before its session ends, sometimes after.
-            sleep(Duration::from_millis(if round % 3 == 2 { 4500 } else { 200 })).await;
+            if round % 3 == 2 {
+                wait_until("the session ends", STATEMENT_LIMIT, || async {
+                    Ok((executors_up(&client.status().await?)? == 1).then_some(()))
+                })
+                .await?;
+            } else {
+                sleep(Duration::from_millis(200)).await;
+            }
             cluster.start_executor(victim)?;
-            cluster.wait_ready().await.with_context(|| format!("round {round}"))?;
+            cluster.wait_executors_ready().await.with_context(|| format!("round {round}"))?;
             if readers.iter().any(JoinHandle::is_finished) {
                 // It ended with an error, which is the one to show.
                 break;
@@ -136,7 +148,10 @@ async fn read(
     stop: Arc<AtomicBool>,
 ) -> anyhow::Result<(usize, usize)> {
     let (mut right, mut failed) = (0, 0);
-    while !stop.load(Ordering::Relaxed) {
+    let mut last_try = false;
+    // On a busy machine every try may have met a kill; then one more follows with all executors up.
+    while !stop.load(Ordering::Relaxed) || (right == 0 && !last_try) {
+        last_try = stop.load(Ordering::Relaxed);
         match ask(&client, QUERIES[query]).await? {
             Ok(answer) => {
                 check_same(QUERIES[query], &expected[query], &answer)?;
@@ -156,25 +171,22 @@ fn a_partition_without_owner_is_named() {
     run(async {
         let _turn = turns::alone().await?;
         let (mut cluster, client, expected) = start().await?;
-        for victim in [0, 1] {
+        for victim in 0..gate::pick(1, 2) {
             cluster.kill_executor(victim)?;
             // At once, when nobody has noticed, and again when everybody has.
-            for moment in ["at once", "later"] {
-                for sql in QUERIES {
-                    let begun = Instant::now();
-                    let outcome = ask(&client, sql).await?;
-                    let Err(failure) = outcome else { bail!("{moment}, an answer without executor {victim}: {sql}") };
+            for (moment, queries) in [("at once", &QUERIES[..1]), ("later", &QUERIES[..])] {
+                let begun = Instant::now();
+                let outcomes = join_all(queries.iter().map(|sql| ask(&client, sql))).await;
+                for (sql, outcome) in queries.iter().zip(outcomes) {
+                    let Err(failure) = outcome? else { bail!("{moment}, an answer without executor {victim}: {sql}") };
                     check_failure(sql, &failure)?;
                     let text = &failure.error.message;
                     ensure!(text.contains("k_rows") && text.contains("partition"), "{moment}: {failure}");
                     println!("executor {victim} away, {moment}: {:?}: {text}", begun.elapsed());
-                    if moment == "at once" {
-                        break;
-                    }
                 }
             }
             cluster.start_executor(victim)?;
-            cluster.wait_ready().await?;
+            cluster.wait_executors_ready().await?;
             check_all(&client, &expected).await?;
         }
         cluster.stop().await
@@ -187,7 +199,7 @@ fn paused_and_resumed() {
         let _turn = turns::alone().await?;
         let (cluster, client, expected) = start().await?;
         let mut seen = BTreeMap::new();
-        for round in 0..2 {
+        for round in 0..gate::pick(1, 2) {
             cluster.pause_executor(round, true)?;
             let begun = Instant::now();
             while begun.elapsed() < SESSION_TTL * 3 {

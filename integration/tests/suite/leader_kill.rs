@@ -1,4 +1,4 @@
-//! The leading scheduler is killed twenty times while clients run statements and DDL through all schedulers.
+//! The leading scheduler is killed again and again while clients run statements and DDL through all schedulers.
 //!
 //! What was acknowledged is there, what was refused is not, nothing is there twice, and every statement ends in time,
 //! with an answer or a typed error.
@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -16,7 +16,7 @@ use ancho_integration::{
     Client, Failure,
     client::{first_column, single_integer},
     cluster::processes::ProcessBuilder,
-    run, turns, wait_until,
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, bail, ensure};
 use futures::future::join_all;
@@ -26,7 +26,11 @@ use tokio::{
 };
 
 const ROUNDS: u32 = 20;
+/// A quick run ends after this many rounds, or as soon after as every client has enough answers.
+const QUICK_ROUNDS: u32 = 3;
 const WORKERS: usize = 4;
+/// Each client needs more answers than this.
+const TOO_FEW_ANSWERS: usize = 20;
 
 /// Within this time every statement must end.
 const STATEMENT_LIMIT: Duration = Duration::from_secs(15);
@@ -67,8 +71,8 @@ impl Worker {
         Self { number, clients, histories, answers: 0, errors, slowest: Duration::ZERO }
     }
 
-    /// Runs until it is told to stop.
-    async fn work(mut self, stop: Arc<AtomicBool>) -> anyhow::Result<Self> {
+    /// Runs until it is told to stop, and keeps its number of answers in `progress`.
+    async fn work(mut self, stop: Arc<AtomicBool>, progress: Arc<[AtomicUsize; WORKERS]>) -> anyhow::Result<Self> {
         let mut turn = self.number;
         while !stop.load(Ordering::Relaxed) {
             turn += 1;
@@ -76,6 +80,7 @@ impl Worker {
             let table = format!("kill_{}_{turn}", self.number);
             let history = self.one_table(&client, table, turn.is_multiple_of(3)).await?;
             self.histories.push(history);
+            progress[self.number].store(self.answers, Ordering::Relaxed);
             sleep(Duration::from_millis(20)).await;
         }
         Ok(self)
@@ -174,8 +179,10 @@ fn nothing_acknowledged_is_lost() {
             .await?;
         let clients = (0..3).map(|i| cluster.client(i)).collect::<anyhow::Result<Vec<_>>>()?;
         let stop = Arc::new(AtomicBool::new(false));
-        let workers: Vec<_> =
-            (0..WORKERS).map(|n| tokio::spawn(Worker::new(n, clients.clone()).work(Arc::clone(&stop)))).collect();
+        let progress = Arc::<[AtomicUsize; WORKERS]>::default();
+        let workers: Vec<_> = (0..WORKERS)
+            .map(|n| tokio::spawn(Worker::new(n, clients.clone()).work(Arc::clone(&stop), Arc::clone(&progress))))
+            .collect();
 
         let mut elections = Vec::new();
         for round in 0..ROUNDS {
@@ -193,6 +200,10 @@ fn nothing_acknowledged_is_lost() {
                 // It ended with an error, which is the one to show.
                 break;
             }
+            let enough = progress.iter().all(|answers| answers.load(Ordering::Relaxed) > TOO_FEW_ANSWERS);
+            if enough && round + 1 >= gate::pick(QUICK_ROUNDS, ROUNDS) {
+                break;
+            }
         }
         stop.store(true, Ordering::Relaxed);
         let workers = join_all(workers).await.into_iter().collect::<Result<anyhow::Result<Vec<_>>, _>>()??;
@@ -203,7 +214,7 @@ fn nothing_acknowledged_is_lost() {
         for w in &workers {
             println!("client {}: {} answers, errors {:?}, slowest {:?}", w.number, w.answers, w.errors, w.slowest);
         }
-        ensure!(workers.iter().all(|w| w.answers > 20), "too few statements ran to mean anything");
+        ensure!(workers.iter().all(|w| w.answers > TOO_FEW_ANSWERS), "too few statements ran to mean anything");
         let histories: Vec<&History> = workers.iter().flat_map(|w| &w.histories).collect();
         for client in &clients {
             check_tables(client, &histories).await.with_context(|| format!("as {} sees it", client.url()))?;

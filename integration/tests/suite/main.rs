@@ -3,19 +3,24 @@
 //! * `cases` – cases of the collected catalogue that have no other home
 //! * `changes` – statements that change rows
 //! * `copying` – `COPY` between tables and files
-//! * `differential` – the SQL corpus and TPC-H, in one process and on clusters
+//! * `differential` – the SQL corpus and TPC-H on clusters, against DuckDB's rows
+//! * `generated` – generated statements, against DuckDB and against Ancho itself
 //! * `engine` – what the storage engine can do, as a cluster's user sees it
 //! * `loading` – datasets from files and from S3
 //! * `snapshots` – tables in object stores
 //! * `transactions` – several statements that commit as one
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `abandoned` – statements whose client is gone, or whose time is over
+//! * `limits` – generated SQL, and statements and values beyond the limits
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
 //! * `without_majority` – what a scheduler that reaches no majority shows
 //! * `mistakes` – what users get for statements that are wrong
+//! * `error_kinds` – values and names that read like errors
+//! * `released` – what the release e145004 stored, opened by today's binary
 //! * `replacing` – tables replaced, by datasets and by statements, and what is left when that fails
-//! * `corpus_format` – the reader of the corpus
+//! * `slt_format`, `corpus_format` – the readers of the corpus
+//! * `history` – the checker of transaction histories
 //! * `scaling` – executors that join and leave while statements run
 //! * `tidy` – rules for the source tree
 mod abandoned;
@@ -26,14 +31,20 @@ mod corpus_format;
 mod crash_matrix;
 mod differential;
 mod engine;
+mod error_kinds;
 mod executor_kill;
 mod faults;
 mod flight_sql_adbc;
+mod generated;
+mod history;
 mod leader_kill;
+mod limits;
 mod loading;
 mod mistakes;
+mod released;
 mod replacing;
 mod scaling;
+mod slt_format;
 mod snapshots;
 mod tidy;
 mod transactions;

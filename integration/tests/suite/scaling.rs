@@ -13,7 +13,7 @@ use ancho_integration::{
     Client,
     client::{first_column, single_integer},
     cluster::in_process::{Cluster, ClusterBuilder},
-    run, turns, wait_until,
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
@@ -24,6 +24,8 @@ use tokio::{
 
 /// Rows of the table that nobody writes.
 const ROWS: i64 = 200_000;
+/// The same in a quick run, for tests that compare no byte counts.
+const FEW_ROWS: i64 = 40_000;
 /// Rows of one insertion.
 const BATCH: i64 = 20;
 /// Longest time for the cluster to become even, in a debug build on a busy machine.
@@ -47,9 +49,9 @@ fn executors_that_join_under_load_get_their_shares() {
         let _turn = turns::shared().await?;
         let mut cluster = ClusterBuilder::default().executors(1).start().await?;
         let client = cluster.client()?;
-        prepare(&client).await?;
-        let (load, running) = start_load(&client);
-        for joining in [1, 2] {
+        prepare(&client, ROWS).await?;
+        let (load, running) = start_load(&client, ROWS);
+        for joining in 1..=gate::pick(1, 2) {
             let before = bytes_by_executor(&client).await?;
             let fetched = fetched(&cluster);
             for _ in 0..joining {
@@ -70,9 +72,10 @@ fn a_drained_executor_is_emptied_under_load_and_forgotten() {
         let _turn = turns::shared().await?;
         let mut cluster = ClusterBuilder::default().executors(3).start().await?;
         let client = cluster.client()?;
-        prepare(&client).await?;
+        let rows = gate::pick(FEW_ROWS, ROWS);
+        prepare(&client, rows).await?;
         let drained = cluster.executors()[2].id().0.clone();
-        let (load, running) = start_load(&client);
+        let (load, running) = start_load(&client, rows);
         let of = |executor: &str| format!(r#"{{"executor":"{executor}"}}"#);
         ensure!(client.action("ancho.remove_executor", of(&drained)).await.is_err(), "it is up and owns something");
         ensure!(client.action("ancho.drain", of("nobody")).await.is_err());
@@ -113,8 +116,9 @@ fn a_target_that_dies_in_the_middle_costs_nothing() {
         let _turn = turns::shared().await?;
         let mut cluster = ClusterBuilder::default().executors(1).start().await?;
         let client = cluster.client()?;
-        prepare(&client).await?;
-        let (load, running) = start_load(&client);
+        let rows = gate::pick(FEW_ROWS, ROWS);
+        prepare(&client, rows).await?;
+        let (load, running) = start_load(&client, rows);
         wait_until("rows in every partition", STATEMENT_LIMIT, || async {
             let empty = "SELECT count(*) FROM system.partitions WHERE version = 0";
             Ok((single_integer(&client.query(empty).await?)? == 0).then_some(()))
@@ -179,13 +183,13 @@ fn lost_rows_are_given_up_only_when_somebody_says_so() {
 
 type Running = Vec<JoinHandle<anyhow::Result<()>>>;
 
-fn start_load(client: &Client) -> (Arc<Load>, Running) {
+fn start_load(client: &Client, rows: i64) -> (Arc<Load>, Running) {
     let load = Arc::new(Load::default());
     let mut running = vec![
         tokio::spawn(write(client.clone(), Arc::clone(&load))),
         tokio::spawn(change(client.clone(), Arc::clone(&load))),
     ];
-    running.extend((0..READS.len()).map(|n| tokio::spawn(read(client.clone(), n, Arc::clone(&load)))));
+    running.extend(reads(rows).map(|query| tokio::spawn(read(client.clone(), query, Arc::clone(&load)))));
     (load, running)
 }
 
@@ -209,15 +213,15 @@ async fn end_load(client: &Client, load: &Load, running: Running) -> anyhow::Res
     Ok(())
 }
 
-async fn prepare(client: &Client) -> anyhow::Result<()> {
+async fn prepare(client: &Client, rows: i64) -> anyhow::Result<()> {
     for table in ["fixed", "other"] {
         let create = format!("CREATE TABLE {table} (id BIGINT, g BIGINT, text VARCHAR) PARTITION BY (bucket(16, id))");
         client.update(&create).await?;
         let insert = format!(
             "INSERT INTO {table} SELECT value, value % 100, 'text of row ' || CAST(value AS VARCHAR) || '-' || \
-             CAST(value * 7919 AS VARCHAR) FROM generate_series(1, {ROWS}) AS s(value)"
+             CAST(value * 7919 AS VARCHAR) FROM generate_series(1, {rows}) AS s(value)"
         );
-        ensure!(client.update(&insert).await? == ROWS);
+        ensure!(client.update(&insert).await? == rows);
     }
     client.update("CREATE TABLE grown (id BIGINT, changes BIGINT) PARTITION BY (bucket(8, id))").await?;
     client.update("CREATE TABLE whole (id BIGINT)").await?;
@@ -226,17 +230,19 @@ async fn prepare(client: &Client) -> anyhow::Result<()> {
 }
 
 /// Statements over what nobody writes, each with its one number.
-const READS: [(&str, i64); 4] = [
-    ("SELECT sum(id) FROM fixed", ROWS * (ROWS + 1) / 2),
-    ("SELECT count(*) FROM fixed a JOIN other b ON a.id = b.id WHERE a.g = 7", ROWS / 100),
-    ("SELECT count(*) FROM (SELECT g, count(*) AS n FROM other GROUP BY g) WHERE n = 2000", 100),
-    ("SELECT sum(id) FROM whole", 6),
-];
+fn reads(rows: i64) -> [(String, i64); 4] {
+    let group = rows / 100;
+    [
+        ("SELECT sum(id) FROM fixed".to_owned(), rows * (rows + 1) / 2),
+        ("SELECT count(*) FROM fixed a JOIN other b ON a.id = b.id WHERE a.g = 7".to_owned(), group),
+        (format!("SELECT count(*) FROM (SELECT g, count(*) AS n FROM other GROUP BY g) WHERE n = {group}"), 100),
+        ("SELECT sum(id) FROM whole".to_owned(), 6),
+    ]
+}
 
-async fn read(client: Client, number: usize, load: Arc<Load>) -> anyhow::Result<()> {
-    let (sql, expected) = READS[number];
+async fn read(client: Client, (sql, expected): (String, i64), load: Arc<Load>) -> anyhow::Result<()> {
     while !load.stop.load(Ordering::SeqCst) {
-        let answer = timeout(STATEMENT_LIMIT, client.query(sql)).await.context(sql)?.context(sql)?;
+        let answer = timeout(STATEMENT_LIMIT, client.query(&sql)).await.context(sql.clone())?.context(sql.clone())?;
         let found = single_integer(&answer)?;
         ensure!(found == expected, "{sql}: {found} instead of {expected}");
         load.answers.fetch_add(1, Ordering::SeqCst);

@@ -5,7 +5,7 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client, Failure,
     cluster::processes::{ProcessBuilder, Processes},
-    run, turns,
+    gate, run, turns,
 };
 use anyhow::{Context, bail, ensure};
 use tokio::time::{sleep, timeout};
@@ -61,7 +61,7 @@ fn an_executor_in_the_middle_of_an_update() {
         let _turn = turns::alone().await?;
         let (mut cluster, client) = start(1).await?;
         let mut outcomes = Vec::new();
-        for round in 0..ROUNDS {
+        for round in gate::sample(0..ROUNDS, 3) {
             let before = value(&client).await?;
             let statement = client.clone();
             let update = tokio::spawn(async move { statement.update("UPDATE c SET v = v + 1").await });
@@ -71,7 +71,7 @@ fn an_executor_in_the_middle_of_an_update() {
             sleep(Duration::from_millis(300)).await;
             cluster.start_executor(victim)?;
             let outcome = update.await?;
-            cluster.wait_ready().await.with_context(|| format!("round {round}"))?;
+            cluster.wait_executors_ready().await.with_context(|| format!("round {round}"))?;
             let after = value(&client).await.with_context(|| format!("round {round}: {outcome:?}"))?;
             check_outcome(&outcome, before, after).with_context(|| format!("round {round}"))?;
             outcomes.push(outcome.map_err(|failure| failure.to_string()));
@@ -112,7 +112,7 @@ fn leaders_under_requests_that_are_repeated() {
         let _turn = turns::alone().await?;
         let (mut cluster, _) = start(3).await?;
         let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
-        for round in 0..LEADERS {
+        for round in 0..gate::pick(1, LEADERS) {
             let asking = clients.clone();
             let requests = tokio::spawn(async move {
                 for n in 0..REQUESTS {

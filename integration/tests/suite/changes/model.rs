@@ -1,7 +1,7 @@
 //! Random statements against a map, compared after each; `ANCHO_SEED` repeats a run, `ANCHO_RUNS` makes more.
 use std::env;
 
-use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, turns};
+use ancho_integration::{Client, cluster::in_process::ClusterBuilder, gate, run, turns};
 use anyhow::{Context, ensure};
 
 use super::{Rows, rows_of};
@@ -151,7 +151,7 @@ fn random_statements_do_what_a_map_does() {
 async fn one_run(client: &Client, seed: u64) -> anyhow::Result<()> {
     let mut random = Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
     let mut model = Model::default();
-    for step in 0..STATEMENTS {
+    for step in 0..gate::pick(STATEMENTS / 2, STATEMENTS) {
         let (sql, count) = model.statement(&mut random);
         let reported = client.update(&sql).await.with_context(|| format!("step {step}: {sql}"))?;
         ensure!(usize::try_from(reported)? == count, "step {step}: {sql} reports {reported} rows, not {count}");

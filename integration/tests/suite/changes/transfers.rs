@@ -5,7 +5,7 @@ use std::sync::{
 };
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, run, turns};
+use ancho_integration::{Client, client::single_integer, cluster::in_process::ClusterBuilder, gate, run, turns};
 use anyhow::{bail, ensure};
 use futures::future::try_join_all;
 
@@ -13,7 +13,11 @@ use futures::future::try_join_all;
 const ACCOUNTS: usize = 8;
 const BALANCE: i64 = 1000;
 const CLIENTS: usize = 8;
-const TRANSFERS: usize = 8;
+
+/// Transfers of each client.
+fn transfers() -> usize {
+    gate::pick(3, 8)
+}
 
 #[test]
 fn the_total_stays() {
@@ -30,7 +34,7 @@ fn the_total_stays() {
         let conflicts: usize = try_join_all(writers).await?.into_iter().sum();
         stop.store(true, Ordering::Relaxed);
         let reads = reader.await??;
-        println!("{conflicts} of {} transfers ended in a conflict; {reads} reads", CLIENTS * TRANSFERS);
+        println!("{conflicts} of {} transfers ended in a conflict; {reads} reads", CLIENTS * transfers());
         let moved = single_integer(&client.query("SELECT sum(balance * (id + 1)) FROM accounts").await?)?;
         ensure!(moved == expected(), "some transfer was applied in part, twice or not at all: {moved}");
         cluster.stop().await
@@ -47,7 +51,7 @@ fn pair(client: usize, number: usize) -> (usize, usize, i64) {
 /// The balances weighted by account after all transfers, in whatever order.
 fn expected() -> i64 {
     let mut balances = vec![BALANCE; ACCOUNTS];
-    for (from, to, amount) in (0..CLIENTS).flat_map(|c| (0..TRANSFERS).map(move |n| pair(c, n))) {
+    for (from, to, amount) in (0..CLIENTS).flat_map(|c| (0..transfers()).map(move |n| pair(c, n))) {
         balances[from] -= amount;
         balances[to] += amount;
     }
@@ -57,7 +61,7 @@ fn expected() -> i64 {
 /// Transfers one after the other; a conflict is tried again. How many conflicts there were.
 async fn transfer(client: Client, number: usize) -> anyhow::Result<usize> {
     let mut conflicts = 0;
-    for n in 0..TRANSFERS {
+    for n in 0..transfers() {
         let (from, to, amount) = pair(number, n);
         let sql = format!(
             "UPDATE accounts SET balance = balance + CASE WHEN id = {from} THEN -{amount} ELSE {amount} END \

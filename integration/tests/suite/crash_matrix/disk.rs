@@ -44,22 +44,20 @@ pub(super) struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts an empty disk in memory over a folder and copies there what the folder holds. None without the right to.
-    pub(super) fn mount_over(dir: &Path, bytes: u64) -> anyhow::Result<Option<Self>> {
+    /// Mounts an empty disk in memory over a folder and copies there what the folder holds.
+    pub(super) fn mount_over(dir: &Path, bytes: u64) -> anyhow::Result<Self> {
         let aside = dir.with_extension("aside");
         fs::rename(dir, &aside)?;
         fs::create_dir(dir)?;
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &format!("size={bytes}"), "tmpfs"]).arg(dir);
-        if !mount.output().is_ok_and(|output| output.status.success()) {
-            fs::remove_dir(dir)?;
-            fs::rename(&aside, dir)?;
-            return Ok(None);
-        }
+        let mounted = mount.output().context("run mount")?;
+        let reason = String::from_utf8_lossy(&mounted.stderr);
+        ensure!(mounted.status.success(), "this test needs the right to mount, else `make test` skips it: {reason}");
         let disk = Self { dir: dir.to_owned() };
         let copied = Command::new("cp").arg("-a").arg(aside.join(".")).arg(dir).status()?;
         ensure!(copied.success(), "cannot copy {}", aside.display());
-        Ok(Some(disk))
+        Ok(disk)
     }
 
     fn ballast(&self) -> PathBuf {

@@ -97,7 +97,7 @@ impl Load {
     }
 
     /// Runs a round. What fails stays open, and so does all that comes after it in its table.
-    pub(super) async fn round(&mut self) -> anyhow::Result<()> {
+    async fn round(&mut self) -> anyhow::Result<()> {
         ensure!(self.is_done(), "the last round is not done");
         let round = self.rounds;
         self.rounds += 1;
@@ -112,8 +112,13 @@ impl Load {
         self.go_on(false).await
     }
 
+    /// Tries once more what is open, or runs the next round.
+    pub(super) async fn advance(&mut self) -> anyhow::Result<()> {
+        if self.is_done() { self.round().await } else { self.go_on(false).await }
+    }
+
     /// Whether nothing is open.
-    pub(super) fn is_done(&self) -> bool {
+    fn is_done(&self) -> bool {
         self.open.iter().all(Vec::is_empty)
     }
 

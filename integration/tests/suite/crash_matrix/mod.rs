@@ -11,7 +11,7 @@ use ancho_integration::{
         executors_up,
         processes::{ProcessBuilder, Processes},
     },
-    run, turns, wait_until,
+    gate, run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 use uuid::Uuid;
@@ -38,6 +38,11 @@ const STEPS: [&str; 14] = [
 /// Steps that need room on the disk.
 const HUNGRY: [&str; 9] =
     ["CreateFile", "FileCreated", "WriteBytes", "SyncFile", "SyncDirectory", "Seal", "Publish", "Rebase", "Discard"];
+/// The samples of a quick run.
+const QUICK_STEPS: [&str; 5] = ["WriteBytes", "Sealed", "Publish", "Published", "Discard"];
+const QUICK_HUNGRY: [&str; 2] = ["WriteBytes", "Publish"];
+/// Tests that share the steps of one matrix, each on a cluster of its own.
+const SHARDS: usize = 2;
 /// Rounds within which a step is met.
 const ROUNDS: usize = 25;
 /// The executor that suffers.
@@ -49,13 +54,14 @@ async fn start() -> anyhow::Result<Processes> {
     ProcessBuilder::default().executors(2).partition_wait(Duration::from_secs(2)).session_ttl(ttl).start().await
 }
 
-/// How often each step is passed before it counts.
-fn skips(seldom: bool) -> Vec<usize> {
-    match std::env::var("ANCHO_GATE").as_deref() {
-        Ok("full") if !seldom => vec![0, 1, 5, 17],
-        _ if seldom => vec![0],
-        _ => vec![3],
+/// The failpoints of one shard. Each step is passed some times before it counts.
+fn failpoints(steps: &[&str], action: &str, shard: usize) -> Vec<String> {
+    let mut failpoints = Vec::new();
+    for step in steps.iter().skip(shard).step_by(SHARDS) {
+        let skips = if is_seldom(step) { vec![0] } else { gate::pick(vec![3], vec![0, 1, 3, 5, 17]) };
+        failpoints.extend(skips.iter().map(|skip| format!("{step}:{skip}:{action}")));
     }
+    failpoints
 }
 
 fn is_seldom(step: &str) -> bool {
@@ -88,18 +94,28 @@ async fn recover(cluster: &mut Processes, load: &mut Load) -> anyhow::Result<()>
     .await
 }
 
-#[test]
-fn killed_at_every_step() {
-    run(async {
+mod killed_at_every_step {
+    #[test]
+    fn shard_0() {
+        super::killed(0);
+    }
+
+    #[test]
+    fn shard_1() {
+        super::killed(1);
+    }
+}
+
+fn killed(shard: usize) {
+    run(async move {
         let _turn = turns::alone().await?;
         let mut cluster = start().await?;
         let mut load = Load::start(cluster.client(0)?, "kill").await?;
-        for (step, skip) in STEPS.iter().flat_map(|step| skips(is_seldom(step)).into_iter().map(move |n| (step, n))) {
-            let failpoint = format!("{step}:{skip}:kill");
+        for failpoint in failpoints(gate::pick(&QUICK_STEPS[..], &STEPS[..]), "kill", shard) {
             arm(&mut cluster, &failpoint).await?;
             for _ in 0..ROUNDS {
-                load.round().await.with_context(|| failpoint.clone())?;
-                if cluster.executor_ended(VICTIM)? || !load.is_done() {
+                load.advance().await.with_context(|| failpoint.clone())?;
+                if cluster.executor_ended(VICTIM)? {
                     break;
                 }
             }
@@ -111,7 +127,9 @@ fn killed_at_every_step() {
             start_unarmed(&mut cluster)?;
             recover(&mut cluster, &mut load).await.with_context(|| failpoint.clone())?;
         }
-        killed_while_it_clears_up(&mut cluster, &mut load).await?;
+        if shard == SHARDS - 1 {
+            killed_while_it_clears_up(&mut cluster, &mut load).await?;
+        }
         cluster.stop().await
     });
 }
@@ -141,27 +159,34 @@ fn plant_orphan(partition: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_full_disk_at_every_step() {
-    run(async {
+mod a_full_disk_at_every_step {
+    #[test]
+    fn shard_0() {
+        super::filled(0);
+    }
+
+    #[test]
+    fn shard_1() {
+        super::filled(1);
+    }
+}
+
+fn filled(shard: usize) {
+    run(async move {
         let _turn = turns::alone().await?;
         let mut cluster = start().await?;
         let dir = cluster.executor_dir(VICTIM).to_owned();
         cluster.stop_executor(VICTIM).await?;
-        let Some(small) = SmallDisk::mount_over(&dir, 96 << 20)? else {
-            println!("this user may not mount a small disk; nothing is shown");
-            return cluster.stop().await;
-        };
+        let small = SmallDisk::mount_over(&dir, 96 << 20)?;
         cluster.start_executor(VICTIM)?;
         cluster.wait_ready().await?;
         let client = cluster.client(0)?;
         let mut load = Load::start(client.clone(), "full").await?;
-        for (step, skip) in HUNGRY.iter().flat_map(|step| skips(is_seldom(step)).into_iter().map(move |n| (step, n))) {
-            let failpoint = format!("{step}:{skip}:fill");
+        for failpoint in failpoints(gate::pick(&QUICK_HUNGRY[..], &HUNGRY[..]), "fill", shard) {
             arm(&mut cluster, &failpoint).await?;
             for _ in 0..ROUNDS {
-                load.round().await.with_context(|| failpoint.clone())?;
-                if small.is_full() || !load.is_done() {
+                load.advance().await.with_context(|| failpoint.clone())?;
+                if small.is_full() {
                     break;
                 }
             }

@@ -1,11 +1,12 @@
 //! The same at the steps that no write of rows meets: of compaction, of indexes, of a change of columns and of the clean-up.
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ancho_integration::{Client, client::first_column, run, turns, wait_until};
+use ancho_integration::{Client, client::first_column, gate, run, turns, wait_until};
 use anyhow::{Context, ensure};
+use tokio::time::{sleep, timeout};
 
 use super::{
-    VICTIM, arm,
+    Processes, VICTIM, arm,
     disk::{SmallDisk, check_tidy},
     start, start_unarmed,
 };
@@ -30,6 +31,9 @@ const STEPS: [(&str, &str); 12] = [
     ("RemoveRun", BY_V),
 ];
 
+/// The sample of a quick run.
+const QUICK: [&str; 3] = ["Replace", "Seal", "CreateRun"];
+
 const PATIENCE: Duration = Duration::from_secs(40);
 
 /// Sends a statement until it is applied, once.
@@ -42,28 +46,39 @@ async fn at_every_step(action: &str) -> anyhow::Result<()> {
     let _turn = turns::alone().await?;
     let mut cluster = start().await?;
     cluster.stop_executor(VICTIM).await?;
-    let small = if action == "fill" { SmallDisk::mount_over(cluster.executor_dir(VICTIM), 96 << 20)? } else { None };
-    if action == "fill" && small.is_none() {
-        println!("this user may not mount a small disk; nothing is shown");
-        return cluster.stop().await;
-    }
+    let small =
+        (action == "fill").then(|| SmallDisk::mount_over(cluster.executor_dir(VICTIM), 96 << 20)).transpose()?;
     cluster.start_executor(VICTIM)?;
     cluster.wait_ready().await?;
     let client = cluster.client(0)?;
     client.update("CREATE TABLE t (k BIGINT, v BIGINT) PARTITION BY (bucket(2, k))").await?;
     client.update("INSERT INTO t SELECT value, 0 FROM range(0, 6000)").await?;
-    for (round, (step, sql)) in (1..).zip(STEPS) {
+    let mut steps = STEPS.to_vec();
+    steps.retain(|(step, _)| gate::is_full() || QUICK.contains(step));
+    for (round, (step, sql)) in (1..).zip(steps) {
         apply(&client, step, "UPDATE t SET v = v + 1 WHERE k < 100").await?;
         arm(&mut cluster, &format!("{step}:0:{action}")).await?;
-        // Whether it is acknowledged depends on the step.
-        let _ = client.with_server_deadline(Duration::from_secs(2)).update(sql).await;
+        let is_met = |cluster: &mut Processes| match &small {
+            Some(small) => Ok(small.is_full()),
+            None => cluster.executor_ended(VICTIM),
+        };
+        // The statement is sent once, so it must not time out while the victim starts.
+        let begun = Instant::now();
+        while !is_met(&mut cluster)? && !cluster.executor_is_ready(VICTIM).await.unwrap_or(false) {
+            ensure!(begun.elapsed() < PATIENCE, "{step}: the executor does not become ready");
+            sleep(Duration::from_millis(50)).await;
+        }
+        let sender = client.clone();
+        let mut statement = tokio::spawn(async move { sender.update(sql).await });
         let met = wait_until("the step is met", PATIENCE, || {
-            let met = small.as_ref().map_or_else(|| cluster.executor_ended(VICTIM), |small| Ok(small.is_full()));
-            std::future::ready(met.map(|met| met.then_some(())))
+            std::future::ready(is_met(&mut cluster).map(|met| met.then_some(())))
         });
         met.await.context(step)?;
+        // Whether it is acknowledged depends on the step.
+        let _ = timeout(Duration::from_secs(2), &mut statement).await;
+        statement.abort();
         if let Some(small) = &small {
-            tokio::time::sleep(Duration::from_millis(500)).await;
+            sleep(Duration::from_millis(500)).await;
             cluster.check_alive().context(step)?;
             cluster.kill_executor(VICTIM)?;
             small.make_room()?;

@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::{client::single_integer, run, turns, wait_until};
+use ancho_integration::{client::single_integer, gate, run, turns, wait_until};
 use anyhow::ensure;
 
 use super::{cluster_of, delete, ledger::Ledger, lose, spoil_files, wait_whole};
@@ -27,8 +27,8 @@ fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
         wait_whole(&clients[0]).await?;
         clients[0].update("ALTER TABLE plain ADD COLUMN more INT").await?;
 
-        // In the end no copy is one of the first.
-        for executor in [1, 2] {
+        // At the end of a full run no copy is one of the first.
+        for executor in 1..=gate::pick(1, 2) {
             cluster.start_executor(executor - 1)?;
             lose(&mut cluster, executor)?;
             keyed.advance(4).await?;

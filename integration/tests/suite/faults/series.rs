@@ -7,6 +7,7 @@ use ancho_integration::{
     Client,
     client::single_integer,
     cluster::{network::Network, processes::Processes},
+    gate,
     object_store::S3Server,
     run,
     store_proxy::{Fault as StoreFault, StoreProxy},
@@ -65,6 +66,17 @@ const SERIES: [Fault; 18] = [
     Fault::Link(Link::OneWayBetweenExecutors),
     Fault::Store(StoreFault::Slow(Duration::from_millis(500))),
     Fault::Link(Link::Slow),
+    Fault::KillAllExecutors,
+];
+
+/// The sample of a quick run: of schedulers, the store, clocks, snapshots, links and executors.
+const QUICK: [Fault; 7] = [
+    Fault::KillLeader,
+    Fault::AllPublishAtOnce,
+    Fault::Store(StoreFault::LosesAnswers(3)),
+    Fault::ClockJump(3600),
+    Fault::CorruptNewestSnapshot,
+    Fault::Link(Link::IsolateExecutor),
     Fault::KillAllExecutors,
 ];
 
@@ -179,8 +191,11 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
             Ledger::start(&clients, "journaled", "", &stored, true).await?,
         ];
         ledgers[0].advance(4).await?;
-        let rounds: usize = std::env::var("ANCHO_FAULT_ROUNDS").map_or(Ok(1), |rounds| rounds.parse())?;
-        for (number, fault) in SERIES.repeat(rounds).into_iter().enumerate() {
+        let series = match std::env::var("ANCHO_FAULT_ROUNDS") {
+            Ok(rounds) => SERIES.repeat(rounds.parse()?),
+            Err(_) => gate::pick(QUICK.to_vec(), SERIES.to_vec()),
+        };
+        for (number, fault) in series.into_iter().enumerate() {
             let begun = Instant::now();
             fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
             for ledger in &mut ledgers {

@@ -16,6 +16,7 @@ use ancho_integration::{
     Answer, Client,
     client::{Failure, single_integer},
     cluster::processes::{ProcessBuilder, Processes},
+    gate,
     history::{Key, Outcome, Seen, Transaction, violations},
     run, turns,
 };
@@ -29,9 +30,13 @@ const ACCOUNTS: u64 = 12;
 const BALANCE: i64 = 1000;
 const CLIENTS: usize = 16;
 /// How long the clients work at least, unless said otherwise.
-const SECONDS: u64 = 20;
+fn seconds() -> u64 {
+    gate::pick(5, 20)
+}
 /// A busy machine needs more time until this much has happened, and gets up to as many seconds.
-const ENOUGH: u64 = 40;
+fn enough_applied() -> u64 {
+    gate::pick(25, 40)
+}
 const MOST_SECONDS: u64 = 180;
 /// Longest time for one call.
 const CALL_LIMIT: Duration = Duration::from_secs(20);
@@ -165,7 +170,7 @@ async fn trouble(cluster: &mut Processes, load: &Load, time: Duration) -> anyhow
     let most = time.max(Duration::from_secs(MOST_SECONDS));
     let goes_on = |kills: usize| {
         let passed = load.start.elapsed();
-        let enough = kills >= 3 && load.applied.load(Ordering::Relaxed) >= ENOUGH;
+        let enough = kills >= 3 && load.applied.load(Ordering::Relaxed) >= enough_applied();
         passed < time || (!enough && passed < most)
     };
     while goes_on(kills) {
@@ -208,7 +213,7 @@ fn histories_are_snapshot_isolated() {
         let first: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {BALANCE}, 0, 0)")).collect();
         clients[0].update(&format!("INSERT INTO accounts VALUES {}", first.join(", "))).await?;
 
-        let seconds = std::env::var("ANCHO_HISTORY_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or(SECONDS);
+        let seconds = std::env::var("ANCHO_HISTORY_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or_else(seconds);
         let start = Instant::now();
         let load = Arc::new(Load {
             clients: clients.clone(),
@@ -222,7 +227,7 @@ fn histories_are_snapshot_isolated() {
         load.stop.store(true, Ordering::Relaxed);
         let histories = try_join_all(workers).await?;
         let kills = kills?;
-        cluster.wait_ready().await?;
+        cluster.wait_executors_ready().await?;
 
         let mut history = Vec::new();
         for transactions in histories {
