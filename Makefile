@@ -1,12 +1,13 @@
 # The commands of the project. `make demo` is the first one to try, `make test` the second.
 #
 #   make demo     build, then show a cluster that answers the 22 queries of TPC-H   (DEMO_ARGS="--executors 4")
-#   make test     all tests
-#   make nightly  random histories of the storage engine, 2,000 and more of each kind   (RUNS=2000),
-#                 as many seeds of the simulation, more faults, and all of the SQL corpus on all topologies
+#   make test     all tests, of the long series a sample                            (TEST_ARGS="snapshots::")
+#   make test-full     the same with the long series in full
+#   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
+#   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: 40 minutes on 2 cores, cold)
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
-#   make check    what a change must pass: format, lints
+#   make check    what a change must pass: format and lints of Rust and Python
 #   make fmt      format the code
 #   make lint     lints only
 #
@@ -20,17 +21,20 @@ PROFILE ?= quick
 ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
 DEMO_ARGS ?=
-TEST_ARGS ?= --no-fail-fast
+TEST_ARGS ?=
 RUNS ?= 2000
 SCALE ?= 1
 EXECUTORS ?= 2
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build test nightly release bench check fmt lint setup
+.PHONY: demo build test test-full test-ignored nightly release bench check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
+
+setup-tests: setup
+	@sh deploy/setup.sh tests
 
 # `--workspace` here and below: the same features for everything, so that nothing is compiled twice.
 build: setup
@@ -44,24 +48,38 @@ demo: build
 	@"$(ANCHO)" demo $(DEMO_ARGS)
 
 # Tests start the binary as processes, so it is built first.
-test: build
-	@sh deploy/setup.sh tests
-	@if cargo nextest --version >/dev/null 2>&1; then \
-	  echo "cargo nextest run --workspace --cargo-profile $(PROFILE) $(TEST_ARGS)"; \
-	  cargo nextest run --locked --workspace --cargo-profile $(PROFILE) $(TEST_ARGS); \
-	else \
-	  echo "cargo test --workspace --profile $(PROFILE) $(TEST_ARGS)"; \
-	  cargo test --locked --workspace --lib --bins --tests --profile $(PROFILE) $(TEST_ARGS); \
-	fi
+test: build setup-tests
+	.ci/test --cargo-profile $(PROFILE) $(TEST_ARGS)
 
-# The same tests as in `make test`, of more seeds and on more topologies; each failure prints how to repeat it. Hours on 2 cores.
-nightly: build
-	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) \
-	  cargo test --locked -p cayenne --test engine --profile $(PROFILE) -- --nocapture \
-	  model:: keyed_model:: columns:: transactions::random_histories lookup_index::random_histories types::
-	ANCHO_GATE=full cargo test --locked -p ancho-integration --test suite --profile $(PROFILE) -- --nocapture differential::
-	ANCHO_SIM_RUNS=$(RUNS) cargo test --locked --workspace --test seeds --profile $(PROFILE) -- --nocapture
-	ANCHO_FAULT_ROUNDS=5 cargo test --locked --workspace --test suite --profile $(PROFILE) -- --nocapture faults::series::
+test-full: build setup-tests
+	ANCHO_GATE=full .ci/test --cargo-profile $(PROFILE) $(TEST_ARGS)
+
+test-ignored: build setup-tests
+	NEXTEST_PROFILE=nightly .ci/test --cargo-profile $(PROFILE) --run-ignored only --success-output immediate $(TEST_ARGS)
+
+# Each failure prints how to repeat it. Hours on 2 cores.
+nightly: build setup-tests
+	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) ANCHO_SIM_RUNS=$(RUNS) \
+	  ANCHO_FAULT_ROUNDS=5 ANCHO_GATE=full NEXTEST_PROFILE=nightly \
+	  .ci/test --cargo-profile $(PROFILE) --run-ignored all $(TEST_ARGS)
+
+# Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
+CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python-corpus
+.PHONY: corpus
+corpus: setup
+	@test -x "$(CORPUS_VENV)/bin/pip" || python3 -m venv "$(CORPUS_VENV)"
+	@"$(CORPUS_VENV)/bin/pip" install --quiet --disable-pip-version-check -r benchmarks/python/requirements.txt
+	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m oracle regenerate $(FILES)
+
+# Checks generated SQL on a cluster of its own (SEED=1 STATEMENTS=20000, or ONLY=17); see integration/python/generator/README.md.
+SEED ?= 1
+STATEMENTS ?= 20000
+.PHONY: fuzz-sql
+fuzz-sql: build
+	@test -x "$(CORPUS_VENV)/bin/pip" || python3 -m venv "$(CORPUS_VENV)"
+	@"$(CORPUS_VENV)/bin/pip" install --quiet --disable-pip-version-check -r benchmarks/python/requirements.txt
+	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(ANCHO))" \
+	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY))
 
 release: setup
 	@echo "An optimised build: about 40 minutes on 2 cores when nothing is built yet."
@@ -74,11 +92,18 @@ bench: release
 check: fmt-check lint
 
 .PHONY: fmt-check
-fmt-check:
+fmt-check: setup
 	cargo fmt --all --check
+	.ci/python fmt-check
 
-fmt:
+fmt: setup
 	cargo fmt --all
+	.ci/python fmt
 
-lint: setup
+lint: lint-python lint-rust
+
+lint-python: setup
+	.ci/python lint
+
+lint-rust: setup
 	cargo clippy --locked --workspace --all-targets --profile $(PROFILE) -- -D warnings

@@ -3,8 +3,11 @@
 # (as root, or through sudo). Otherwise it says exactly what to install, and fails.
 #
 # Needed: cargo, a C compiler, libclang (a build dependency binds C headers with it), and for the tests and the DuckDB
-# comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need.
+# comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need: cargo-nextest, and where
+# possible libfaketime and iproute2, without which some tests are skipped.
 set -eu
+
+NEXTEST_VERSION=0.9.143    # as in .config/nextest.toml
 
 missing=""    # packages by their Debian names
 reasons=""
@@ -58,42 +61,58 @@ elif ! python3 -c 'import venv, ensurepip' >/dev/null 2>&1; then
     need python3-venv "Python's venv module, for the tests with a real client and the DuckDB comparison"
 fi
 
-if [ "${1:-}" = tests ]; then
-    exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
-        need libfaketime "lets the clocks of single processes jump in the tests"
-fi
+# Installs the missing packages, or says how to and fails.
+install_missing() {
+    [ -z "$missing" ] && return 0
 
-[ -z "$missing" ] && exit 0
+    echo "setup: missing:$reasons" >&2
 
-echo "setup: missing:$reasons" >&2
+    as_root=""
+    if [ "$(id -u)" -ne 0 ]; then
+        # Without a terminal, sudo must not ask.
+        if have sudo && { [ -t 0 ] || sudo -n true 2>/dev/null; }; then
+            as_root="sudo"
+        else
+            as_root="none"
+        fi
+    fi
 
-as_root=""
-if [ "$(id -u)" -ne 0 ]; then
-    # Without a terminal, sudo must not ask.
-    if have sudo && { [ -t 0 ] || sudo -n true 2>/dev/null; }; then
-        as_root="sudo"
+    if have apt-get && [ "$as_root" != "none" ]; then
+        echo "setup: installing them with apt-get" >&2
+        # shellcheck disable=SC2086  # a list of words
+        if $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >&2; then
+            return 0
+        fi
+        # The lists of a fresh machine are empty or old.
+        $as_root apt-get update >&2
+        # shellcheck disable=SC2086
+        $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >&2
+        return
+    fi
+
+    if have apt-get; then
+        echo "setup: run  apt-get install$missing  as root, and try again" >&2
     else
-        as_root="none"
+        echo "setup: install them with this system's package manager, and try again. The names above are Debian's; Fedora:" >&2
+        echo "  gcc clang-devel python3    macOS: xcode-select --install, brew install llvm python" >&2
     fi
-fi
+    return 1
+}
 
-if have apt-get && [ "$as_root" != "none" ]; then
-    echo "setup: installing them with apt-get" >&2
-    # shellcheck disable=SC2086  # a list of words
-    if $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >&2; then
-        exit 0
-    fi
-    # The lists of a fresh machine are empty or old.
-    $as_root apt-get update >&2
-    # shellcheck disable=SC2086
-    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $missing >&2
-    exit 0
-fi
+install_missing
+[ "${1:-}" = tests ] || exit 0
 
-if have apt-get; then
-    echo "setup: run  apt-get install$missing  as root, and try again" >&2
-else
-    echo "setup: install them with this system's package manager, and try again. The names above are Debian's; Fedora:" >&2
-    echo "  gcc clang-devel python3    macOS: xcode-select --install, brew install llvm python" >&2
+missing=""
+reasons=""
+exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
+    need libfaketime "lets the clocks of single processes jump in the tests"
+have tc || exists /usr/sbin/tc /sbin/tc || need iproute2 "cuts and slows down links between nodes in the tests"
+install_missing || echo "setup: going on without them; the tests that need them are skipped" >&2
+
+# Plain `cargo test` has no scheduling, timeouts or report of skipped tests.
+installed="$(cargo nextest --version 2>/dev/null | sed -n '1s/^cargo-nextest \([0-9.]*\).*/\1/p')"
+oldest="$(printf '%s\n' "${installed:-0}" "$NEXTEST_VERSION" | sort -V | head -n 1)"
+if [ "$oldest" != "$NEXTEST_VERSION" ]; then
+    echo "setup: building and installing cargo-nextest $NEXTEST_VERSION, once" >&2
+    env -u CARGO_TARGET_DIR cargo install --locked --force cargo-nextest --version "$NEXTEST_VERSION" >&2
 fi
-exit 1
