@@ -1,4 +1,4 @@
-//! The reader of the SQL corpus, `sql/*.sql`.
+//! The reader of `.sql` files with `-- @query` blocks. Kept for compatibility: the corpus is read by [`crate::slt`].
 use std::{
     collections::BTreeSet,
     fs,

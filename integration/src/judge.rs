@@ -1,4 +1,6 @@
 //! Whether a cluster's outcome is the right one: against expected rows, and against the single process.
+//!
+//! Kept for compatibility: the corpus is judged by [`crate::slt`].
 use ancho_benchmarks::compare::{Column, Number, RowSet, Value, diff};
 use ancho_common::error::ErrorKind;
 use arrow::{

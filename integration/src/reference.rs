@@ -1,5 +1,7 @@
 //! One DataFusion process with all rows in memory: what distribution must not change. It computes with Ancho's exact
 //! arithmetic; whether that is right is for written rows to say.
+//!
+//! Kept for compatibility. It is no oracle, since it shares DataFusion's bugs with Ancho.
 use ancho_common::{exact, partition::functions};
 use datafusion::{
     error::Result,

@@ -4,7 +4,7 @@ import re
 
 import adbc_driver_flightsql.dbapi as flightsql
 import adbc_driver_manager
-import pyarrow as pa  # type: ignore[import-untyped, unused-ignore]
+import pyarrow as pa
 
 from . import values
 from .compare import difference
@@ -12,6 +12,9 @@ from .engine import SqlError
 from .slt import Record, Script
 
 TIMEOUT_SECONDS = "60"
+# Of an error in the middle of a result, the driver keeps only the message; the kind stands at its beginning.
+ERROR_KIND = re.compile(r"\[FlightSQL\] ancho\[(\w+)")
+OUTAGES = ("unavailable", "stale_route", "deadline", "unknown", "corrupt", "cancelled")
 
 
 class Cluster:
@@ -66,6 +69,9 @@ def check(cluster: Cluster, record: Record, pin_columns: bool) -> str | None:
 def _failure(record: Record, message: str) -> str | None:
     if record.error is None:
         return f"failed: {message}"
+    kind = ERROR_KIND.search(message)
+    if not kind or kind[1] in OUTAGES:
+        return f"expected a refusal, got an outage: {message}"
     return None if re.search(record.error, message) else f"expected an error like `{record.error}`, got: {message}"
 
 

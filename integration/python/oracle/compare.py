@@ -1,4 +1,4 @@
-"""Whether rows are the expected ones. `integration/src/corpus/compare.rs` applies the same rules."""
+"""Whether rows are the expected ones. `integration/src/slt/compare.rs` applies the same rules."""
 
 import math
 from collections.abc import Callable

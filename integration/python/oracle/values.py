@@ -1,4 +1,4 @@
-"""The text form of values, the same for every engine. `integration/src/corpus/cells.rs` writes the same form."""
+"""The text form of values, the same for every engine. `integration/src/slt/cells.rs` writes the same form."""
 
 import datetime as dt
 import json
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
-import pyarrow as pa  # type: ignore[import-untyped, unused-ignore]
+import pyarrow as pa
 
 NANOS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 DAY = 86_400 * 10**9

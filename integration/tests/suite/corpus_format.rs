@@ -1,5 +1,5 @@
-//! The reader of the corpus, on small texts and on the corpus itself.
-use ancho_integration::corpus::{Corpus, CorpusFile};
+//! The reader of the `-- @query` format, on small texts.
+use ancho_integration::corpus::CorpusFile;
 
 const TEXT: &str = "\
 -- About something.
@@ -66,16 +66,5 @@ fn broken_blocks_are_refused_with_their_place() {
         let error = format!("{:#}", CorpusFile::parse("x", text).unwrap_err());
         assert!(error.contains("x.sql, the block at line 1"), "{error}");
         assert!(message.split('|').any(|m| error.contains(m)), "{text:?}: {error}");
-    }
-}
-
-#[test]
-fn the_corpus_is_well_formed() {
-    let corpus = Corpus::load(&Corpus::dir()).unwrap();
-    let core = corpus.queries().filter(|q| q.is_core()).count();
-    assert!(core >= 400 && corpus.queries().count() >= 1500, "{core} core cases: has a part of the corpus been lost?");
-    for query in corpus.queries() {
-        let checked = query.expected.is_some() || query.rows.is_some() || query.error;
-        assert!(checked || !query.expect_only, "{}: nothing is checked", query.id);
     }
 }

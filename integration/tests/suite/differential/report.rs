@@ -1,7 +1,7 @@
 //! What the gate found, for people: all failures in a file, the first ones in the test's output.
 use std::{fmt::Write as _, fs, path::PathBuf, time::Duration};
 
-use ancho_integration::corpus::QueryCase;
+use ancho_integration::slt::Case;
 use anyhow::{Context, bail};
 
 /// Failures that the output shows.
@@ -28,14 +28,14 @@ impl Report {
     }
 
     /// Adds what one topology made of the corpus.
-    pub fn add_topology(&mut self, topology: &str, took: Duration, results: Vec<(&QueryCase, Result<(), String>)>) {
+    pub fn add_topology(&mut self, topology: &str, took: Duration, results: Vec<(&Case, Result<(), String>)>) {
         let (mut passed, mut failed) = (0, 0);
         for (case, result) in results {
             match result {
                 Ok(()) => passed += 1,
                 Err(problem) => {
                     failed += 1;
-                    self.add_failure(topology, &case.id, &case.place, &case.sql, &problem);
+                    self.add_failure(topology, &case.name, &case.place, &case.sql, &problem);
                 }
             }
         }
@@ -44,7 +44,7 @@ impl Report {
 
     /// Adds one failure.
     pub fn add_failure(&mut self, topology: &str, id: &str, place: &str, sql: &str, problem: &str) {
-        let sql = sql.replace('\n', "\n    ");
+        let (sql, problem) = (sql.replace('\n', "\n    "), problem.replace('\n', "\n    "));
         self.failures.push(format!("{id} ({place}) on {topology}\n    {sql}\n    {problem}"));
     }
 

@@ -1,8 +1,10 @@
-//! The 22 TPC-H queries at scale 0.01 against the stored answers, on every topology.
+//! The 22 TPC-H queries at scale 0.01 against DuckDB's stored answers.
+//!
+//! By default each query runs on one topology; with `ANCHO_GATE=full` on all six.
 use std::time::{Duration, Instant};
 
 use ancho_benchmarks::tpch::{AnswerKey, QUERIES, Table, check_answer, schema::datasets_yaml};
-use ancho_integration::{Client, cluster::in_process::ClusterBuilder, run, sources, turns};
+use ancho_integration::{Client, cluster::in_process::ClusterBuilder, gate, run, sources, turns};
 use anyhow::{Context, ensure};
 use arrow::record_batch::RecordBatch;
 use tokio::time::timeout;
@@ -43,17 +45,19 @@ async fn answers(executors: usize) -> anyhow::Result<()> {
         let rows = count(&client, table.name()).await?;
         ensure!(rows == i64::try_from(data.row_count(table))?, "table {table} holds {rows} rows of {data:?}");
     }
-    queries(&client, &format!("{executors} executors, 16 streams"), &mut report).await;
+    queries(&client, executors - 1, &format!("{executors} executors, 16 streams"), &mut report).await;
     cluster.restart_schedulers(1).await?;
-    queries(&cluster.client()?, &format!("{executors} executors, 1 stream"), &mut report).await;
+    queries(&cluster.client()?, executors + 2, &format!("{executors} executors, 1 stream"), &mut report).await;
     cluster.stop().await?;
     report.finish()
 }
 
-async fn queries(client: &Client, topology: &str, report: &mut Report) {
+/// Runs all queries in a full run; otherwise every sixth, beginning with `first`.
+async fn queries(client: &Client, first: usize, topology: &str, report: &mut Report) {
     let start = Instant::now();
     let mut right = 0;
-    for query in &QUERIES {
+    let chosen: Vec<_> = gate::sample(QUERIES.iter().skip(gate::pick(first, 0)), 6).collect();
+    for query in &chosen {
         let problem = match timeout(QUERY_LIMIT, client.query(query.sql)).await {
             Ok(Ok(mut answer)) => {
                 if answer.batches.is_empty() {
@@ -69,7 +73,7 @@ async fn queries(client: &Client, topology: &str, report: &mut Report) {
             Some(problem) => report.add_failure(topology, &query.label(), query.title, query.sql, &problem),
         }
     }
-    report.note(&format!("{topology}: {right} of 22 right, {:.1} s", start.elapsed().as_secs_f64()));
+    report.note(&format!("{topology}: {right} of {} right, {:.1} s", chosen.len(), start.elapsed().as_secs_f64()));
 }
 
 async fn count(client: &Client, table: &str) -> anyhow::Result<i64> {
