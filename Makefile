@@ -7,6 +7,7 @@
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: 40 minutes on 2 cores, cold)
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
+#   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make fmt      format the code
 #   make lint     lints only
@@ -28,7 +29,7 @@ EXECUTORS ?= 2
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build test test-full test-ignored nightly release bench check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build test test-full test-ignored nightly release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -88,6 +89,9 @@ release: setup
 
 bench: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) $(BENCH_ARGS)
+
+bench-tpcds: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpcds --scale $(SCALE) --executors $(EXECUTORS) --verify --peers duckdb
 
 check: fmt-check lint
 

@@ -3,8 +3,8 @@
 Reads one JSON request a line from standard input and answers each with one JSON line on standard
 output. A failed request is answered with {"error": ...} and leaves the process ready for the next.
 
-{"op": "open", "database": path, "threads": n}
-    Opens or creates the native database file. Answer: {"version": ...}.
+{"op": "open", "database": path, "threads": n, "settings": [statement], "timeout": seconds or null}
+    Opens or creates the native database file. Queries are interrupted after the timeout. Answer: {"version": ...}.
 {"op": "load", "source": key, "tables": {name: parquet glob}}
     Copies the Parquet files into native tables, unless this database was loaded from the same source
     key before. Answer: {"rows": {name: n}, "loaded": true or false}.
@@ -13,19 +13,24 @@ output. A failed request is answered with {"error": ...} and leaves the process 
     rows to `result` (an Arrow IPC stream) is not part of it. Answer: {"ms": ..., "rows": n}.
 """
 
+import threading
 import time
 
 import duckdb
 import pyarrow
 
 connection = None
+timeout = None
 
 
 def open_database(request):
-    global connection
+    global connection, timeout
+    timeout = request.get("timeout")
     connection = duckdb.connect(request["database"])
     connection.execute(f"SET threads = {int(request['threads'])}")
     connection.execute("SET enable_progress_bar = false")
+    for setting in request.get("settings", []):
+        connection.execute(setting)
     return {"version": duckdb.__version__}
 
 
@@ -58,9 +63,14 @@ def load(request):
 
 
 def query(request):
-    start = time.perf_counter()
-    table = connection.sql(request["sql"]).to_arrow_table()
-    elapsed = time.perf_counter() - start
+    timer = threading.Timer(timeout, connection.interrupt)
+    timer.start()
+    try:
+        start = time.perf_counter()
+        table = connection.sql(request["sql"]).to_arrow_table()
+        elapsed = time.perf_counter() - start
+    finally:
+        timer.cancel()
     if request.get("result"):
         with pyarrow.OSFile(request["result"], "wb") as sink:
             with pyarrow.ipc.new_stream(sink, table.schema) as writer:

@@ -14,8 +14,10 @@ pub(crate) struct Peer {
     _child: Child,
     requests: ChildStdin,
     answers: Lines<BufReader<ChildStdout>>,
-    /// Set while a request is out: when its caller gave up, the next answer would be to another one.
+    /// Set while a request is being written: when its caller gave up, half a line may have been sent.
     out_of_step: bool,
+    /// Requests that were sent and whose answers have not been read.
+    unanswered: usize,
 }
 
 impl Peer {
@@ -33,13 +35,20 @@ impl Peer {
             .with_context(|| format!("start {} for {name}", python.python.display()))?;
         let requests = child.stdin.take().with_context(|| format!("the {name} process has no input"))?;
         let answers = child.stdout.take().with_context(|| format!("the {name} process has no output"))?;
-        Ok(Self { name, _child: child, requests, answers: BufReader::new(answers).lines(), out_of_step: false })
+        Ok(Self {
+            name,
+            _child: child,
+            requests,
+            answers: BufReader::new(answers).lines(),
+            out_of_step: false,
+            unanswered: 0,
+        })
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its answer. Answers to requests whose callers gave up are skipped.
     ///
     /// # Errors
-    /// What the program answers under `error`; that it ended, or that an earlier request was abandoned.
+    /// What the program answers under `error`; that it ended, or that an earlier request was sent only in part.
     pub(crate) async fn request(&mut self, request: Value) -> anyhow::Result<Value> {
         let name = self.name;
         if self.out_of_step {
@@ -49,9 +58,16 @@ impl Peer {
         let line = format!("{request}\n");
         self.requests.write_all(line.as_bytes()).await.with_context(|| format!("ask the {name} process"))?;
         self.requests.flush().await.with_context(|| format!("ask the {name} process"))?;
-        let line = self.answers.next_line().await.with_context(|| format!("read the answer of {name}"))?;
-        let line = line.with_context(|| format!("the {name} process ended (its messages are above)"))?;
         self.out_of_step = false;
+        self.unanswered += 1;
+        let line = loop {
+            let line = self.answers.next_line().await.with_context(|| format!("read the answer of {name}"))?;
+            let line = line.with_context(|| format!("the {name} process ended (its messages are above)"))?;
+            self.unanswered -= 1;
+            if self.unanswered == 0 {
+                break line;
+            }
+        };
         let answer: Value =
             serde_json::from_str(&line).with_context(|| format!("the answer of {name} is no JSON: {line}"))?;
         match answer.get("error").and_then(Value::as_str) {

@@ -29,24 +29,26 @@ impl PythonEnv {
     /// When `python3` or its `venv` module is missing (the message names the Debian package), or pip
     /// cannot install the packages.
     pub fn ensure(dir: Option<&Path>) -> anyhow::Result<Self> {
-        let dir = match dir {
-            Some(dir) => dir.to_owned(),
-            None => default_dir()?,
-        };
-        let parent = dir.parent().context("the Python environment needs a folder above it")?;
-        fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
-        // Two processes may want the environment at once: the second waits for the first.
-        let lock_path = dir.with_extension("lock");
-        let lock = fs::File::create(&lock_path).with_context(|| format!("create {}", lock_path.display()))?;
-        lock.lock().with_context(|| format!("lock {}", lock_path.display()))?;
+        match dir {
+            Some(dir) => Self::ensure_in(dir, REQUIREMENTS),
+            None => Self::ensure_cached("python", REQUIREMENTS),
+        }
+    }
 
+    /// As [`PythonEnv::ensure`] for other packages, in the folder `name` of the user's cache.
+    pub(crate) fn ensure_cached(name: &str, requirements: &str) -> anyhow::Result<Self> {
+        Self::ensure_in(&cache_dir()?.join(name), requirements)
+    }
+
+    fn ensure_in(dir: &Path, requirements: &str) -> anyhow::Result<Self> {
+        let _lock = lock_beside(dir)?;
         let python = dir.join("bin/python");
         let stamp = dir.join(STAMP);
-        let current = fs::read_to_string(&stamp).is_ok_and(|text| text == REQUIREMENTS);
+        let current = fs::read_to_string(&stamp).is_ok_and(|text| text == requirements);
         if !(current && python.is_file()) {
-            create("python3", &dir)?;
-            install(&dir, &python)?;
-            fs::write(&stamp, REQUIREMENTS).with_context(|| format!("write {}", stamp.display()))?;
+            create("python3", dir)?;
+            install(dir, &python, requirements)?;
+            fs::write(&stamp, requirements).with_context(|| format!("write {}", stamp.display()))?;
         }
         Ok(Self { python })
     }
@@ -57,13 +59,28 @@ impl PythonEnv {
     }
 }
 
-/// `$XDG_CACHE_HOME/ancho/python`, or the same under `~/.cache`.
-fn default_dir() -> anyhow::Result<PathBuf> {
+/// Locks `<dir>.lock` until the file is dropped: of two processes that want to fill `dir`, the second waits.
+pub(crate) fn lock_beside(dir: &Path) -> anyhow::Result<fs::File> {
+    let parent = dir.parent().with_context(|| format!("{} needs a folder above it", dir.display()))?;
+    fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
+    let path = dir.with_added_extension("lock");
+    let lock = fs::File::create(&path).with_context(|| format!("create {}", path.display()))?;
+    lock.lock().with_context(|| format!("lock {}", path.display()))?;
+    Ok(lock)
+}
+
+/// The lines of a requirements file that name packages.
+pub(crate) fn pins(requirements: &str) -> impl Iterator<Item = &str> {
+    requirements.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// `$XDG_CACHE_HOME/ancho`, or the same under `~/.cache`.
+fn cache_dir() -> anyhow::Result<PathBuf> {
     let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let cache = set("XDG_CACHE_HOME").or_else(|| set("HOME").map(|home| home.join(".cache")));
     let cache =
         cache.context("no cache folder for the Python environment: set XDG_CACHE_HOME or HOME, or name a folder")?;
-    Ok(cache.join("ancho").join("python"))
+    Ok(cache.join("ancho"))
 }
 
 fn create(interpreter: &str, dir: &Path) -> anyhow::Result<()> {
@@ -90,9 +107,9 @@ fn create(interpreter: &str, dir: &Path) -> anyhow::Result<()> {
     bail!("python3 -m venv {} failed: {text}", dir.display())
 }
 
-fn install(dir: &Path, python: &Path) -> anyhow::Result<()> {
+fn install(dir: &Path, python: &Path, packages: &str) -> anyhow::Result<()> {
     let requirements = dir.join("requirements.txt");
-    fs::write(&requirements, REQUIREMENTS).with_context(|| format!("write {}", requirements.display()))?;
+    fs::write(&requirements, packages).with_context(|| format!("write {}", requirements.display()))?;
     let output = Command::new(python)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"])
         .arg(&requirements)
@@ -122,7 +139,7 @@ mod tests {
 
     #[test]
     fn every_package_has_an_exact_version() {
-        let packages = REQUIREMENTS.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let packages = pins(REQUIREMENTS).chain(pins(include_str!("../python/tpcds-requirements.txt")));
         for line in packages {
             let (name, version) = line.split_once("==").expect("name==version");
             assert!(!name.is_empty() && version.starts_with(|c: char| c.is_ascii_digit()), "{line}");

@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use ancho_benchmarks::tpch::{self, GeneratedData, Table, schema::datasets_yaml};
+use ancho_benchmarks::{
+    dataset::Dataset,
+    tpch::{self, GeneratedData, Table},
+};
 use anyhow::{Context, ensure};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
@@ -62,40 +65,47 @@ pub fn total_rows(data: &GeneratedData) -> u64 {
 /// # Errors
 /// The cluster cannot load them, or a table has another number of rows than the files.
 pub async fn load(url: &str, data: &GeneratedData, buckets: u32) -> anyhow::Result<()> {
+    load_dataset(url, &data.dataset(), buckets).await
+}
+
+/// As [`load`] for the tables of any benchmark.
+pub(crate) async fn load_dataset(url: &str, data: &Dataset, buckets: u32) -> anyhow::Result<()> {
     let mut connection = Connection::open(url).await?;
-    let yaml = datasets_yaml(&data.dir, buckets);
-    let progress = bar(total_rows(data), "loading the cluster");
+    let yaml = data.yaml(buckets);
+    let progress = bar(data.total_rows(), "loading the cluster");
     let watching = connection.clone();
     let applied = tokio::select! {
         applied = apply::send(&mut connection, &yaml) => applied,
-        never = watch_rows(watching, &progress) => match never {},
+        never = watch_rows(watching, data, &progress) => match never {},
     };
     progress.finish_and_clear();
-    let applied = applied.context("load the TPC-H tables")?;
+    let loading = || format!("load the {} tables", data.benchmark.title());
+    let applied = applied.with_context(loading)?;
     if let Some(failure) = applied.failures().next() {
-        return Err(failure).context("load the TPC-H tables");
+        return Err(failure).with_context(loading);
     }
     check_rows(&mut connection, data).await
 }
 
 /// Moves the bar to the rows that are committed. The bar is only to look at: the load itself reports what goes wrong.
-async fn watch_rows(mut connection: Connection, progress: &ProgressBar) -> Infallible {
+async fn watch_rows(mut connection: Connection, data: &Dataset, progress: &ProgressBar) -> Infallible {
     loop {
         tokio::time::sleep(PAUSE).await;
         let Ok(status) = connection.cluster_status().await else { continue };
-        let loaded = status.tables.iter().filter(|t| t.name.parse::<Table>().is_ok());
+        let loaded = status.tables.iter().filter(|t| data.tables.iter().any(|table| table.name == t.name));
         progress.set_position(loaded.map(|t| t.rows).sum());
     }
 }
 
-async fn check_rows(connection: &mut Connection, data: &GeneratedData) -> anyhow::Result<()> {
+async fn check_rows(connection: &mut Connection, data: &Dataset) -> anyhow::Result<()> {
     let status = connection.cluster_status().await?;
-    for table in Table::ALL {
-        let loaded = status.tables.iter().find(|t| t.name == table.name()).map(|t| t.rows);
-        let generated = data.row_count(table);
+    for table in &data.tables {
+        let loaded = status.tables.iter().find(|t| t.name == table.name).map(|t| t.rows);
+        let generated = table.rows;
         ensure!(
             loaded == Some(generated),
-            "table {table} has {} rows in the cluster and {} in the files",
+            "table {} has {} rows in the cluster and {} in the files",
+            table.name,
             loaded.map_or("no".to_owned(), grouped),
             grouped(generated),
         );

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// How many differing rows of each side a [`Mismatch`] shows.
-const SHOWN_ROWS: usize = 5;
+pub(super) const SHOWN_ROWS: usize = 5;
 
 /// Largest group of rows, alike in their exact columns, in which every pairing is tried.
 const PAIRING_LIMIT: usize = 512;
@@ -92,7 +92,7 @@ pub struct Mismatch {
 }
 
 impl Mismatch {
-    fn because(reason: String) -> Self {
+    pub(super) fn because(reason: String) -> Self {
         Self { reason, missing: Vec::new(), unexpected: Vec::new() }
     }
 }
@@ -191,14 +191,14 @@ fn check_order(actual: &RowSet, order: &[SortKey]) -> Result<(), Mismatch> {
 type Rows<'a> = Vec<&'a [Value]>;
 
 /// The options together with what the columns of both sides say.
-struct Rules<'a> {
+pub(super) struct Rules<'a> {
     options: &'a DiffOptions,
     /// Per column: `None` for an exact comparison, else one unit of the coarser side's last digit.
     tolerance: Vec<Option<f64>>,
 }
 
 impl<'a> Rules<'a> {
-    fn new(expected: &RowSet, actual: &RowSet, options: &'a DiffOptions, width: usize) -> Self {
+    pub(super) fn new(expected: &RowSet, actual: &RowSet, options: &'a DiffOptions, width: usize) -> Self {
         let tolerance = (0..width)
             .map(|column| {
                 let sides = [expected, actual];
@@ -234,7 +234,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    fn close(&self, unit: f64, a: &Value, b: &Value) -> bool {
+    pub(super) fn close(&self, unit: f64, a: &Value, b: &Value) -> bool {
         match (a, b) {
             (Value::List(a), Value::List(b)) => {
                 a.len() == b.len() && a.iter().zip(b).all(|(a, b)| self.close(unit, a, b))
@@ -269,7 +269,7 @@ impl<'a> Rules<'a> {
 
     /// Rows of each side without a partner. Rows are first grouped by their exact columns, then paired
     /// within a group by the approximate ones.
-    fn unmatched(&self, expected: Rows<'a>, actual: Rows<'a>) -> (Rows<'a>, Rows<'a>) {
+    pub(super) fn unmatched(&self, expected: Rows<'a>, actual: Rows<'a>) -> (Rows<'a>, Rows<'a>) {
         let exact: Vec<usize> = (0..self.tolerance.len()).filter(|column| self.tolerance[*column].is_none()).collect();
         let mut groups: BTreeMap<Vec<&Value>, (Rows<'a>, Rows<'a>)> = BTreeMap::new();
         let key = |row: &'a [Value]| exact.iter().map(|c| &row[*c]).collect::<Vec<_>>();

@@ -17,9 +17,11 @@
 //!   their values are; timestamps are equal when they name the same instant, whatever their unit.
 
 mod diff;
+mod ranked;
 mod rowset;
 mod value;
 
 pub use diff::{DiffOptions, Mismatch, SortKey, diff, diff_with};
+pub use ranked::{Ranking, diff_ranked};
 pub use rowset::{Column, RowSet};
 pub use value::{Number, Value};

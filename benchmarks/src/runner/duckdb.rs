@@ -1,9 +1,10 @@
 //! DuckDB as a peer: a Python child process over its own native database file.
 
 use super::engine::{SqlEngine, TimedResult};
+use crate::dataset::{Benchmark, Dataset};
 use crate::peer::Peer;
 use crate::python::PythonEnv;
-use crate::tpch::{GeneratedData, Table};
+use crate::tpch::GeneratedData;
 use anyhow::{Context, ensure};
 use arrow::ipc::reader::StreamReader;
 use arrow::record_batch::RecordBatch;
@@ -17,6 +18,10 @@ use std::time::Duration;
 
 /// The program of the child process; its protocol is described at its top.
 const SCRIPT: &str = concat!(include_str!("../../python/serve.py"), include_str!("../../python/duckdb_peer.py"));
+
+/// Where TPC-DS depends on the dialect, DuckDB follows Ancho: `/` truncates integers, and NULL sorts as the largest value.
+const TPCDS_SETTINGS: &[&str] =
+    &["SET integer_division = true", "SET default_null_order = 'nulls_last_on_asc_first_on_desc'"];
 
 /// A running DuckDB with the tables loaded. Dropping it ends the process.
 pub struct DuckDbEngine {
@@ -44,6 +49,29 @@ impl DuckDbEngine {
         data: &GeneratedData,
         threads: usize,
     ) -> anyhow::Result<Self> {
+        Self::start_with(python, database, &data.dataset(), threads, None).await
+    }
+
+    /// As [`DuckDbEngine::start`] for the tables of any benchmark. A query is interrupted after `timeout`, so that
+    /// the next one can run.
+    pub async fn start_with(
+        python: &PythonEnv,
+        database: &Path,
+        data: &Dataset,
+        threads: usize,
+        timeout: Option<Duration>,
+    ) -> anyhow::Result<Self> {
+        let settings: &[&str] = match data.benchmark {
+            Benchmark::Tpch => &[],
+            Benchmark::Tpcds => TPCDS_SETTINGS,
+        };
+        let open = json!({
+            "op": "open",
+            "database": database,
+            "threads": threads.max(1),
+            "settings": settings,
+            "timeout": timeout.map(|timeout| timeout.as_secs_f64()),
+        });
         if let Some(parent) = database.parent() {
             fs::create_dir_all(parent).with_context(|| format!("create {}", parent.display()))?;
         }
@@ -52,11 +80,8 @@ impl DuckDbEngine {
             result_file: database.with_extension("result.arrows"),
             version: String::new(),
         };
-        let opened = engine
-            .peer
-            .request(json!({"op": "open", "database": database, "threads": threads.max(1)}))
-            .await
-            .with_context(|| format!("open {} with DuckDB", database.display()))?;
+        let opened =
+            engine.peer.request(open).await.with_context(|| format!("open {} with DuckDB", database.display()))?;
         engine.version = opened["version"].as_str().unwrap_or("unknown").to_owned();
         engine.load(data).await.context("load the tables into DuckDB")?;
         Ok(engine)
@@ -67,20 +92,21 @@ impl DuckDbEngine {
         &self.version
     }
 
-    async fn load(&mut self, data: &GeneratedData) -> anyhow::Result<()> {
+    async fn load(&mut self, data: &Dataset) -> anyhow::Result<()> {
         let mut tables = Map::new();
-        for table in Table::ALL {
-            let files = data.table_dir(table).join("*.parquet");
-            tables.insert(table.name().to_owned(), json!(files));
+        for table in &data.tables {
+            let files = data.dir.join(&table.name).join("*.parquet");
+            tables.insert(table.name.clone(), json!(files));
         }
-        let source = format!("{} {}", data.dir.display(), serde_json::to_string(data)?);
+        let source = format!("{} {}", data.dir.display(), data.version);
         let answer = self.peer.request(json!({"op": "load", "source": source, "tables": tables})).await?;
-        for table in Table::ALL {
-            let loaded = answer["rows"][table.name()].as_u64();
+        for table in &data.tables {
+            let loaded = answer["rows"][table.name.as_str()].as_u64();
             ensure!(
-                loaded == Some(data.row_count(table)),
-                "table `{table}` has {} generated rows and {loaded:?} loaded ones",
-                data.row_count(table)
+                loaded == Some(table.rows),
+                "table `{}` has {} generated rows and {loaded:?} loaded ones",
+                table.name,
+                table.rows
             );
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! The suite runner: the same queries on several engines in turn, timed and verified.
 
+mod case;
 mod cayenne_tables;
 mod datafusion;
 mod duckdb;
@@ -13,4 +14,4 @@ pub use duckdb::DuckDbEngine;
 pub use engine::{SqlEngine, TimedResult};
 pub use flight_sql::FlightSqlEngine;
 pub use report::{EngineResult, QueryReport, Report};
-pub use suite::{SuiteOptions, run_suite};
+pub use suite::{SuiteOptions, run_suite, run_tpcds};

@@ -1,7 +1,8 @@
 //! What a run of the suite found, as text and as JSON.
 
+use super::case::Case;
 use super::suite::SuiteOptions;
-use crate::tpch::Query;
+use crate::dataset::Benchmark;
 use serde::Serialize;
 use std::fmt::Write;
 
@@ -17,7 +18,9 @@ const PLANNING_WIDTH: usize = 12;
 /// A whole run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// TPC-H scale factor.
+    /// Whose queries ran.
+    pub benchmark: Benchmark,
+    /// Scale factor.
     pub scale: f64,
     /// Cores given to each engine.
     pub cores: usize,
@@ -36,7 +39,7 @@ pub struct Report {
 /// One query on all engines.
 #[derive(Debug, Clone, Serialize)]
 pub struct QueryReport {
-    /// 1 to 22.
+    /// Its number in the benchmark, from 1.
     pub number: usize,
     /// The specification's name for it.
     pub title: String,
@@ -94,10 +97,10 @@ fn median(sorted: &[f64]) -> Option<f64> {
 }
 
 impl QueryReport {
-    pub(super) fn new(query: &Query, results: Vec<EngineResult>) -> Self {
+    pub(super) fn new(query: Case<'_>, results: Vec<EngineResult>) -> Self {
         Self {
-            number: query.number,
-            title: query.title.to_owned(),
+            number: query.number(),
+            title: query.title(),
             passed: results.first().is_some_and(|result| result.error.is_none()),
             results,
         }
@@ -110,8 +113,14 @@ impl QueryReport {
 }
 
 impl Report {
-    pub(super) fn new(engines: Vec<String>, options: &SuiteOptions, verified_against: Option<String>) -> Self {
+    pub(super) fn new(
+        benchmark: Benchmark,
+        engines: Vec<String>,
+        options: &SuiteOptions,
+        verified_against: Option<String>,
+    ) -> Self {
         Self {
+            benchmark,
             scale: options.scale,
             cores: options.cores,
             warmup: options.warmup,
@@ -168,7 +177,8 @@ impl Report {
 
     pub(super) fn header(&self) -> String {
         let mut text = format!(
-            "TPC-H at scale {}, {} per engine, {} warm-up and {} timed runs; {}\n",
+            "{} at scale {}, {} per engine, {} warm-up and {} timed runs; {}\n",
+            self.benchmark.title(),
             self.scale,
             counted(self.cores, "core"),
             self.warmup,
@@ -225,7 +235,7 @@ impl Report {
         }
         text +=
             &format!("  (medians of the {} that every engine answered)\n", counted(self.comparable().count(), "query"));
-        text + &format!("tpch: {} passed, {} failed\n", self.passed(), self.failed())
+        text + &format!("{}: {} passed, {} failed\n", self.benchmark.name(), self.passed(), self.failed())
     }
 }
 

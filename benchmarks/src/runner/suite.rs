@@ -1,9 +1,12 @@
 //! Runs the queries on all engines in turn and judges the answers.
 
+use super::case::Case;
 use super::engine::SqlEngine;
 use super::report::{EngineResult, QueryReport, Report};
 use crate::compare::{RowSet, diff_with};
-use crate::tpch::{AnswerKey, Query, check_answer, query};
+use crate::dataset::Benchmark;
+use crate::tpcds;
+use crate::tpch::{AnswerKey, check_answer, query};
 use anyhow::{Context, bail, ensure};
 use arrow::record_batch::RecordBatch;
 use std::io::Write;
@@ -71,28 +74,56 @@ pub async fn run_suite(
     let queries = options
         .queries
         .iter()
-        .map(|number| query(*number).with_context(|| format!("there is no TPC-H query {number}")))
+        .map(|number| query(*number).map(Case::Tpch).with_context(|| format!("there is no TPC-H query {number}")))
         .collect::<anyhow::Result<Vec<_>>>()?;
+    run_cases(Benchmark::Tpch, &queries, engines, options, out).await
+}
+
+/// As [`run_suite`] for those of the TPC-DS `queries` that the options name; the last line begins with `tpcds:`.
+///
+/// No answers are stored: the judging peer runs [`tpcds::Query::reference`], which is written for DuckDB.
+pub async fn run_tpcds(
+    queries: &[tpcds::Query],
+    engines: &mut [Box<dyn SqlEngine>],
+    options: &SuiteOptions,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<Report> {
+    let mut cases = Vec::new();
+    for number in &options.queries {
+        let query = queries.iter().find(|query| query.number == *number);
+        cases.push(Case::Tpcds(query.with_context(|| format!("there is no TPC-DS query {number}"))?));
+    }
+    run_cases(Benchmark::Tpcds, &cases, engines, options, out).await
+}
+
+async fn run_cases(
+    benchmark: Benchmark,
+    queries: &[Case<'_>],
+    engines: &mut [Box<dyn SqlEngine>],
+    options: &SuiteOptions,
+    out: &mut (dyn Write + Send),
+) -> anyhow::Result<Report> {
     ensure!(options.repeat > 0, "the number of timed runs must be above zero");
-    let judge = Judge::new(engines, options)?;
+    let judge = Judge::new(benchmark, engines, options)?;
     let names = engines.iter().map(|engine| engine.name().to_owned()).collect();
-    let mut report = Report::new(names, options, judge.description());
+    let mut report = Report::new(benchmark, names, options, judge.description());
     writeln!(out, "{}", report.header())?;
-    for query in &queries {
+    for &query in queries {
         let mut runs = Vec::with_capacity(engines.len());
         runs.resize_with(engines.len(), EngineRuns::default);
         for round in 0..options.warmup + options.repeat {
             for (engine, runs) in engines.iter_mut().zip(&mut runs) {
-                run_once(engine.as_mut(), query, round >= options.warmup, options, runs).await;
+                run_once(engine.as_mut(), query.sql(), round >= options.warmup, options, runs).await;
             }
         }
         // Only the engine under test: what it spends before the first row is computed.
         if let (Some(engine), Some(runs)) = (engines.first_mut(), runs.first_mut()) {
             for _ in 0..options.repeat {
-                measure_planning(engine.as_mut(), query, options, runs).await;
+                measure_planning(engine.as_mut(), query.sql(), options, runs).await;
             }
         }
-        let line = judge.verdict(query, &report.engines, runs);
+        let reference = judge.reference(query, engines, options, &runs).await;
+        let line = judge.verdict(query, &report.engines, runs, &reference);
         writeln!(out, "{}", report.line(&line))?;
         report.queries.push(line);
         if let (Some(on_query), Some(last)) = (&options.on_query, report.queries.last()) {
@@ -105,7 +136,7 @@ pub async fn run_suite(
 }
 
 /// What one engine made of one query.
-#[derive(Default)]
+#[derive(Default, Clone)]
 struct EngineRuns {
     milliseconds: Vec<f64>,
     /// Rows of the first run.
@@ -115,17 +146,11 @@ struct EngineRuns {
     planning: Vec<f64>,
 }
 
-async fn run_once(
-    engine: &mut dyn SqlEngine,
-    query: &Query,
-    timed: bool,
-    options: &SuiteOptions,
-    runs: &mut EngineRuns,
-) {
+async fn run_once(engine: &mut dyn SqlEngine, sql: &str, timed: bool, options: &SuiteOptions, runs: &mut EngineRuns) {
     if runs.error.is_some() {
         return;
     }
-    let result = match tokio::time::timeout(options.timeout, engine.run_timed(query.sql)).await {
+    let result = match tokio::time::timeout(options.timeout, engine.run_timed(sql)).await {
         Ok(Ok(result)) => result,
         Ok(Err(error)) => {
             runs.error = Some(format!("{error:#}"));
@@ -149,11 +174,11 @@ async fn run_once(
     }
 }
 
-async fn measure_planning(engine: &mut dyn SqlEngine, query: &Query, options: &SuiteOptions, runs: &mut EngineRuns) {
+async fn measure_planning(engine: &mut dyn SqlEngine, sql: &str, options: &SuiteOptions, runs: &mut EngineRuns) {
     if runs.error.is_some() {
         return;
     }
-    match tokio::time::timeout(options.timeout, engine.planning(query.sql)).await {
+    match tokio::time::timeout(options.timeout, engine.planning(sql)).await {
         Ok(Ok(planning)) => runs.planning.extend(planning.map(|time| time.as_secs_f64() * 1000.0)),
         Ok(Err(error)) => runs.error = Some(format!("EXPLAIN ANALYZE failed: {error:#}")),
         Err(_) => runs.error = Some(format!("EXPLAIN ANALYZE gave no answer within {:?}", options.timeout)),
@@ -169,18 +194,19 @@ enum Judge {
 }
 
 impl Judge {
-    fn new(engines: &[Box<dyn SqlEngine>], options: &SuiteOptions) -> anyhow::Result<Self> {
+    fn new(benchmark: Benchmark, engines: &[Box<dyn SqlEngine>], options: &SuiteOptions) -> anyhow::Result<Self> {
         ensure!(!engines.is_empty(), "the suite needs an engine to run on");
         if !options.verify {
             return Ok(Judge::Unverified);
         }
-        if let Some(key) = AnswerKey::for_scale(options.scale) {
+        if let Some(key) = AnswerKey::for_scale(options.scale).filter(|_| benchmark == Benchmark::Tpch) {
             return Ok(Judge::Stored(key));
         }
         let peers = engines.iter().enumerate().skip(1);
         let independent = peers.clone().find(|(_, peer)| peer.is_independent());
         match independent.or_else(|| peers.last()) {
             Some((at, peer)) => Ok(Judge::Peer(at, peer.name().to_owned())),
+            None if benchmark == Benchmark::Tpcds => bail!("TPC-DS has no stored answers: add DuckDB as a peer"),
             None => bail!(
                 "there are no stored answers at scale {}: verify at scale 0.01, or add a peer \
                  to compare with",
@@ -197,20 +223,43 @@ impl Judge {
         }
     }
 
-    fn verdict(&self, query: &Query, names: &[String], mut runs: Vec<EngineRuns>) -> QueryReport {
-        let reference = match self {
-            Judge::Peer(at, _) => Some((*at, runs[*at].first.take(), runs[*at].error.clone())),
-            _ => None,
-        };
+    /// The judging peer's run that holds the right rows; an empty one when no peer judges.
+    async fn reference(
+        &self,
+        query: Case<'_>,
+        engines: &mut [Box<dyn SqlEngine>],
+        options: &SuiteOptions,
+        runs: &[EngineRuns],
+    ) -> EngineRuns {
+        let mut reference = EngineRuns::default();
+        match (self, query) {
+            (Judge::Peer(at, _), Case::Tpch(_)) => reference = runs[*at].clone(),
+            (Judge::Peer(at, _), Case::Tpcds(query)) => {
+                run_once(engines[*at].as_mut(), &query.reference, false, options, &mut reference).await;
+            }
+            _ => {}
+        }
+        reference
+    }
+
+    fn verdict(
+        &self,
+        query: Case<'_>,
+        names: &[String],
+        mut runs: Vec<EngineRuns>,
+        reference: &EngineRuns,
+    ) -> QueryReport {
         for (position, runs) in runs.iter_mut().enumerate() {
             if runs.error.is_some() {
                 continue;
             }
             let rows = runs.first.take().unwrap_or_default();
-            let wrong = match (self, &reference) {
-                (Judge::Stored(key), _) => check_answer(*key, query, &rows).err().map(Into::into),
-                (Judge::Peer(at, name), Some((_, answer, error))) if position != *at => {
-                    check_against(query, name, answer.as_deref(), error.as_deref(), &rows).err()
+            let wrong = match (self, query) {
+                (Judge::Stored(key), Case::Tpch(query)) => check_answer(*key, query, &rows).err().map(Into::into),
+                (Judge::Peer(at, _), Case::Tpch(_)) if position == *at => None,
+                // In TPC-DS the judge's own answer is checked too: that shows a reference that departs from its query.
+                (Judge::Peer(_, name), _) => {
+                    check_against(query, name, reference.first.as_deref(), reference.error.as_deref(), &rows).err()
                 }
                 _ => None,
             };
@@ -228,7 +277,7 @@ impl Judge {
 }
 
 fn check_against(
-    query: &Query,
+    query: Case<'_>,
     name: &str,
     answer: Option<&[RecordBatch]>,
     error: Option<&str>,
@@ -240,7 +289,10 @@ fn check_against(
     };
     let expected = RowSet::from_batches(answer)?;
     let actual = RowSet::from_batches(actual)?;
-    Ok(diff_with(&expected, &actual, &query.diff_options())?)
+    match query {
+        Case::Tpch(query) => Ok(diff_with(&expected, &actual, &query.diff_options())?),
+        Case::Tpcds(query) => Ok(query.check(&expected, actual)?),
+    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::generate::generate;
 use super::schema::Table;
+use crate::dataset::{Benchmark, Dataset, DatasetTable};
 use anyhow::{Context, anyhow, bail, ensure};
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression, ZstdLevel};
@@ -47,6 +48,17 @@ impl GeneratedData {
     /// Number of rows of a table.
     pub fn row_count(&self, table: Table) -> u64 {
         self.rows.get(table.name()).copied().unwrap_or_default()
+    }
+
+    /// The tables to load.
+    pub fn dataset(&self) -> Dataset {
+        let tables = Table::ALL.map(|table| DatasetTable {
+            name: table.name().to_owned(),
+            rows: self.row_count(table),
+            bucket_column: table.bucket_column(),
+        });
+        let version = format!("layout {}, scale {}, {} parts", self.layout, self.scale, self.parts);
+        Dataset { benchmark: Benchmark::Tpch, dir: self.dir.clone(), version, tables: tables.into() }
     }
 }
 

@@ -254,19 +254,7 @@ fn create_sql(table: Table, buckets: u32, with_key: bool) -> String {
 /// The eight tables as datasets for `ancho apply`, read from the folders that
 /// [`write_parquet`](super::write_parquet) makes under `data_dir` (an absolute path).
 pub fn datasets_yaml(data_dir: &Path, buckets: u32) -> String {
-    let mut yaml = String::from("datasets:\n");
-    for table in Table::ALL {
-        yaml += &format!(
-            "  - from: file://{}/{table}/\n    name: {table}\n    params:\n      file_format: parquet\n    \
-             acceleration:\n      enabled: true\n      engine: cayenne\n      mode: file\n      \
-             refresh_mode: full\n",
-            data_dir.display()
-        );
-        if let Some(expression) = table.partition_by(buckets) {
-            yaml += &format!("      partition_by:\n        - {expression}\n");
-        }
-    }
-    yaml
+    crate::dataset::datasets_yaml(data_dir, Table::ALL.map(|table| (table.name(), table.bucket_column())), buckets)
 }
 
 #[cfg(test)]

@@ -2,29 +2,28 @@
 mod peers;
 mod recovery;
 mod storage;
+mod suite;
+mod tpcds;
 
 use std::{
-    fs,
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use ancho_benchmarks::{
-    runner::{FlightSqlEngine, SqlEngine, SuiteOptions, run_suite},
-    tpch::{AnswerKey, DEFAULT_BUCKETS, GeneratedData},
+    dataset::Benchmark,
+    runner::{Report, SqlEngine, run_suite},
+    tpch::{AnswerKey, DEFAULT_BUCKETS, QUERIES},
 };
 use anyhow::Context;
 use clap::{Subcommand, ValueEnum};
 
-use self::storage::StorageArgs;
+use self::{storage::StorageArgs, suite::SuiteArgs, tpcds::TpcdsArgs};
 use super::{server::stop_signal, up::report};
 use crate::{
-    connection,
     local::{self, UpOptions},
-    output::{Reported, grouped, time},
     tpch,
-    values::scale,
 };
 
 /// What to measure.
@@ -32,6 +31,8 @@ use crate::{
 pub enum BenchCommand {
     /// The 22 queries of TPC-H
     Tpch(TpchArgs),
+    /// The 99 queries of TPC-DS
+    Tpcds(TpcdsArgs),
     /// Loads, upserts, deletes, single-row inserts and look-ups by key, beside DuckDB and SQLite
     Storage(StorageArgs),
     /// Snapshots, the loss of an executor and growth under TPC-H, beside plain downloads from the same store
@@ -50,40 +51,17 @@ pub enum Peer {
 /// How to measure.
 #[derive(Debug, clap::Args)]
 pub struct TpchArgs {
-    /// Scale factor: 1 is 1 GB of raw data
-    #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
-    scale: f64,
-    /// Executors of the cluster to start
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
-    executors: u16,
-    /// Compare all rows with the right ones: stored at scales 0.01 and 1, else those of single-process DataFusion
+    #[command(flatten)]
+    suite: SuiteArgs,
+    /// Compare all rows with the right ones: stored at scale 0.01, else DuckDB's if it is a peer, else DataFusion's
     #[arg(long)]
     verify: bool,
-    /// Timed runs per query, after one that is not timed
-    #[arg(long, value_name = "R", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    repeat: u16,
     /// Systems to compare with, in the same call on the same data
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,…")]
     peers: Vec<Peer>,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Measure the cluster at this Flight SQL address instead of starting one; it loads the tables from this machine's
-    /// files, so its executors must see them
-    #[arg(long, value_name = "URL")]
-    url: Option<String>,
     /// Partitions of each large table
     #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = clap::value_parser!(u32).range(1..=1024))]
     buckets: u32,
-    /// Directory for the generated files (kept) and the cluster (removed at the end); by default in the cache folder
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    /// Streams per task of each executor; by default the cores divided among the executors
-    #[arg(long, value_name = "N")]
-    streams: Option<u32>,
-    /// Leave the cluster's directory in place
-    #[arg(long)]
-    keep: bool,
 }
 
 /// Measures.
@@ -98,6 +76,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
     }
     match command {
         BenchCommand::Tpch(args) => tpch(args).await,
+        BenchCommand::Tpcds(args) => tpcds::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
@@ -107,16 +86,21 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
 }
 
 async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
-    let dir = working_dir(args.data_dir.as_deref())?;
-    let data = tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
-    if let Some(url) = &args.url {
-        return measure(&args, url, &data, &dir, &[]).await;
+    let options = args.suite.options(Benchmark::Tpch, QUERIES.len(), args.verify)?;
+    let dir = working_dir(args.suite.data_dir.as_deref())?;
+    let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
+    let mut wanted = args.peers.clone();
+    // Where no answers are stored, another engine's are the measure.
+    let stored = AnswerKey::for_scale(options.scale).is_some();
+    if args.verify && !stored && !wanted.contains(&Peer::Datafusion) {
+        wanted.push(Peer::Datafusion);
     }
-    let executors = usize::from(args.executors);
-    let cluster = Cluster { dir: &dir, executors, streams: args.streams, keep: args.keep };
-    let measured =
-        async |url: String, executor_dirs: Vec<PathBuf>| measure(&args, &url, &data, &dir, &executor_dirs).await;
-    with_cluster(&cluster, measured).await
+    let suite = async |ancho: Box<dyn SqlEngine>, executor_dirs: Vec<PathBuf>| -> anyhow::Result<Report> {
+        let mut engines = vec![ancho];
+        engines.extend(peers::start(&wanted, &data, &dir, &executor_dirs, &options).await?);
+        run_suite(&mut engines, &options, &mut io::stdout()).await
+    };
+    args.suite.measure(&dir, &data.dataset(), args.buckets, suite).await
 }
 
 fn working_dir(wanted: Option<&Path>) -> anyhow::Result<PathBuf> {
@@ -176,41 +160,6 @@ async fn with_cluster(
         fs::remove_dir_all(&cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
     }
     result.and(stopped.map(|_| ()))
-}
-
-async fn measure(
-    args: &TpchArgs,
-    url: &str,
-    data: &GeneratedData,
-    dir: &Path,
-    executor_dirs: &[PathBuf],
-) -> anyhow::Result<()> {
-    let started = std::time::Instant::now();
-    tpch::load(url, data, args.buckets).await?;
-    eprintln!("loaded {} rows in {}", grouped(tpch::total_rows(data)), time(started.elapsed()));
-    let mut engines: Vec<Box<dyn SqlEngine>> =
-        vec![Box::new(FlightSqlEngine::from_channel("ancho", connection::channel(url).await?))];
-    let mut wanted = args.peers.clone();
-    // Where no answers are stored, another engine's are the measure.
-    let stored = AnswerKey::for_scale(args.scale).is_some();
-    if args.verify && !stored && !wanted.contains(&Peer::Datafusion) {
-        wanted.push(Peer::Datafusion);
-    }
-    engines.extend(peers::start(&wanted, data, dir, executor_dirs, cores()).await?);
-    let options = SuiteOptions {
-        repeat: usize::from(args.repeat),
-        verify: args.verify,
-        ..SuiteOptions::new(args.scale, cores())
-    };
-    let mut out = io::stdout();
-    let report = run_suite(&mut engines, &options, &mut out).await?;
-    if let Some(file) = &args.json {
-        let text = report.to_json()? + "\n";
-        fs::write(file, text).with_context(|| format!("write {}", file.display()))?;
-    }
-    out.flush()?;
-    // The last line says how many failed.
-    if report.failed() > 0 { Err(Reported.into()) } else { Ok(()) }
 }
 
 fn cores() -> usize {

@@ -2,8 +2,9 @@
 use std::path::{Path, PathBuf};
 
 use ancho_benchmarks::{
+    dataset::Dataset,
     python::PythonEnv,
-    runner::{DataFusionEngine, DuckDbEngine, SqlEngine},
+    runner::{DataFusionEngine, DuckDbEngine, SqlEngine, SuiteOptions},
     tpch::GeneratedData,
 };
 use anyhow::Context;
@@ -17,11 +18,12 @@ pub(super) async fn start(
     data: &GeneratedData,
     dir: &Path,
     executor_dirs: &[PathBuf],
-    cores: usize,
+    options: &SuiteOptions,
 ) -> anyhow::Result<Vec<Box<dyn SqlEngine>>> {
+    let cores = options.cores;
     let mut engines: Vec<Box<dyn SqlEngine>> = Vec::new();
     if wanted.contains(&Peer::Duckdb) {
-        engines.push(Box::new(duckdb(data, dir, cores).await?));
+        engines.push(Box::new(duckdb(&data.dataset(), dir, options).await?));
     }
     if wanted.contains(&Peer::Datafusion) {
         if !executor_dirs.is_empty() {
@@ -33,8 +35,8 @@ pub(super) async fn start(
     Ok(engines)
 }
 
-async fn duckdb(data: &GeneratedData, dir: &Path, cores: usize) -> anyhow::Result<DuckDbEngine> {
+pub(super) async fn duckdb(data: &Dataset, dir: &Path, options: &SuiteOptions) -> anyhow::Result<DuckDbEngine> {
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
-    let database = dir.join(format!("tpch-{}.duckdb", data.scale));
-    DuckDbEngine::start(&python, &database, data, cores).await
+    let database = dir.join(format!("{}-{}.duckdb", data.benchmark.name(), options.scale));
+    DuckDbEngine::start_with(&python, &database, data, options.cores, Some(options.timeout)).await
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use ancho_benchmarks::{
-    runner::{FlightSqlEngine, SqlEngine},
+    runner::{FlightSqlEngine, SqlEngine, SuiteOptions},
     storage::{Better, Measure},
     tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
 };
@@ -64,7 +64,8 @@ struct Loaded {
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let dir = &working_dir(args.data_dir.as_deref())?;
     let data = &tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
-    let load = &Load::judged_by(peers::start(&[Peer::Duckdb], data, dir, &[], cores()).await?[0].as_mut()).await?;
+    let suite = SuiteOptions::new(args.scale, cores());
+    let load = &Load::judged_by(peers::start(&[Peer::Duckdb], data, dir, &[], &suite).await?[0].as_mut()).await?;
     let folder = tempfile::tempdir_in(dir)?;
     let url = args.store.unwrap_or_else(|| format!("file://{}", folder.path().display()));
     let run = format!("recovery-{}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis());

@@ -1,0 +1,110 @@
+//! What `ancho bench tpch` and `ancho bench tpcds` share: their flags, the loaded cluster and the end of a run.
+use std::{
+    fs,
+    io::{self, Write},
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use ancho_benchmarks::{
+    dataset::{Benchmark, Dataset},
+    runner::{FlightSqlEngine, Report, SqlEngine, SuiteOptions},
+};
+use anyhow::{Context, bail};
+
+use super::{Cluster, cores, with_cluster};
+use crate::{
+    connection,
+    output::{Reported, grouped, time},
+    tpch::load_dataset,
+    values::{duration, scale},
+};
+
+/// How to run the queries of a benchmark.
+#[derive(Debug, clap::Args)]
+pub(super) struct SuiteArgs {
+    /// Scale factor: 1 is 1 GB of raw data
+    #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
+    pub(super) scale: f64,
+    /// Executors of the cluster to start
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
+    executors: u16,
+    /// Numbers of the queries to run; by default all
+    #[arg(long, value_delimiter = ',', value_name = "N,…")]
+    queries: Vec<usize>,
+    /// Runs per query before the timed ones
+    #[arg(long, value_name = "W", default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=1000))]
+    warmup: u16,
+    /// Timed runs per query
+    #[arg(long, value_name = "R", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    repeat: u16,
+    /// Longest time for one run of a query; then the query fails and the next one starts
+    #[arg(long, value_name = "TIME", default_value = "600s", value_parser = duration)]
+    timeout: Duration,
+    /// Write the figures as JSON to this file
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Measure the cluster at this Flight SQL address instead of starting one; it loads the tables from this machine's
+    /// files, so its executors must see them
+    #[arg(long, value_name = "URL")]
+    url: Option<String>,
+    /// Directory for the generated files (kept) and the cluster (removed at the end); by default in the cache folder
+    #[arg(long, value_name = "DIR")]
+    pub(super) data_dir: Option<PathBuf>,
+    /// Streams per task of each executor; by default the cores divided among the executors
+    #[arg(long, value_name = "N")]
+    streams: Option<u32>,
+    /// Leave the cluster's directory in place
+    #[arg(long)]
+    keep: bool,
+}
+
+impl SuiteArgs {
+    /// The suite's options for a benchmark of `count` queries.
+    pub(super) fn options(&self, benchmark: Benchmark, count: usize, verify: bool) -> anyhow::Result<SuiteOptions> {
+        if let Some(number) = self.queries.iter().find(|number| !(1..=count).contains(*number)) {
+            bail!("there is no {} query {number}: the numbers go from 1 to {count}", benchmark.title());
+        }
+        Ok(SuiteOptions {
+            warmup: usize::from(self.warmup),
+            repeat: usize::from(self.repeat),
+            verify,
+            queries: if self.queries.is_empty() { (1..=count).collect() } else { self.queries.clone() },
+            timeout: self.timeout,
+            ..SuiteOptions::new(self.scale, cores())
+        })
+    }
+
+    /// Loads the cluster at `--url`, or one that is started in `dir`, and hands it to `suite` with the data directories
+    /// of its executors, where they are known.
+    pub(super) async fn measure(
+        &self,
+        dir: &Path,
+        data: &Dataset,
+        buckets: u32,
+        suite: impl AsyncFnOnce(Box<dyn SqlEngine>, Vec<PathBuf>) -> anyhow::Result<Report>,
+    ) -> anyhow::Result<()> {
+        let measured = async move |url: String, executor_dirs: Vec<PathBuf>| -> anyhow::Result<()> {
+            let started = Instant::now();
+            load_dataset(&url, data, buckets).await?;
+            eprintln!("loaded {} rows in {}", grouped(data.total_rows()), time(started.elapsed()));
+            let ancho: Box<dyn SqlEngine> =
+                Box::new(FlightSqlEngine::from_channel("ancho", connection::channel(&url).await?));
+            self.conclude(&suite(ancho, executor_dirs).await?)
+        };
+        if let Some(url) = &self.url {
+            return measured(url.clone(), Vec::new()).await;
+        }
+        let cluster = Cluster { dir, executors: usize::from(self.executors), streams: self.streams, keep: self.keep };
+        with_cluster(&cluster, measured).await
+    }
+
+    fn conclude(&self, report: &Report) -> anyhow::Result<()> {
+        if let Some(file) = &self.json {
+            fs::write(file, report.to_json()? + "\n").with_context(|| format!("write {}", file.display()))?;
+        }
+        io::stdout().flush()?;
+        // The last line says how many failed.
+        if report.failed() > 0 { Err(Reported.into()) } else { Ok(()) }
+    }
+}
