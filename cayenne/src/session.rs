@@ -8,6 +8,8 @@ use tokio::runtime::{Builder, Runtime};
 use vortex::VortexSessionDefault;
 use vortex::array::{ArrayRef, ExecutionCtx};
 use vortex::compressor::BtrBlocksCompressorBuilder;
+use vortex::editions::{CORE_2026_08_3, EditionId, EditionSessionExt};
+use vortex::error::VortexExpect;
 use vortex::file::WriteStrategyBuilder;
 use vortex::io::runtime::{AbortHandleRef, Executor, Handle};
 use vortex::io::session::RuntimeSessionExt;
@@ -16,8 +18,12 @@ use vortex::session::VortexSession;
 
 use crate::options::Compression;
 
-static READ: LazyLock<VortexSession> =
-    LazyLock::new(|| <VortexSession as VortexSessionDefault>::default().with_tokio());
+/// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
+/// silently write files that earlier releases cannot read. Changing this changes the stored format.
+const EDITION: EditionId = CORE_2026_08_3;
+
+/// Also writes: files of the tail are encoded where the write runs.
+static READ: LazyLock<VortexSession> = LazyLock::new(|| pinned(library_default()).with_tokio());
 
 static ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| Arc::new(BlockingPoolEncoder(None)));
 
@@ -31,7 +37,17 @@ static WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&ENCODER));
 static BOUNDED_WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&BOUNDED_ENCODER));
 
 fn session_on(executor: &Arc<dyn Executor>) -> VortexSession {
-    <VortexSession as VortexSessionDefault>::default().with_handle(Handle::new(Arc::downgrade(executor)))
+    pinned(library_default()).with_handle(Handle::new(Arc::downgrade(executor)))
+}
+
+fn library_default() -> VortexSession {
+    <VortexSession as VortexSessionDefault>::default()
+}
+
+/// The session, writing [`EDITION`] in place of its own core edition.
+fn pinned(session: VortexSession) -> VortexSession {
+    session.enable_edition(EDITION).vortex_expect("Vortex registers all of its frozen editions");
+    session
 }
 
 /// For reading: decoding runs where the query runs.
@@ -98,5 +114,44 @@ impl Executor for BlockingPoolEncoder {
 
     fn spawn_blocking_io(&self, task: Box<dyn FnOnce() + Send + 'static>) -> AbortHandleRef {
         Box::new(tokio::task::spawn_blocking(task).abort_handle())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{Int64Array, RecordBatch};
+    use futures::stream;
+    use vortex::array::stream::ArrayStreamAdapter;
+    use vortex::arrow::ArrowSessionExt;
+    use vortex::editions::CORE_2026_08_0;
+    use vortex::file::WriteOptionsSessionExt;
+
+    use super::*;
+
+    /// Whether a file written in the session lists an encoding that came with core2026.08.1.
+    async fn lists_onpair(session: &VortexSession) -> bool {
+        let rows = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1, 2, 3])) as _)]).unwrap();
+        let schema = rows.schema();
+        let array = session.arrow().from_arrow_record_batch(rows, &schema).unwrap();
+        let rows = ArrayStreamAdapter::new(array.dtype().clone(), stream::iter([Ok(array)]));
+        let mut file = Vec::new();
+        session.write_options().write(&mut file, rows).await.unwrap();
+        let name = b"vortex.onpair";
+        file.windows(name.len()).any(|bytes| bytes == name)
+    }
+
+    #[tokio::test]
+    async fn every_session_writes_the_edition_of_the_first_release_and_no_other() {
+        for session in [read_session(), write_session(), bounded_write_session()] {
+            assert_eq!(session.enabled_editions().editions(), [EditionId::new("core", 2026, 8, 3)]);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_pin_decides_what_is_written_when_the_library_has_another_default() {
+        let other = library_default().with_tokio();
+        other.enable_edition(CORE_2026_08_0).unwrap();
+        assert!(!lists_onpair(&other).await);
+        assert!(lists_onpair(&pinned(other)).await);
     }
 }
