@@ -1,12 +1,15 @@
 //! The error that crosses every boundary of Ancho: a coarse kind that says what the caller should do, and a text.
 //!
-//! One table maps a kind to its code, gRPC status, HTTP status, SQLSTATE and whether a retry can help. Errors travel
-//! through libraries that keep only their text, so the text carries the kind as `ancho[code]: …`, or with a finer
-//! [`Condition`] as `ancho[code/sqlstate]: …`, and [`Error::from_text`] finds it again.
+//! One table maps a kind to its code, gRPC status, HTTP status, SQLSTATE and whether a retry can help.
+//!
+//! The kind travels where no value or identifier can reach: in the metadata of a gRPC status, and as the type inside
+//! [`DataFusionError::External`]. Between the tasks of a query only the string of that variant is kept, so an error displays
+//! as `ancho[code]: …`, or with a finer [`Condition`] as `ancho[code/sqlstate]: …`. This mark counts only at the very start.
 mod condition;
 mod engine;
 mod panics;
 mod texts;
+mod variant;
 
 use std::fmt;
 
@@ -14,7 +17,9 @@ pub use condition::Condition;
 use datafusion::error::DataFusionError;
 pub use panics::panic_text;
 use serde::{Deserialize, Serialize};
+pub use texts::{library_phrases, store::StoreResponse};
 use tonic::Code;
+use variant::Variant;
 
 /// What went wrong, as far as the caller's next step depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -160,20 +165,22 @@ impl Error {
     constructor!(corrupt, Corrupt);
     constructor!(internal, Internal);
 
-    /// Finds the kind inside a text that passed through a library; the kind is `fallback` if there is none.
+    /// Reads an error back from its displayed form, which DataFusion's prefixes may precede. Any other text is an error of
+    /// kind `fallback`, whatever marks stand inside it.
     #[must_use]
     pub fn from_text(text: &str, fallback: ErrorKind) -> Self {
-        // The innermost mark is the origin; what stands before it is only the path it took.
-        if let Some(at) = text.rfind("ancho[") {
-            let rest = &text[at + "ancho[".len()..];
-            if let Some((code, message)) = rest.split_once("]: ")
-                && let (code, state) = code.split_once('/').unwrap_or((code, ""))
-                && let Some(kind) = ErrorKind::from_code(code)
-            {
-                return Self { condition: Condition::from_sqlstate(state), ..Self::new(kind, message) };
-            }
-        }
-        Self::new(fallback, text)
+        let marked = match variant::innermost(Variant::External, text) {
+            (Variant::External | Variant::Execution | Variant::Exhausted, inner) => Self::from_marked(inner),
+            _ => None,
+        };
+        marked.unwrap_or_else(|| Self::new(fallback, text))
+    }
+
+    /// The inverse of `Display`.
+    fn from_marked(text: &str) -> Option<Self> {
+        let (mark, message) = text.strip_prefix("ancho[")?.split_once("]: ")?;
+        let (code, state) = mark.split_once('/').unwrap_or((mark, ""));
+        Some(Self { condition: Condition::from_sqlstate(state), ..Self::new(ErrorKind::from_code(code)?, message) })
     }
 
     /// The same error with its condition.
@@ -210,9 +217,9 @@ impl std::error::Error for Error {}
 impl From<Error> for DataFusionError {
     fn from(error: Error) -> Self {
         match error.kind {
+            // Operators that can spill look for this variant.
             ErrorKind::Exhausted => DataFusionError::ResourcesExhausted(error.to_string()),
-            // `Execution` keeps its variant and text on every hop between processes; `External` does not.
-            _ => DataFusionError::Execution(error.to_string()),
+            _ => DataFusionError::External(Box::new(error)),
         }
     }
 }
@@ -263,7 +270,14 @@ impl From<tonic::Status> for Error {
         if (closed || status.code() == Code::Unknown) && std::error::Error::source(&status).is_some() {
             return Self::unavailable(format!("connection lost: {}", status.message()));
         }
-        Self::from_text(status.message(), fallback)
+        let error = Self::from_marked(status.message()).unwrap_or_else(|| Self::new(fallback, status.message()));
+        let header = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
+        match header("x-ancho-code").and_then(ErrorKind::from_code) {
+            Some(kind) => {
+                Self { kind, condition: header("x-ancho-sqlstate").and_then(Condition::from_sqlstate), ..error }
+            }
+            None => error,
+        }
     }
 }
 
@@ -296,6 +310,28 @@ mod tests {
                 );
                 assert_eq!(Error::from(status), error);
                 assert_eq!(Error::from(DataFusionError::from(error.clone())), error);
+            }
+        }
+    }
+
+    #[test]
+    fn a_mark_inside_a_message_is_part_of_the_message() {
+        for (outer, inner) in TABLE.iter().flat_map(|outer| TABLE.iter().map(move |inner| (outer.kind, inner.kind))) {
+            let value = Error::new(inner, "x").with(Condition::DuplicateKey).to_string();
+            for message in [value.clone(), format!("assertion failed: {value}"), format!("External error: {value}")] {
+                let error = Error::new(outer, message);
+                let local = DataFusionError::from(error.clone());
+                let remote = DataFusionError::External(local.to_string().into()).context(value.as_str());
+                assert_eq!(Error::from(local), error);
+                assert_eq!(Error::from(remote), error);
+                assert_eq!(Error::from(tonic::Status::from(error.clone())), error);
+                assert_eq!(Error::from_text(&error.to_string(), ErrorKind::Internal), error);
+            }
+            let quoted = format!("cannot read '{value}'");
+            assert_eq!(Error::from_text(&quoted, outer).kind, outer);
+            assert_eq!(Error::from(tonic::Status::not_found(quoted)).kind, ErrorKind::NotFound);
+            for library in [DataFusionError::Execution(value.clone()), DataFusionError::Plan(value)] {
+                assert_eq!(Error::from(library).sqlstate(), "42000");
             }
         }
     }

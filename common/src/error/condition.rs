@@ -67,8 +67,14 @@ conditions! {
     BadPosition = "42P10",
     /// A parameter without a value.
     UnboundParameter = "42P02",
+    /// A value or a statement beyond a size limit.
+    LimitExceeded = "54000",
     /// Expressions nested too deep.
     TooComplex = "54001",
+    /// A window's input is not known to be sorted by its partition; the scheduler plans the statement again.
+    UnorderedWindowInput = "XXA01",
+    /// DataFusion estimates from column bounds that a filter adds rows; the scheduler plans the statement again.
+    BadSelectivity = "XXA02",
 }
 
 impl Condition {

@@ -1,20 +1,22 @@
 //! What an error of the query engine means to whoever sent the statement: its kind, its condition, and one sentence.
+use std::{error::Error as StdError, iter::successors};
+
 use arrow::error::ArrowError;
 use datafusion::{common::SchemaError, error::DataFusionError, logical_expr::sqlparser::parser::ParserError};
-use tonic::Code;
 
-use super::{Condition, Error, ErrorKind, texts};
+use super::{
+    Condition, Error, ErrorKind,
+    texts::{self, wording},
+    variant::{self, Variant},
+};
 
 impl From<DataFusionError> for Error {
     fn from(error: DataFusionError) -> Self {
-        let text = error.to_string();
-        if text.contains("ancho[") {
-            return Self::from_text(&text, ErrorKind::Internal);
-        }
-        if let Some(lost) = lost_peer(&error, &text) {
-            return lost;
-        }
-        of_root(error.find_root())
+        let resolved = causes(&error).any(|cause| match cause.downcast_ref::<DataFusionError>() {
+            Some(DataFusionError::Context(context, _)) => context.starts_with(texts::OPTIMIZER_RULE),
+            _ => false,
+        });
+        classify(&error, resolved)
     }
 }
 
@@ -24,44 +26,61 @@ impl From<ArrowError> for Error {
     }
 }
 
-fn of_root(root: &DataFusionError) -> Error {
-    let text = match root {
-        // Of several mistakes the first one is told; the others are often its consequences.
-        DataFusionError::Collection(errors) if !errors.is_empty() => return of_root(errors[0].find_root()),
-        DataFusionError::SchemaError(error, _) => return of_names(error),
-        DataFusionError::SQL(error, _) => return of_syntax(error),
-        DataFusionError::ArrowError(error, _) => match error.as_ref() {
-            // Its prefix tells a date that cannot be read from other texts.
-            ArrowError::ExternalError(inner) => inner.to_string(),
-            other => other.to_string(),
-        },
-        DataFusionError::Plan(text) | DataFusionError::Execution(text) | DataFusionError::Internal(text) => {
-            text.clone()
+impl Error {
+    /// As `From`, for an error that arose after the statement's names were resolved, so that none of them is at fault.
+    #[must_use]
+    pub fn from_resolved_plan(error: &DataFusionError) -> Self {
+        classify(error, true)
+    }
+}
+
+/// The error and its sources. Of several errors the first one is followed; the others are often its consequences.
+fn causes(error: &DataFusionError) -> impl Iterator<Item = &(dyn StdError + 'static)> {
+    successors(Some(error as &(dyn StdError + 'static)), |cause| (*cause).source())
+}
+
+fn classify(error: &DataFusionError, resolved: bool) -> Error {
+    for cause in causes(error) {
+        if let Some(own) = cause.downcast_ref::<Error>() {
+            return own.clone();
         }
-        DataFusionError::NotImplemented(text) => text.clone(),
-        DataFusionError::External(error) => error.to_string(),
-        other => other.strip_backtrace(),
-    };
-    let text = texts::without_advice(&text);
-    if let Some(known) = texts::known(&text) {
+        if let Some(status) = cause.downcast_ref::<tonic::Status>() {
+            return texts::status::of(status.code(), status.message());
+        }
+    }
+    match error.find_root() {
+        DataFusionError::SchemaError(error, _) => of_names(error, resolved),
+        DataFusionError::SQL(error, _) => of_syntax(error),
+        root => of_root(root),
+    }
+}
+
+fn of_root(root: &DataFusionError) -> Error {
+    let (variant, message) = variant::of(root);
+    let own = matches!(variant, Variant::External | Variant::Exhausted).then(|| Error::from_marked(&message));
+    if let Some(known) = own.flatten().or_else(|| texts::known(variant, &message)) {
         return known;
     }
-    let kind = match root {
-        DataFusionError::ResourcesExhausted(_) => ErrorKind::Exhausted,
-        DataFusionError::NotImplemented(_) => {
-            return Error::unsupported(format!("not offered: {}", texts::lower_case(&text)));
+    let kind = match (variant, root) {
+        (Variant::Exhausted, _) => {
+            return Error::exhausted(wording::plain(&format!("resources exhausted: {message}")));
         }
-        DataFusionError::ObjectStore(e) => object_store_kind(e),
-        // A file that somebody else wrote; Ancho's own are not Parquet.
-        DataFusionError::ParquetError(_)
-        | DataFusionError::Plan(_)
-        | DataFusionError::Configuration(_)
-        | DataFusionError::ArrowError(..)
-        // What a value did to a function is the statement's fault.
-        | DataFusionError::Execution(_) => ErrorKind::Invalid,
+        (Variant::NotImplemented, _) => return Error::unsupported(wording::not_implemented(&message)),
+        (Variant::Internal, _) => ErrorKind::Internal,
+        (_, DataFusionError::ObjectStore(e)) => object_store_kind(e),
+        (
+            _,
+            // A file that somebody else wrote; Ancho's own are not Parquet.
+            DataFusionError::ParquetError(_)
+            | DataFusionError::Plan(_)
+            | DataFusionError::Configuration(_)
+            | DataFusionError::ArrowError(..)
+            // What a value did to a function is the statement's fault.
+            | DataFusionError::Execution(_),
+        ) => ErrorKind::Invalid,
         _ => ErrorKind::Internal,
     };
-    Error::new(kind, texts::lower_case(&text))
+    Error::new(kind, wording::plain(&message))
 }
 
 /// How columns begin that statements do not name.
@@ -76,11 +95,11 @@ const MARK: char = '\u{2063}';
 /// Most columns named as those that there are.
 const NAMED_COLUMNS: usize = 12;
 
-fn of_names(error: &SchemaError) -> Error {
+fn of_names(error: &SchemaError, resolved: bool) -> Error {
     match error {
         SchemaError::FieldNotFound { field, valid_fields }
-            if field.flat_name().contains(DECORRELATED)
-                || valid_fields.iter().any(|valid| valid.flat_name().contains(DECORRELATED)) =>
+            if resolved
+                && valid_fields.iter().chain([&**field]).any(|name| name.flat_name().contains(DECORRELATED)) =>
         {
             Error::unsupported(
                 "a subquery in this place or form is not offered: what ties it to the outer query has to be a comparison by `=`; \
@@ -134,7 +153,7 @@ fn of_names(error: &SchemaError) -> Error {
 fn of_syntax(error: &ParserError) -> Error {
     match error {
         ParserError::TokenizerError(text) | ParserError::ParserError(text) => {
-            Error::invalid(format!("syntax error: {}", texts::lower_case(text.trim()))).with(Condition::Syntax)
+            Error::invalid(format!("syntax error: {}", wording::lower_case(text.trim()))).with(Condition::Syntax)
         }
         ParserError::RecursionLimitExceeded => {
             Error::invalid("expressions are nested too deep; write the statement with fewer levels")
@@ -152,40 +171,6 @@ fn object_store_kind(error: &object_store::Error) -> ErrorKind {
         E::Generic { .. } => ErrorKind::Unavailable,
         _ => ErrorKind::Invalid,
     }
-}
-
-/// What the transport says when a process that takes part in a query goes away. Behind another process only the text of
-/// such an error is left.
-const LOST_PEER: &[&str] = &[
-    "The service is currently unavailable",
-    "transport error",
-    "tcp connect error",
-    "http2 error",
-    "h2 protocol error",
-    "error reading a body from connection",
-    "connection reset",
-    "Connection reset",
-    "broken pipe",
-    "Broken pipe",
-    "operation was canceled",
-    "channel closed",
-];
-
-/// What a task says whose plan never reached it.
-const PLAN_NEVER_CAME: &str = "timed-out while waiting for the plan";
-
-fn lost_peer(error: &DataFusionError, text: &str) -> Option<Error> {
-    let status = match error.find_root() {
-        DataFusionError::External(source) => source.downcast_ref::<tonic::Status>(),
-        _ => None,
-    };
-    let lost = status.is_some_and(|s| matches!(s.code(), Code::Unavailable | Code::Unknown | Code::Cancelled))
-        // Only in texts that come from outside the engine: a value of the user's may read like any of the marks.
-        || (text.contains("External error") && LOST_PEER.iter().any(|mark| text.contains(mark)))
-        || text.contains(PLAN_NEVER_CAME);
-    // The text of a transport error runs to many lines of debug output; what it says is this.
-    let detail = status.map_or_else(|| text.chars().take(160).collect(), |s| s.message().to_owned());
-    lost.then(|| Error::unavailable(format!("an executor was lost while the statement ran ({detail}); try again")))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use object_store::{
 use sha2::{Digest, Sha256};
 
 use super::{folder::Folder, set::StoredObject};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, StoreResponse};
 
 /// Files are uploaded in parts of so many bytes.
 const PART_BYTES: u64 = 8 << 20;
@@ -387,25 +387,24 @@ impl SnapshotStore {
 
     fn failed(&self, doing: &str, key: &str, error: StoreError) -> Error {
         let what = format!("{}: {doing} {key}", self.place);
+        let response = StoreResponse::of(&error);
+        let code = response.as_ref().and_then(StoreResponse::code);
         match error {
             StoreError::NotFound { .. } => Error::not_found(format!("{what}: there is no such object")),
             StoreError::NotSupported { .. } | StoreError::NotImplemented { .. } => {
                 Error::unsupported(format!("{what}: {error}"))
             }
-            skewed if skewed.to_string().contains("RequestTimeTooSkewed") => Error::unavailable(format!(
+            _ if code == Some("RequestTimeTooSkewed") => Error::unavailable(format!(
                 "{what}: this machine's clock is too far off the store's; set it, and try again"
             )),
             StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. } => {
                 Error::invalid(format!("{what} is not allowed with these credentials: {error}"))
             }
-            other => {
-                let text = other.to_string();
-                // The library has no kind of error for a server that does not know a header.
-                if text.contains("501 Not Implemented") || text.contains("NotImplemented") {
-                    return Error::unsupported(format!("{what}: {text}"));
-                }
-                Error::unavailable(format!("{what}: {text}"))
+            // The library has no kind of error for a server that does not know a header.
+            _ if code == Some("NotImplemented") || response.as_ref().is_some_and(|r| r.status == 501) => {
+                Error::unsupported(format!("{what}: {error}"))
             }
+            _ => Error::unavailable(format!("{what}: {error}")),
         }
     }
 

@@ -231,7 +231,10 @@ impl Slot {
         let hindrance = state.hindrance.as_ref()?;
         // What time may mend needs no kind; for the rest the kind tells what a reader must be told.
         let mut reason = match hindrance.kind {
-            ErrorKind::Unavailable => hindrance.message.clone(),
+            // Unless the message would be read back as another error.
+            ErrorKind::Unavailable if Error::from_text(&hindrance.message, hindrance.kind) == *hindrance => {
+                hindrance.message.clone()
+            }
             _ => hindrance.to_string(),
         };
         reason.truncate(reason.floor_char_boundary(MAX_REASON));

@@ -1,7 +1,7 @@
 //! Why a statement cannot be run as it was planned, and what its next plan must do without.
 use std::fmt;
 
-use ancho_common::error::Error;
+use ancho_common::error::{Condition, Error, ErrorKind};
 use datafusion::error::DataFusionError;
 
 use super::session::PlanOptions;
@@ -16,14 +16,6 @@ pub enum Replan {
     /// The bounds of columns, which the engine's estimates misuse.
     WithoutBounds,
 }
-
-/// What the engine says when it reckons from the bounds of columns that more rows pass a filter than there are
-/// (`ts >= CAST(ts AS DATE)`). It has no type of its own.
-const BOUNDS_MISUSED: &str = "Selectivity is out of limit";
-
-/// What the engine says of a window on an executor whose input is not sorted by a column that is constant, or equal to another:
-/// that it is, is not known beyond an exchange between processes.
-const ORDER_NOT_KNOWN: &str = "PARTITION BY expression to be ordered";
 
 impl Replan {
     /// The options of the next plan; `None` if it was planned with them already.
@@ -51,6 +43,17 @@ pub struct PlanError {
 pub type PlanResult<T> = Result<T, PlanError>;
 
 impl PlanError {
+    /// An overflow at this stage may stem from casting a column's bounds for an estimate, although no row that the
+    /// statement selects overflows (apache/datafusion#25528).
+    #[must_use]
+    pub fn of_physical_planning(error: DataFusionError) -> Self {
+        let mut failed = Self::from(error);
+        if failed.error.kind == ErrorKind::OutOfRange {
+            failed.replan.get_or_insert(Replan::WithoutBounds);
+        }
+        failed
+    }
+
     /// A plan that must not run, where another can.
     #[must_use]
     pub fn refused(replan: Replan, why: &str) -> Self {
@@ -75,7 +78,14 @@ impl std::error::Error for PlanError {}
 
 impl From<Error> for PlanError {
     fn from(error: Error) -> Self {
-        Self { replan: error.message.contains(ORDER_NOT_KNOWN).then_some(Replan::InOnePiece), error }
+        let replan = match error.condition {
+            // That a column is constant, or equal to another, is not known beyond an exchange between processes.
+            Some(Condition::UnorderedWindowInput) => Some(Replan::InOnePiece),
+            // As in `ts >= CAST(ts AS DATE)`.
+            Some(Condition::BadSelectivity) => Some(Replan::WithoutBounds),
+            _ => None,
+        };
+        Self { error, replan }
     }
 }
 
@@ -87,9 +97,7 @@ impl From<DataFusionError> for PlanError {
         {
             return refused.clone();
         }
-        let misused = matches!(error.find_root(), DataFusionError::Internal(text) | DataFusionError::Plan(text) if text.contains(BOUNDS_MISUSED));
-        let failure = Self::from(Error::from(error));
-        if misused { Self { replan: Some(Replan::WithoutBounds), ..failure } } else { failure }
+        Self::from(Error::from_resolved_plan(&error))
     }
 }
 
@@ -121,5 +129,19 @@ mod tests {
         let both = Replan::InOnePiece.next(PlanOptions::default()).and_then(|o| Replan::WithoutColocation.next(o));
         assert_eq!(both, Some(PlanOptions { colocate: false, gather: true, bounds: true, any_replica: true }));
         assert_eq!(PlanError::from(DataFusionError::Plan("no such column".into())).replan, None);
+    }
+
+    #[test]
+    fn only_a_condition_asks_for_another_plan() {
+        for (condition, replan) in
+            [(Condition::UnorderedWindowInput, Replan::InOnePiece), (Condition::BadSelectivity, Replan::WithoutBounds)]
+        {
+            let error = Error::internal("x").with(condition).context("a write");
+            assert_eq!(PlanError::from(DataFusionError::from(error)).replan, Some(replan));
+        }
+        for phrase in ancho_common::error::library_phrases() {
+            assert_eq!(PlanError::from(Error::invalid(phrase.as_str())).replan, None);
+            assert_eq!(PlanError::from(DataFusionError::Plan(phrase)).replan, None);
+        }
     }
 }

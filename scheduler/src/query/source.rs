@@ -2,7 +2,7 @@
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result, panic_text},
+    error::{Error, Result, StoreResponse, panic_text},
     plan::csv::compression,
     spec::source::{FileFormat as SourceFormat, Location, SourceSpec},
 };
@@ -309,31 +309,11 @@ fn unreadable(from: &Location, error: &object_store::Error) -> Error {
             Error::invalid(text)
         }
         Cause::NotFound { .. } => Error::not_found(text),
-        // The library keeps some refusals as text only.
-        _ => match refusal(&error.to_string()) {
+        _ => match StoreResponse::of(error).filter(StoreResponse::is_refusal) {
             Some(refusal) => Error::invalid(format!("{from} cannot be listed: the store answers {refusal}")),
             None => Error::unavailable(text),
         },
     }
-}
-
-/// The answer of a store in an error's text that means that the request is wrong: its status, with what S3 says in XML.
-fn refusal(error: &str) -> Option<String> {
-    let (_, answer) = error.split_once("status code: ")?;
-    let status: u16 = answer.get(..3)?.parse().ok()?;
-    // 408 and 429 ask for patience.
-    if !(400..500).contains(&status) || [408, 429].contains(&status) {
-        return None;
-    }
-    let tag = |name: &str| {
-        let (_, rest) = answer.split_once(&format!("<{name}>"))?;
-        rest.split_once(&format!("</{name}>")).map(|(text, _)| text.trim())
-    };
-    Some(match (tag("Code"), tag("Message")) {
-        (Some(code), Some(message)) => format!("{status} {code}: {message}"),
-        (Some(code), None) => format!("{status} {code}"),
-        (None, _) => answer.lines().next().unwrap_or_default().trim_end_matches([' ', ':']).to_owned(),
-    })
 }
 
 fn parse(path: &str) -> object_store::Result<Path> {
@@ -589,26 +569,6 @@ mod tests {
                 }
                 (found, expected) => panic!("{from}: {found:?}, not {expected:?}"),
             }
-        }
-    }
-
-    #[test]
-    fn refusals_of_a_store_are_told_from_its_troubles() {
-        let body =
-            "<?xml version=\"1.0\"?>\n<Error><Code>NoSuchBucket</Code><Message>It does not exist</Message></Error>";
-        for (text, expected) in [
-            (
-                format!(
-                    "Generic S3 error: Error performing list request: Server returned non-2xx status code: 404 Not Found: {body}"
-                ),
-                Some("404 NoSuchBucket: It does not exist"),
-            ),
-            ("Server returned non-2xx status code: 403 Forbidden: ".to_owned(), Some("403 Forbidden")),
-            ("Server returned non-2xx status code: 429 Too Many Requests: <Code>SlowDown</Code>".to_owned(), None),
-            ("Server returned non-2xx status code: 503 Service Unavailable: ".to_owned(), None),
-            ("connection refused".to_owned(), None),
-        ] {
-            assert_eq!(refusal(&text).as_deref(), expected, "{text}");
         }
     }
 
