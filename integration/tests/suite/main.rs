@@ -12,6 +12,7 @@
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `abandoned` – statements whose client is gone, or whose time is over
 //! * `limits` – generated SQL, and statements and values beyond the limits
+//! * `fuzz` – mutated input for the parsers and decoders
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
 //! * `without_majority` – what a scheduler that reaches no majority shows
@@ -35,6 +36,7 @@ mod error_kinds;
 mod executor_kill;
 mod faults;
 mod flight_sql_adbc;
+mod fuzz;
 mod generated;
 mod history;
 mod leader_kill;

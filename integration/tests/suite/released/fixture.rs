@@ -1,0 +1,117 @@
+//! A copy of the stored cluster, run by today's binary.
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use ancho_integration::{cluster::processes::binary, ports::free_port};
+use anyhow::{Context, ensure};
+use serde_json::Value;
+use tempfile::TempDir;
+
+/// Starts a statement in a transcript; the lines up to the next one are its answer.
+const PROMPT: &str = "> ";
+
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/e145004").join(name)
+}
+
+/// The standard output of a command that must succeed.
+fn output(command: &mut Command) -> anyhow::Result<String> {
+    let done = command.output().with_context(|| format!("run {command:?}"))?;
+    let text = String::from_utf8(done.stdout)?;
+    ensure!(done.status.success(), "{command:?}: {}\n{text}{}", done.status, String::from_utf8_lossy(&done.stderr));
+    Ok(text)
+}
+
+/// Its nodes are stopped when it is dropped.
+pub struct Fixture {
+    dir: TempDir,
+    flight_url: String,
+}
+
+impl Fixture {
+    /// Unpacks the archive, and gives the nodes free ports in `cluster.json`.
+    pub fn unpack() -> anyhow::Result<Self> {
+        let dir = tempfile::Builder::new().prefix("ancho-released-").tempdir()?;
+        output(Command::new("tar").arg("-xzf").arg(stored("cluster.tar.gz")).arg("-C").arg(dir.path()))?;
+        let path = dir.path().join("cluster.json");
+        let mut cluster: Value = serde_json::from_slice(&fs::read(&path)?)?;
+        let scheduler = ["flight", "internal", "http", "metrics"].map(|port| format!("/schedulers/0/{port}"));
+        let executors = [0, 1].map(|executor| format!("/executors/{executor}/address"));
+        for place in scheduler.iter().chain(&executors) {
+            *cluster.pointer_mut(place).context(place.clone())? = format!("127.0.0.1:{}", free_port()?).into();
+        }
+        let flight_url = format!("grpc://{}", cluster["schedulers"][0]["flight"].as_str().context("flight")?);
+        cluster["flight_urls"][0] = flight_url.as_str().into();
+        fs::write(path, cluster.to_string())?;
+        Ok(Self { dir, flight_url })
+    }
+
+    /// Every file below a folder of the cluster.
+    pub fn files(&self, folder: &str) -> anyhow::Result<Vec<PathBuf>> {
+        let (mut folders, mut files) = (vec![self.dir.path().join(folder)], Vec::new());
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(folder)? {
+                let path = entry?.path();
+                if path.is_dir() { folders.push(path) } else { files.push(path) }
+            }
+        }
+        Ok(files)
+    }
+
+    pub fn remove(&self, folder: &str) -> anyhow::Result<()> {
+        fs::remove_dir_all(self.dir.path().join(folder)).with_context(|| format!("remove {folder}"))
+    }
+
+    pub fn up(&self) -> anyhow::Result<()> {
+        let arguments = ["up", "--schedulers", "1", "--executors", "2", "--data-dir"];
+        output(Command::new(binary()?).args(arguments).arg(self.dir.path())).map(drop)
+    }
+
+    pub fn down(&self) -> anyhow::Result<()> {
+        output(Command::new(binary()?).args(["down", "--data-dir"]).arg(self.dir.path())).map(drop)
+    }
+
+    /// The output of a command of the client.
+    pub fn ancho(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        output(Command::new(binary()?).args(arguments).args(["--url", &self.flight_url]))
+    }
+
+    pub fn sql(&self, sql: &str) -> anyhow::Result<String> {
+        self.ancho(&["sql", "--format", "csv", "-c", sql])
+    }
+
+    /// Runs the statements of a transcript; each must get the answer that the release gave.
+    pub fn replay(&self, transcript: &str) -> anyhow::Result<()> {
+        let text = fs::read_to_string(stored(transcript))?;
+        let text = text.strip_prefix(PROMPT).context("a transcript starts with a statement")?;
+        for block in text.split(&format!("\n{PROMPT}")) {
+            let (sql, expected) = block.split_once('\n').unwrap_or((block, ""));
+            let answer = self.sql(sql)?;
+            let (expected, found): (Vec<_>, Vec<_>) = (expected.lines().collect(), answer.lines().collect());
+            let same = expected.iter().zip(&found).take_while(|(expected, found)| expected == found).count();
+            ensure!(
+                expected == found,
+                "{transcript}: {sql}\nline {} is {:?}, not {:?}",
+                same + 1,
+                found.get(same),
+                expected.get(same)
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        if let Err(error) = self.down() {
+            eprintln!("{error:#}");
+        }
+        // The test runner shows them only if the test has failed.
+        for log in self.files("logs").unwrap_or_default() {
+            eprintln!("---- {}\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
+        }
+    }
+}
