@@ -4,12 +4,10 @@
 //! or large (long strings) is left out. So whatever is here may answer a query.
 
 use std::collections::HashMap;
-use std::io::Cursor;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Float16Type, Float32Type, Float64Type, Schema};
-use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use datafusion::common::stats::Precision;
 use datafusion::common::{ColumnStatistics, ScalarValue, Statistics};
@@ -294,16 +292,15 @@ pub(crate) fn encode_columns(columns: &[ColumnSummary], schema: &Schema) -> Resu
 
 /// The inverse of [`encode_columns`]; the message says what is wrong with the bytes.
 pub(crate) fn decode_columns(bytes: &[u8], columns: usize) -> std::result::Result<Vec<ColumnSummary>, String> {
-    let reader = StreamReader::try_new(Cursor::new(bytes), None).map_err(|e| e.to_string())?;
-    let nulls = reader.schema().metadata().get(NULL_COUNTS).cloned().ok_or("no NULL counts")?;
+    let (schema, batches) = crate::ipc::read(bytes)?;
+    let nulls = schema.metadata().get(NULL_COUNTS).cloned().ok_or("no NULL counts")?;
     let nulls: Vec<u64> = serde_json::from_str(&nulls).map_err(|e| e.to_string())?;
     if nulls.len() != columns {
         return Err(format!("statistics of {} columns instead of {columns}", nulls.len()));
     }
     let mut result: Vec<ColumnSummary> =
         nulls.into_iter().map(|null_count| ColumnSummary { null_count, min: None, max: None }).collect();
-    for batch in reader {
-        let batch = batch.map_err(|e| e.to_string())?;
+    for batch in batches {
         for (field, array) in batch.schema().fields().iter().zip(batch.columns()).skip(1) {
             let index: usize = field.name().parse().map_err(|_| format!("unknown column '{}'", field.name()))?;
             let column = result.get_mut(index).ok_or_else(|| format!("unknown column {index}"))?;

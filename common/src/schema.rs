@@ -3,7 +3,7 @@ use std::{fmt::Write, sync::Arc};
 
 use arrow::{
     datatypes::{Schema, SchemaRef},
-    ipc::{convert::try_schema_from_flatbuffer_bytes, writer::IpcDataGenerator, writer::IpcWriteOptions},
+    ipc::{writer::IpcDataGenerator, writer::IpcWriteOptions},
 };
 
 use crate::error::{Error, Result};
@@ -22,7 +22,7 @@ pub fn to_ipc(schema: &Schema) -> Vec<u8> {
 /// # Errors
 /// The bytes are not an IPC schema message.
 pub fn from_ipc(bytes: &[u8]) -> Result<SchemaRef> {
-    try_schema_from_flatbuffer_bytes(bytes)
+    crate::ipc::read_schema(bytes)
         .map(Arc::new)
         .map_err(|e| Error::corrupt(format!("stored schema cannot be read: {e}")))
 }

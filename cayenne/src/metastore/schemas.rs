@@ -1,11 +1,9 @@
 //! The schemas that a table has had, and the next one.
 
 use std::collections::BTreeMap;
-use std::io::Cursor;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, Schema, SchemaRef};
-use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use arrow::record_batch::RecordBatch;
 use datafusion::common::ScalarValue;
@@ -104,7 +102,7 @@ pub(super) fn encode_schema(schema: &Schema) -> Result<Vec<u8>> {
 }
 
 pub(crate) fn decode_schema(bytes: &[u8]) -> std::result::Result<SchemaRef, String> {
-    Ok(StreamReader::try_new(bytes, None).map_err(|error| error.to_string())?.schema())
+    Ok(crate::ipc::read(bytes)?.0)
 }
 
 /// A batch of one row, so that every value keeps its exact type.
@@ -126,8 +124,8 @@ fn encode_defaults(defaults: &BTreeMap<String, ScalarValue>) -> Result<Vec<u8>> 
 }
 
 pub(crate) fn decode_defaults(bytes: &[u8]) -> std::result::Result<BTreeMap<String, ScalarValue>, String> {
-    let mut reader = StreamReader::try_new(Cursor::new(bytes), None).map_err(|error| error.to_string())?;
-    let batch = reader.next().ok_or("there is no row")?.map_err(|error| error.to_string())?;
+    let (_, batches) = crate::ipc::read(bytes)?;
+    let batch = batches.first().filter(|batch| batch.num_rows() > 0).ok_or("there is no row")?;
     let mut defaults = BTreeMap::new();
     for (field, column) in batch.schema().fields().iter().zip(batch.columns()) {
         let value = ScalarValue::try_from_array(column, 0).map_err(|error| error.to_string())?;

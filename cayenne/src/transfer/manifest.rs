@@ -279,9 +279,9 @@ impl PartitionManifest {
             decode_columns(&write.statistics.0, columns_of(write.schema_id)?)
                 .map_err(|detail| self.damaged(format!("statistics of write {}: {detail}", write.id)))?;
         }
-        let rows: u64 = self.files.iter().map(ManifestFile::live_rows).sum();
-        let bytes: u64 = self.files.iter().map(|file| file.bytes).sum();
-        if (rows, bytes) != (self.rows, self.bytes) {
+        let rows: u128 = self.files.iter().map(|file| u128::from(file.live_rows())).sum();
+        let bytes: u128 = self.files.iter().map(|file| u128::from(file.bytes)).sum();
+        if (rows, bytes) != (self.rows.into(), self.bytes.into()) {
             return Err(self.damaged(format!(
                 "its files have {rows} rows and {bytes} bytes, which should be {} and {}",
                 self.rows, self.bytes

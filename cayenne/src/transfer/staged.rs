@@ -208,7 +208,7 @@ impl Partition {
             deletes.insert(*file, vector.map_err(damaged)?);
         }
         let deleted: u64 = deletes.values().map(DeletionVector::rows).sum();
-        if deleted != write.deleted_rows + write.repeated_rows {
+        if Some(deleted) != write.deleted_rows.checked_add(write.repeated_rows) {
             return Err(damaged(format!("it names {deleted} deleted rows instead of {}", write.deleted_rows)));
         }
         let by_key = match (&write.key_rule, &inner.keyed) {

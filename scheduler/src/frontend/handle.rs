@@ -5,12 +5,14 @@
 //! has nothing to release. Tickets of plain statements have the same form.
 use std::sync::Arc;
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ipc,
+};
 use arrow::{
     array::RecordBatch,
-    compute::concat_batches,
     datatypes::{Schema, SchemaRef},
-    ipc::{reader::StreamReader, writer::StreamWriter},
+    ipc::writer::StreamWriter,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -104,7 +106,7 @@ impl StatementHandle {
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let unknown = || Error::not_found("unknown statement handle; prepare the statement again");
         let wire = bytes.strip_prefix(MAGIC).and_then(|rest| Wire::decode(rest).ok()).ok_or_else(unknown)?;
-        let rows = |bytes: Bytes| decode_rows(&bytes).map_err(|_| unknown());
+        let rows = |bytes: Bytes| ipc::read_batch(&bytes).map_err(|_| unknown());
         let wanted = if wire.wanted.is_empty() { Arc::new(Schema::empty()) } else { rows(wire.wanted)?.schema() };
         let parameters = wire.parameters.map(rows).transpose()?;
         Ok(Self {
@@ -124,13 +126,6 @@ fn encode_rows(schema: &Schema, batch: Option<&RecordBatch>) -> Result<Bytes> {
         .and_then(|mut writer| batch.map_or(Ok(()), |batch| writer.write(batch)).and_then(|()| writer.finish()))
         .map_err(|e| Error::invalid(format!("bound parameters cannot be kept: {e}")))?;
     Ok(out.into())
-}
-
-fn decode_rows(bytes: &[u8]) -> Result<RecordBatch, arrow::error::ArrowError> {
-    let reader = StreamReader::try_new(bytes, None)?;
-    let schema = reader.schema();
-    let batches = reader.collect::<Result<Vec<_>, _>>()?;
-    concat_batches(&schema, &batches)
 }
 
 #[cfg(test)]

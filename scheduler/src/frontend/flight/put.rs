@@ -1,5 +1,9 @@
 //! DoPut: updates, and parameters bound to prepared statements.
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    ipc,
+    limits::{memory::process_memory, too_large},
+};
 use arrow::{array::RecordBatch, compute::concat_batches};
 use arrow_flight::{
     FlightData,
@@ -89,9 +93,7 @@ fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> R
 
 /// The rows of a stream as they come, once their schema is here.
 async fn rows(first: FlightData, rest: Streaming<FlightData>) -> Result<SendableRecordBatchStream> {
-    let messages = stream::iter([Ok(first)]).chain(rest.map_err(FlightError::from));
-    let messages = messages.try_filter(|message| std::future::ready(!message.data_header.is_empty()));
-    let mut decoder = FlightDataDecoder::new(messages);
+    let mut decoder = decoder(first, rest);
     let schema = loop {
         match decoder.next().await {
             Some(message) => match message.map_err(unreadable)?.payload {
@@ -125,10 +127,7 @@ async fn bind(handle: StatementHandle, first: FlightData, rest: Streaming<Flight
 
 /// All rows of a stream as one batch; `None` if it carries no schema.
 async fn read_rows(first: FlightData, rest: Streaming<FlightData>) -> Result<Option<RecordBatch>> {
-    // A lone descriptor has an empty header, which is no Arrow message.
-    let messages = stream::iter([Ok(first)]).chain(rest.map_err(FlightError::from));
-    let messages = messages.try_filter(|message| std::future::ready(!message.data_header.is_empty()));
-    let mut decoder = FlightDataDecoder::new(messages);
+    let mut decoder = decoder(first, rest);
     let mut batches = Vec::new();
     let mut schema = None;
     while let Some(message) = decoder.next().await {
@@ -142,6 +141,23 @@ async fn read_rows(first: FlightData, rest: Streaming<FlightData>) -> Result<Opt
         .map(|schema| concat_batches(&schema, &batches))
         .transpose()
         .map_err(|e| Error::invalid(format!("bound parameters cannot be put together: {e}")))
+}
+
+fn decoder(first: FlightData, rest: Streaming<FlightData>) -> FlightDataDecoder {
+    // A lone descriptor has an empty header, which is no Arrow message.
+    let messages = stream::iter([Ok(first)]).chain(rest.map_err(FlightError::from));
+    let messages = messages.try_filter(|message| std::future::ready(!message.data_header.is_empty()));
+    FlightDataDecoder::new(messages.map(|message| message.and_then(within_memory)))
+}
+
+/// Arrow allocates whatever a compressed buffer claims to expand to.
+fn within_memory(message: FlightData) -> Result<FlightData, FlightError> {
+    let bytes = ipc::decompressed_bytes(&message.data_header, &message.data_body);
+    if bytes <= process_memory() {
+        return Ok(message);
+    }
+    let text = format!("a compressed batch expands to {bytes} bytes, more than --memory; send smaller batches");
+    Err(tonic::Status::from(too_large(text)).into())
 }
 
 fn unreadable(error: FlightError) -> Error {
