@@ -2,8 +2,7 @@
 use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
 use datafusion::sql::sqlparser::{
-    ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, visit_expressions},
-    dialect::GenericDialect,
+    ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Visit, Visitor, visit_expressions},
     parser::Parser,
     tokenizer::Token,
 };
@@ -16,6 +15,7 @@ use super::{
     settings, snapshots,
 };
 use crate::{
+    dialect::with_dialect,
     durability, duration,
     partition::{PartitionSpec, hash::MAX_BUCKETS},
 };
@@ -338,14 +338,43 @@ fn partition_text(path: &KeyPath, item: &Value, problems: &mut Problems) -> Opti
     }
 }
 
+/// Longest partition expression. The parser builds chains of operators in a loop, but they are dropped recursively.
+const MAX_EXPRESSION_BYTES: usize = 4096;
+/// Most levels of a partition expression. Planning takes more than linear time in them.
+const MAX_EXPRESSION_DEPTH: usize = 128;
+
+/// Stops at the first expression below [`MAX_EXPRESSION_DEPTH`] levels.
+struct Depth(usize);
+
+impl Visitor for Depth {
+    type Break = ();
+
+    fn pre_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
+        self.0 += 1;
+        if self.0 > MAX_EXPRESSION_DEPTH { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    fn post_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
+        self.0 -= 1;
+        ControlFlow::Continue(())
+    }
+}
+
 /// Checks what can be checked without the schema, and gives the names of the columns.
 fn parse_expression(sql: &str) -> Result<Vec<String>, String> {
-    let mut parser =
-        Parser::new(&GenericDialect {}).try_with_sql(sql).map_err(|e| format!("`{sql}` is not an expression: {e}"))?;
-    let expr = parser.parse_expr().map_err(|e| format!("`{sql}` is not an expression: {e}"))?;
-    let rest = parser.peek_token();
+    if sql.len() > MAX_EXPRESSION_BYTES {
+        return Err(format!("the expression has {} bytes, and the limit is {MAX_EXPRESSION_BYTES}", sql.len()));
+    }
+    let parsed = with_dialect(sql.len(), |dialect| {
+        let parser = Parser::new(dialect).try_with_sql(sql);
+        Ok(parser.and_then(|mut parser| Ok((parser.parse_expr()?, parser.peek_token()))))
+    });
+    let (expr, rest) = parsed.map_err(|e| e.message)?.map_err(|e| format!("`{sql}` is not an expression: {e}"))?;
     if rest.token != Token::EOF {
         return Err(format!("`{sql}` is not one expression: `{}` is left over", rest.token));
+    }
+    if expr.visit(&mut Depth(0)).is_break() {
+        return Err(format!("the expression is nested too deep: the limit is {MAX_EXPRESSION_DEPTH} operators"));
     }
     check_bucket(&expr)?;
     let mut columns: Vec<String> = Vec::new();

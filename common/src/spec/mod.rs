@@ -39,6 +39,7 @@ mod snapshots;
 pub mod source;
 #[cfg(test)]
 mod tests;
+mod yaml;
 
 use std::{collections::BTreeMap, fmt};
 
@@ -105,9 +106,7 @@ impl ClusterSpec {
     /// # Errors
     /// Every problem found, in the order of the document; at least one.
     pub fn parse(text: &str) -> Result<Self, Vec<SpecError>> {
-        let document: Value = serde_norway::from_str(text).map_err(|e| {
-            vec![SpecError { path: String::new(), message: format!("this is not a YAML document: {e}") }]
-        })?;
+        let document = yaml::parse(text).map_err(|message| vec![SpecError { path: String::new(), message }])?;
         let mut problems = Problems::default();
         let spec = Self::read(&document, &mut problems);
         match (spec, problems.into_errors()) {
