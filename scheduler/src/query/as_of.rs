@@ -2,12 +2,15 @@
 //! turned into calls of table functions before it sees the text; whatever is in quotes or comments stays as it is.
 use std::borrow::Cow;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    limits::watch::checkpoint,
+};
 use datafusion::logical_expr::sqlparser::{
     dialect::GenericDialect,
     keywords::Keyword,
     parser::Parser,
-    tokenizer::{Token, Tokenizer, Word},
+    tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace, Word},
 };
 
 use crate::planner::time_travel::{AT_TIME, AT_VERSION};
@@ -21,17 +24,41 @@ pub fn rewritten(sql: &str) -> Result<Cow<'_, str>> {
     if !mentions(sql) {
         return Ok(Cow::Borrowed(sql));
     }
-    let Ok(mut tokens) = Tokenizer::new(&GenericDialect {}, sql).tokenize() else { return Ok(Cow::Borrowed(sql)) };
+    let Ok(located) = Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location() else {
+        return Ok(Cow::Borrowed(sql));
+    };
+    let mut texts = source_texts(sql, &located);
+    let mut tokens: Vec<Token> = located.into_iter().map(|located| located.token).collect();
     let mut changed = false;
     while let Some(clause) = Clause::find(&tokens)? {
-        let call = clause.call(&tokens);
+        checkpoint()?;
+        let (call, call_texts): (Vec<_>, Vec<_>) = clause.call(&tokens, &texts).into_iter().unzip();
         tokens.splice(clause.name_start..clause.end, call);
+        texts.splice(clause.name_start..clause.end, call_texts);
         changed = true;
     }
     if !changed {
         return Ok(Cow::Borrowed(sql));
     }
-    Ok(Cow::Owned(tokens.iter().map(ToString::to_string).collect()))
+    Ok(Cow::Owned(texts.concat()))
+}
+
+/// Each token as it was written. Printing a token would lose the escapes in its quotes.
+fn source_texts(sql: &str, tokens: &[TokenWithSpan]) -> Vec<String> {
+    let mut texts = Vec::with_capacity(tokens.len());
+    let (mut letters, mut at) = (sql.chars(), Location::new(1, 1));
+    for following in 1..=tokens.len() {
+        let end = tokens.get(following).map(|token| token.span.start);
+        let mut text = String::new();
+        while end.is_none_or(|end| at < end)
+            && let Some(letter) = letters.next()
+        {
+            text.push(letter);
+            at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
+        }
+        texts.push(text);
+    }
+    texts
 }
 
 /// Whether both words are there.
@@ -64,8 +91,10 @@ impl Clause {
             if let Some(position) = before.filter(|i| keyword(&tokens[*i]) == Some("FOR")) {
                 before = previous(tokens, position);
             }
+            // An alias is no table. Each clause makes one, so a chain of clauses would copy the name for each.
+            let is_alias = |name: usize| previous(tokens, name).is_some_and(|i| keyword(&tokens[i]) == Some("AS"));
             let name_end = before
-                .filter(|i| matches!(tokens[*i], Token::Word(_)))
+                .filter(|i| matches!(tokens[*i], Token::Word(_)) && !is_alias(*i))
                 .ok_or_else(|| Error::invalid("AS OF goes behind the name of a table: FROM t FOR VERSION AS OF 5"))?;
             let mut name_start = name_end;
             while name_start >= 2
@@ -75,26 +104,36 @@ impl Clause {
                 name_start -= 2;
             }
             let value_start = of + 1;
-            let mut parser = Parser::new(&GenericDialect {}).with_tokens(tokens[value_start..].to_vec());
-            parser.parse_expr().map_err(|e| Error::invalid(format!("what stands behind AS OF cannot be read: {e}")))?;
-            // The parser stands behind the last token that it took, blanks not counted.
-            let end = value_start + parser.index();
+            let end = super::limits::with_dialect(tokens.len(), |dialect| {
+                let mut parser = Parser::new(dialect).with_tokens(tokens[value_start..].to_vec());
+                parser
+                    .parse_expr()
+                    .map_err(|e| Error::invalid(format!("what stands behind AS OF cannot be read: {e}")))?;
+                // The parser stands behind the last token that it took, blanks not counted. It can step past the end.
+                Ok(tokens.len().min(value_start + parser.index()))
+            })?;
             return Ok(Some(Self { function, name_start, name_end: name_end + 1, value_start, end }));
         }
         Ok(None)
     }
 
     /// The call, under the table's name unless another one follows.
-    fn call(&self, tokens: &[Token]) -> Vec<Token> {
-        let name: String = tokens[self.name_start..self.name_end].iter().map(ToString::to_string).collect();
-        let mut call = vec![
+    fn call(&self, tokens: &[Token], texts: &[String]) -> Vec<(Token, String)> {
+        let printed = |token: Token| {
+            let text = token.to_string();
+            (token, text)
+        };
+        let written = |at: usize| (tokens[at].clone(), texts[at].clone());
+        let name = texts[self.name_start..self.name_end].concat();
+        let opening = [
             Token::make_word(self.function, None),
             Token::LParen,
             Token::SingleQuotedString(name.replace('\'', "''")),
             Token::Comma,
         ];
-        call.extend_from_slice(&tokens[self.value_start..self.end]);
-        call.push(Token::RParen);
+        let mut call = Vec::from(opening.map(printed));
+        call.extend((self.value_start..self.end).map(written));
+        call.push(printed(Token::RParen));
         let follows = next(tokens, self.end).map(|i| &tokens[i]);
         let has_alias = match follows {
             Some(Token::Word(word)) => {
@@ -103,8 +142,9 @@ impl Clause {
             _ => false,
         };
         if !has_alias {
-            let blank = || Token::Whitespace(datafusion::logical_expr::sqlparser::tokenizer::Whitespace::Space);
-            call.extend([blank(), Token::make_word("AS", None), blank(), tokens[self.name_end - 1].clone()]);
+            let blank = || Token::Whitespace(Whitespace::Space);
+            call.extend([blank(), Token::make_word("AS", None), blank()].map(printed));
+            call.push(written(self.name_end - 1));
         }
         call
     }
@@ -163,5 +203,19 @@ mod tests {
         }
         assert!(rewritten("SELECT * FROM (SELECT 1) FOR VERSION AS OF 5").is_err());
         assert!(rewritten("SELECT * FROM t FOR VERSION AS OF").is_err());
+    }
+
+    #[test]
+    fn escapes_in_strings_and_names_are_kept() {
+        let list = "'it''s', 'a'', ''b', E'\\'\\\\', U&'\\0027', $q$'$q$,\r\n'ä' AS \"x\"\"y\" /* ' */";
+        let sql = format!("SELECT {list} FROM \"t\"\"'\" FOR VERSION AS OF length('a''b')");
+        let expected = format!("SELECT {list} FROM table_at_version('\"t\"\"''\"', length('a''b')) AS \"t\"\"'\"");
+        assert_eq!(rewritten(&sql).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_chain_of_clauses_is_refused_before_it_multiplies_the_name() {
+        let sql = format!("SELECT * FROM {}{}", "t".repeat(1000), " FOR VERSION AS OF 1".repeat(1000));
+        assert!(rewritten(&sql).unwrap_err().message.contains("name of a table"));
     }
 }
