@@ -21,7 +21,8 @@ fn tpcds_answers_are_those_of_duckdb() {
         // Q36 sorts by a key that it does not return; Q59 has decimal quotients and a tie at its LIMIT.
         arguments.extend(["--queries", "36,59"]);
     }
-    let output = bench(dir.path(), &arguments);
+    // The generated files and DuckDB's database are kept from run to run.
+    let output = bench(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("tpcds"), &arguments);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
     assert!(text.ends_with(&format!("tpcds: {} passed, 0 failed\n", if full { 99 } else { 2 })), "{text}");
