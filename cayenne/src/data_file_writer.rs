@@ -27,6 +27,7 @@ use crate::checked_file::{BlockSums, block_sums};
 use crate::encoder_memory;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::late_timestamps::IntegerColumns;
 use crate::layout;
 use crate::lookup_index::collector::Collector;
 use crate::metastore::{FileRecord, Storage};
@@ -49,6 +50,7 @@ const MAX_ROWS: u64 = 1 << 31;
 pub(crate) struct DataFileWriter {
     inner: Arc<Inner>,
     schema: Arc<TableSchema>,
+    integers: IntegerColumns,
     name: String,
     path: PathBuf,
     /// In the place of that path.
@@ -74,12 +76,13 @@ impl DataFileWriter {
         options: WriteOptions,
         pool: Option<&Arc<dyn MemoryPool>>,
         rewrites: bool,
+        integers: IntegerColumns,
     ) -> Result<Self> {
         let name = layout::file_name(file);
         let path = inner.dir.join(&name);
         let dtype = write_session()
             .arrow()
-            .from_arrow_schema(&schema.stored)
+            .from_arrow_schema(&integers.schema(&schema.stored))
             .map_err(|source| vortex_error(inner, "prepare", &name, source))?;
         inner.check_space()?;
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &inner.place, &schema.logical)).transpose()?;
@@ -124,6 +127,7 @@ impl DataFileWriter {
         Ok(Self {
             inner: Arc::clone(inner),
             schema: Arc::clone(schema),
+            integers,
             name,
             path,
             resident,
@@ -166,9 +170,10 @@ impl DataFileWriter {
         if let Some(memory) = &self.memory {
             self.short_of_memory = !encoder_memory::follow(memory, &self.schema.logical, self.raw_bytes);
         }
+        let batch = self.integers.convert(self.schema.to_stored(batch)?)?;
         let array = write_session()
             .arrow()
-            .from_arrow_record_batch(self.schema.to_stored(batch)?, &self.schema.stored)
+            .from_arrow_record_batch(batch, &self.integers.schema(&self.schema.stored))
             .map_err(|source| vortex_error(&self.inner, "encode", &self.name, source))?;
         let sent = match &self.batches {
             Some(batches) => batches.send(Ok(array)).await.is_ok(),

@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use crate::data_file_writer::{DataFileWriter, slice_bytes};
 use crate::error::{Error, Result};
+use crate::late_timestamps::IntegerColumns;
 use crate::layout;
 use crate::lookup_index::collector::Collector;
 use crate::metastore::FileRecord;
@@ -40,6 +41,8 @@ pub(crate) struct FileSet {
     /// All rows so far, while they are few enough for the tail.
     few: Vec<RecordBatch>,
     open: Option<DataFileWriter>,
+    /// Of the open file and of all later ones.
+    integers: IntegerColumns,
     created: CreatedFiles,
     finished: Vec<FileRecord>,
     /// Set while a batch is being taken in: if that fails or is cancelled, rows are missing for good.
@@ -85,6 +88,7 @@ impl FileSet {
             pool: inner.options.memory_pool.clone(),
             few: Vec::new(),
             open: None,
+            integers: IntegerColumns::default(),
             created: CreatedFiles { inner: Arc::clone(inner), names: Vec::new() },
             finished: Vec::new(),
             broken: false,
@@ -95,6 +99,11 @@ impl FileSet {
     pub(crate) fn for_compaction(&mut self) {
         self.pool = None;
         self.rewrites = true;
+    }
+
+    /// Rows like these will come. Told before the first one, it need not end a file early for a late timestamp.
+    pub(crate) fn expect(&mut self, summary: &DataSummary) {
+        self.integers.cover_bounds(summary);
     }
 
     /// The schema of the rows.
@@ -112,6 +121,9 @@ impl FileSet {
         self.check(&batch)?;
         let batch =
             zeros_under_nulls(batch).map_err(|source| Error::Arrow { action: "cannot take in decimals", source })?;
+        if self.integers.cover(&batch) && self.open.is_some() {
+            self.end_file().await?;
+        }
         self.broken = true;
         let mut placed = Vec::new();
         let mut offset = 0;
@@ -203,6 +215,7 @@ impl FileSet {
                     self.options,
                     self.pool.as_ref(),
                     self.rewrites,
+                    self.integers.clone(),
                 )?;
                 self.created.names.extend_from_slice(writer.run_names());
                 writer

@@ -59,13 +59,13 @@ impl Partition {
                 detail: format!("data file '{}' is not part of the pinned version", layout::file_name(*missing)),
             });
         }
-        Ok(Replacement {
-            partition: self.clone(),
-            read: read.clone(),
-            out: files.iter().copied().collect(),
-            keeps_order: false,
-            files: FileSet::new(&self.inner, Arc::clone(&read.view().schema), Uuid::now_v7(), options),
-        })
+        let out: HashSet<Uuid> = files.iter().copied().collect();
+        let mut files = FileSet::new(&self.inner, Arc::clone(&read.view().schema), Uuid::now_v7(), options);
+        read.files()
+            .iter()
+            .filter(|entry| out.contains(&entry.file.id))
+            .for_each(|entry| files.expect(entry.summary()));
+        Ok(Replacement { partition: self.clone(), read: read.clone(), out, keeps_order: false, files })
     }
 
     /// Data files that must stay for now, because staged writes delete rows of them.

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, stream};
@@ -24,6 +25,7 @@ use vortex::layout::layouts::flat::writer::FlatLayoutStrategy;
 use crate::cache::segments::{Key, Piece};
 use crate::data_file_writer::{check_content, vortex_error};
 use crate::error::{Error, Result};
+use crate::late_timestamps::IntegerColumns;
 use crate::layout;
 use crate::metastore::{FileRecord, Storage};
 use crate::partition::{Inner, Partition};
@@ -44,7 +46,10 @@ pub(crate) async fn encode(
 ) -> Result<Option<FileRecord>> {
     let path = layout::file_name(file);
     let failed = |source| vortex_error(inner, "encode", &path, source);
-    let bytes = flat_file(schema.to_stored(rows.clone())?, schema).await.map_err(failed)?;
+    let mut integers = IntegerColumns::default();
+    integers.cover(rows);
+    let stored = integers.convert(schema.to_stored(rows.clone())?)?;
+    let bytes = flat_file(stored, &integers.schema(&schema.stored)).await.map_err(failed)?;
     if bytes.len() as u64 > LARGEST_TAIL_FILE {
         return Ok(None);
     }
@@ -72,8 +77,8 @@ pub(crate) async fn encode(
 }
 
 /// One segment, not compressed: too little work to hand to another thread.
-async fn flat_file(rows: RecordBatch, schema: &TableSchema) -> VortexResult<Bytes> {
-    let array = read_session().arrow().from_arrow_record_batch(rows, &schema.stored)?;
+async fn flat_file(rows: RecordBatch, schema: &Schema) -> VortexResult<Bytes> {
+    let array = read_session().arrow().from_arrow_record_batch(rows, schema)?;
     let rows = ArrayStreamAdapter::new(array.dtype().clone(), stream::iter([Ok(array)]));
     let mut bytes = Vec::new();
     read_session()

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use arrow::array::new_null_array;
 use arrow::array::{Array, ArrayRef, AsArray, FixedSizeListArray, GenericListArray, OffsetSizeTrait, StructArray};
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
 use arrow::error::{ArrowError, Result as ArrowResult};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -111,7 +111,8 @@ impl FileAdapter {
         else {
             return Ok(None);
         };
-        if !wanted.data_type().is_nested() || wanted.data_type() == self.file.field(index).data_type() {
+        let (from, to) = (self.file.field(index).data_type(), wanted.data_type());
+        if from == to || !(to.is_nested() || is_late_timestamp(from, to)) {
             return Ok(None);
         }
         let input: Arc<dyn PhysicalExpr> = Arc::new(Column::new(column.name(), index));
@@ -155,6 +156,18 @@ impl FileAdapter {
         })?;
         Ok(found)
     }
+}
+
+/// Whether a file has these timestamps as integers (`late_timestamps.rs`).
+fn is_late_timestamp(in_file: &DataType, wanted: &DataType) -> bool {
+    matches!((in_file, wanted), (DataType::Int64, DataType::Timestamp(..)))
+}
+
+/// The column of integers in a file of `schema` that an adapted timestamp column is read from.
+pub(super) fn integer_column(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<Arc<dyn PhysicalExpr>> {
+    let convert = expr.downcast_ref::<Convert>()?;
+    is_late_timestamp(&convert.input.data_type(schema).ok()?, convert.to.data_type())
+        .then(|| Arc::clone(&convert.input))
 }
 
 /// How a column of one nested type becomes one of another.
@@ -248,6 +261,9 @@ fn adapt(array: &ArrayRef, to: &Field) -> ArrowResult<ArrayRef> {
             let items = adapt(old.values(), item)?;
             let nulls = old.nulls().cloned();
             Arc::new(FixedSizeListArray::try_new_with_length(Arc::clone(item), *size, items, nulls, old.len())?)
+        }
+        (DataType::Int64, DataType::Timestamp(_, zone)) => {
+            adapt(&relabel(array, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))?, to)?
         }
         (from, to) if from.is_nested() || to.is_nested() => {
             return Err(ArrowError::CastError(format!("values of type {from} cannot be read as {to}")));

@@ -22,6 +22,7 @@ pub(crate) mod reader;
 pub(crate) mod row_ids;
 pub(crate) mod source;
 pub(crate) mod split;
+mod timestamps;
 mod zones;
 
 use std::collections::HashSet;

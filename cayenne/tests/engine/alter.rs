@@ -397,3 +397,31 @@ async fn partitions_from_before_and_after_a_renaming_are_read_together() {
         }
     }
 }
+
+/// Files with the last day of 9999 hold integers, whose unit must not be taken for that of the widened column.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_day_of_9999_survives_a_finer_unit() {
+    const LAST: i64 = 253_402_300_799_999;
+    let of_unit = |unit| Arc::new(Schema::new(vec![Field::new("at", DataType::Timestamp(unit, None), true)]));
+    let (millis, micros) = (of_unit(TimeUnit::Millisecond), of_unit(TimeUnit::Microsecond));
+    let rows = |values: Vec<Option<i64>>| batch(&millis, vec![Arc::new(TimestampMillisecondArray::from(values))]);
+    let batches = [rows(vec![Some(1), None]), rows(vec![Some(LAST), Some(2), None]), rows(vec![Some(-3)])];
+    let home = TempDir::new().unwrap();
+    let partition = create(&home.path().join("p"), Arc::clone(&millis));
+    let write = stage(&partition, WriteMode::Append, &batches).await.unwrap();
+    partition.publish(write, 1).await.unwrap();
+    assert_eq!(partition.summary().files, 2, "the first late timestamp ends the open file");
+
+    alter(&partition, widen("at", micros.field(0).data_type().clone())).await;
+    let widened = batches
+        .iter()
+        .map(|rows| batch(&micros, vec![arrow::compute::cast(rows.column(0), micros.field(0).data_type()).unwrap()]));
+    let queries = [
+        "SELECT min(at), max(at) FROM t",
+        "SELECT at FROM t WHERE at = CAST('9999-12-31 23:59:59.999' AS TIMESTAMP(6))",
+        "SELECT at FROM t WHERE at < CAST('9999-12-31' AS TIMESTAMP(6))",
+        "SELECT at FROM t WHERE at >= CAST('1970-01-01 00:00:00.002' AS TIMESTAMP(6))",
+        "SELECT count(*) FROM t WHERE at IS NULL",
+    ];
+    check(&home, partition, widened.collect(), &queries).await;
+}
