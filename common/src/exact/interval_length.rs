@@ -2,9 +2,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray, Decimal128Array},
-    compute::cast,
-    datatypes::{DataType, IntervalMonthDayNanoType, IntervalUnit},
+    array::{ArrayRef, Decimal128Array},
+    datatypes::DataType,
 };
 use datafusion::{
     common::{Result, plan_err},
@@ -50,8 +49,7 @@ impl ScalarUDFImpl for IntervalLength {
 }
 
 fn lengths(intervals: &ArrayRef) -> Result<ArrayRef> {
-    let intervals = cast(intervals, &DataType::Interval(IntervalUnit::MonthDayNano))?;
-    let intervals = intervals.as_primitive::<IntervalMonthDayNanoType>();
+    let intervals = crate::workarounds::time::intervals::to_intervals(intervals)?;
     let lengths: Decimal128Array = intervals
         .iter()
         .map(|interval| {
@@ -66,7 +64,9 @@ fn lengths(intervals: &ArrayRef) -> Result<ArrayRef> {
 #[cfg(test)]
 mod tests {
     use arrow::{
-        array::{DurationSecondArray, IntervalDayTimeArray, IntervalMonthDayNanoArray, IntervalYearMonthArray},
+        array::{
+            AsArray, DurationSecondArray, IntervalDayTimeArray, IntervalMonthDayNanoArray, IntervalYearMonthArray,
+        },
         datatypes::{Decimal128Type, IntervalDayTime, IntervalMonthDayNano},
     };
 

@@ -82,7 +82,8 @@ impl ScalarUDFImpl for DatePart {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        self.engine.invoke_with_args(arguments)
+        crate::workarounds::time::extract::of_interval(&arguments)
+            .unwrap_or_else(|| self.engine.invoke_with_args(arguments))
     }
 
     fn simplify(&self, arguments: Vec<Expr>, context: &SimplifyContext) -> Result<ExprSimplifyResult> {

@@ -96,6 +96,7 @@ impl Partitioner {
         for function in functions::all() {
             context.register_udf(function.as_ref().clone());
         }
+        context.register_udf(crate::workarounds::time::truncation::date_trunc().as_ref().clone());
         let df_schema = DFSchema::try_from(schema.as_ref().clone())?;
         let expressions = spec
             .expressions

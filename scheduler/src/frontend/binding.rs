@@ -11,7 +11,7 @@ use ancho_common::error::{Error, Result};
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
     compute::{CastOptions, cast_with_options},
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
     error::ArrowError,
 };
 
@@ -48,6 +48,8 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
             (Ok(fitted), StatementKind::Update) => fitted,
+            // 9999-12-31 can be compared with a TIMESTAMP; storing it there fails later.
+            (Err(_), StatementKind::Update) if fits_microseconds(column, field.data_type()) => Arc::clone(column),
             (Err(reason), StatementKind::Update) => {
                 return Err(Error::invalid(format!("parameter ${}: {reason}", index + 1)));
             }
@@ -58,6 +60,12 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let options = RecordBatchOptions::new().with_row_count(Some(given.num_rows()));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
+}
+
+/// Whether a value that does not fit a timestamp in nanoseconds fits one in microseconds.
+fn fits_microseconds(given: &ArrayRef, wanted: &DataType) -> bool {
+    let DataType::Timestamp(TimeUnit::Nanosecond, zone) = wanted else { return false };
+    fit(given, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone())).is_ok()
 }
 
 fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError> {

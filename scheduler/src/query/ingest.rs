@@ -1,11 +1,15 @@
 //! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    error::{Condition, Error, Result},
+    workarounds::time::instants::beyond_nanoseconds,
+};
 use arrow::{
     array::{ArrayRef, RecordBatch, new_null_array},
     compute::{CastOptions, cast_with_options},
-    datatypes::{Schema, SchemaRef},
+    datatypes::{DataType, Schema, SchemaRef, TimeUnit},
+    error::ArrowError,
 };
 use datafusion::common::TableReference;
 
@@ -136,10 +140,17 @@ impl Fitting {
             .map(|(source, field)| match source {
                 None => Ok(new_null_array(field.data_type(), batch.num_rows())),
                 Some(index) => cast_with_options(batch.column(*index), field.data_type(), &strict)
-                    .map_err(|e| Error::from(e).context(&format!("column {}", field.name()))),
+                    .map_err(|e| cast_error(e, field.data_type()).context(&format!("column {}", field.name()))),
             })
             .collect::<Result<Vec<ArrayRef>>>()?;
         RecordBatch::try_new(Arc::clone(&self.schema), columns)
             .map_err(|e| Error::invalid(format!("a row does not fit the table: {e}")))
+    }
+}
+
+fn cast_error(error: ArrowError, wanted: &DataType) -> Error {
+    match (error, wanted) {
+        (ArrowError::ArithmeticOverflow(_), DataType::Timestamp(TimeUnit::Nanosecond, _)) => beyond_nanoseconds(),
+        (error, _) => error.into(),
     }
 }

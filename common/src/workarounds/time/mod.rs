@@ -1,15 +1,44 @@
-//! Workarounds: time.
+//! Workarounds for dates, timestamps, time zones and intervals.
+//!
+//! * `comparisons` and `bound` compare values of different units exactly.
+//! * [`widening`] gives microseconds to results that nanoseconds cannot hold; [`untyped`] lets strings take part.
+//! * [`truncation`] is `date_trunc` and `date_bin` for such values.
+//! * [`zones`] is `AT TIME ZONE`; `to_char` and `template` are `to_char`.
+//! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
+mod bound;
+mod comparisons;
+pub(super) mod expressions;
+pub mod extract;
+pub mod instants;
+pub mod intervals;
+mod template;
+mod to_char;
+pub mod truncation;
+pub mod untyped;
+pub mod widening;
+pub mod zones;
+
 use std::sync::Arc;
 
 use datafusion::{
-    logical_expr::{AggregateUDF, ScalarUDF},
+    logical_expr::{AggregateUDF, ScalarUDF, planner::ExprPlanner},
     optimizer::AnalyzerRule,
 };
+
+use super::similar_to;
 
 /// Scalar functions that every session registers, in place of built-in ones of the same name.
 #[must_use]
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    Vec::new()
+    let single = [
+        bound::function(),
+        similar_to::function(),
+        truncation::date_bin(),
+        truncation::date_trunc(),
+        untyped::function(),
+        zones::function(),
+    ];
+    single.into_iter().chain(intervals::functions()).chain(to_char::functions()).collect()
 }
 
 /// Aggregate functions that every session registers, in place of built-in ones of the same name.
@@ -18,14 +47,20 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
     Vec::new()
 }
 
+/// Plans arithmetic with intervals.
+#[must_use]
+pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+    Arc::new(intervals::IntervalPlanner)
+}
+
 /// Analyzer rules that run before type coercion.
 #[must_use]
 pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    Vec::new()
+    vec![Arc::new(similar_to::StandardSimilarTo), Arc::new(intervals::CastsOfDifferences)]
 }
 
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    Vec::new()
+    vec![Arc::new(comparisons::ExactComparisons)]
 }

@@ -1,0 +1,71 @@
+//! What the rules of this module share: a walk that keeps names, and the expressions that return one of their operands.
+use datafusion::{
+    common::{
+        Result,
+        tree_node::{Transformed, TreeNode},
+    },
+    logical_expr::{Expr, LogicalPlan, WindowFunctionDefinition, expr_rewriter::NamePreserver},
+};
+
+use super::instants::is_distant;
+
+/// Functions that return one of their arguments.
+const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
+
+/// The node with `change` applied to every part of its expressions, innermost first. Output names stay.
+pub(in crate::workarounds) fn rewrite(
+    node: LogicalPlan,
+    mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
+    let names = NamePreserver::new(&node);
+    let mut named = |expr: Expr| {
+        let name = names.save(&expr);
+        let changed = expr.transform_up(&mut change)?;
+        Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
+    };
+    // A grouping set cannot have an alias; its members can.
+    node.map_expressions(|expr| match expr {
+        Expr::GroupingSet(_) => expr.map_children(&mut named),
+        other => named(other),
+    })
+}
+
+/// The operands of which a `CASE`, `coalesce` or similar expression returns one. None for other expressions.
+pub(super) fn branches(expr: &Expr) -> Vec<&Expr> {
+    match expr {
+        Expr::Case(case) => {
+            case.when_then_expr.iter().map(|(_, then)| then.as_ref()).chain(case.else_expr.as_deref()).collect()
+        }
+        Expr::ScalarFunction(call) if CHOICES.contains(&call.name()) => call.args.iter().collect(),
+        Expr::WindowFunction(call) if is_shift(&call.fun) => call.params.args.iter().step_by(2).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// As [`branches`].
+pub(super) fn branches_mut(expr: &mut Expr) -> Vec<&mut Expr> {
+    match expr {
+        Expr::Case(case) => {
+            case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut()).chain(case.else_expr.as_deref_mut()).collect()
+        }
+        Expr::ScalarFunction(call) => {
+            let is_choice = CHOICES.contains(&call.name());
+            call.args.iter_mut().filter(|_| is_choice).collect()
+        }
+        Expr::WindowFunction(call) => {
+            let is_shift = is_shift(&call.fun);
+            call.params.args.iter_mut().step_by(2).filter(|_| is_shift).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// `lag` and `lead` return their first or their third argument.
+fn is_shift(function: &WindowFunctionDefinition) -> bool {
+    matches!(function.name(), "lag" | "lead")
+}
+
+/// Whether a distant constant occurs anywhere in the expression.
+pub(super) fn mentions_distant(expr: &Expr) -> bool {
+    matches!(expr.exists(|part| Ok(matches!(part, Expr::Literal(value, _) if is_distant(value)))), Ok(true))
+}
