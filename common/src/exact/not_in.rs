@@ -76,7 +76,7 @@ fn spelled_out(expr: Expr, place: Place, schema: &DFSchema) -> Result<Transforme
 fn membership(condition: InSubquery, place: Place, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let correlated = !condition.subquery.outer_ref_columns.is_empty();
     let keeps = match place {
-        Place::Alone => !(condition.negated && correlated),
+        Place::Alone => !condition.negated || !(correlated || is_null_by_itself(&condition.expr, schema)?),
         Place::Positive => !condition.negated,
         Place::Anywhere => false,
     };
@@ -94,7 +94,10 @@ fn membership(condition: InSubquery, place: Place, schema: &DFSchema) -> Result<
             Ok(Transformed::no(Expr::InSubquery(condition)))
         };
     }
-    let value = Expr::Column(Column::from((qualifier, field)));
+    // Under its own name the column could be taken for the outer one, where both are of one table.
+    let value = Expr::Column(Column::from((qualifier, field))).alias(COMPARED);
+    let subquery = Arc::new(LogicalPlanBuilder::from(Arc::clone(&subquery)).project([value])?.build()?);
+    let value = Expr::Column(Column::from_name(COMPARED));
     let outer = condition.expr.as_ref().clone().transform(|e| match e {
         Expr::Column(column) => {
             let field = Arc::clone(schema.field_from_column(&column)?);
@@ -121,6 +124,12 @@ fn membership(condition: InSubquery, place: Place, schema: &DFSchema) -> Result<
     }
     let not_in = not_in.or(lit(ScalarValue::Boolean(None)).and(unmatched));
     Ok(Transformed::yes(if condition.negated { not_in } else { Expr::Not(Box::new(not_in)) }))
+}
+
+/// Whether a value may be NULL although its columns may not. The anti join would look at the columns only.
+fn is_null_by_itself(value: &Expr, schema: &DFSchema) -> Result<bool> {
+    let mut columns = value.column_refs().into_iter();
+    Ok(value.nullable(schema)? && !columns.any(|column| schema.nullable(column).unwrap_or(false)))
 }
 
 /// Name of a compared column.

@@ -32,6 +32,7 @@ use crate::{
     partition::PartitionSpec,
     schema,
     snapshot::StoredObject,
+    workarounds::barrier::{BarrierExec, Hides},
 };
 
 const SCAN: u8 = 1;
@@ -41,10 +42,14 @@ const SLICES: u8 = 4;
 const CSV: u8 = 5;
 const CSV_QUOTED_IS_NULL: u8 = 6;
 const SNAPSHOT: u8 = 7;
+const ORDER_BARRIER: u8 = 8;
+const FULL_BARRIER: u8 = 9;
+pub(super) const SEALED: u8 = 10;
+const POLLED: u8 = 11;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 7] = [
+pub(super) const TAGS: [(&str, u8); 11] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -52,6 +57,10 @@ pub(super) const TAGS: [(&str, u8); 7] = [
     ("csv", CSV),
     ("csv, quoted is null", CSV_QUOTED_IS_NULL),
     ("snapshot", SNAPSHOT),
+    ("order barrier", ORDER_BARRIER),
+    ("full barrier", FULL_BARRIER),
+    ("sealed", SEALED),
+    ("polled", POLLED),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`PartitionWriteExec`], [`PacedExec`] and scans of [`WholeCsvSource`].
@@ -269,6 +278,11 @@ fn decode_write(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<d
     Ok(Arc::new(PartitionWriteExec::try_new(Arc::clone(input), Arc::new(target))?))
 }
 
+fn decode_barrier(hides: Hides, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
+    let [input] = inputs else { return Err(Error::internal("a barrier needs one input").into()) };
+    Ok(Arc::new(BarrierExec::new(Arc::clone(input), hides)))
+}
+
 fn decode_pace(pace: Pace, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
     let [input] = inputs else {
         return Err(Error::internal(format!("a pace has {} inputs, not one", inputs.len())).into());
@@ -299,8 +313,12 @@ impl PhysicalExtensionCodec for AnchoCodec {
         match bytes.split_first() {
             Some((&SCAN, rest)) => self.decode_scan(rest, context, converter),
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
+            Some((&SEALED, rest)) => super::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
+            Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
+            Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
+            Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
             Some((&SLICES, _)) => decode_pace(Pace::Slices, inputs),
             Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
             Some((&CSV_QUOTED_IS_NULL, rest)) => decode_csv(rest, true, context, converter),
@@ -327,6 +345,12 @@ impl PhysicalExtensionCodec for AnchoCodec {
             out.push(match paced.pace() {
                 Pace::Turns => TURNS,
                 Pace::Slices => SLICES,
+                Pace::Polled => POLLED,
+            });
+        } else if let Some(barrier) = node.downcast_ref::<BarrierExec>() {
+            out.push(match barrier.hides() {
+                Hides::Order => ORDER_BARRIER,
+                Hides::OrderAndPartitioning => FULL_BARRIER,
             });
         } else if let Some((scan, source)) = WholeCsvSource::of(node.as_ref()) {
             out.push(if source.quoted_is_null() { CSV_QUOTED_IS_NULL } else { CSV });

@@ -48,7 +48,10 @@ use tokio_util::{
 };
 
 use super::figures::{Figures, counted};
-use crate::error::{Error, ErrorKind, panic_text};
+use crate::{
+    error::{Error, ErrorKind, panic_text},
+    workarounds::unread_probe,
+};
 
 /// Longest time between two returns to the runtime, as far as the operators below let it.
 const TURN: Duration = Duration::from_millis(10);
@@ -73,6 +76,8 @@ pub enum Pace {
     Turns,
     /// Hands rows on in slices that do not take the consumer long.
     Slices,
+    /// Polls its input even if the consumer never does: see [`unread_probe`].
+    Polled,
 }
 
 /// Passes rows through, at a pace.
@@ -105,6 +110,7 @@ impl DisplayAs for PacedExec {
         match self.pace {
             Pace::Turns => f.write_str("PacedExec: turns"),
             Pace::Slices => f.write_str("PacedExec: slices"),
+            Pace::Polled => f.write_str("PacedExec: polled"),
         }
     }
 }
@@ -141,11 +147,10 @@ impl ExecutionPlan for PacedExec {
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let rows = self.input.execute(stream, Arc::clone(&context))?;
         let rows = counted(rows, Figures::of_passage(&self.metrics, stream));
+        let end = || context.session_config().get_extension::<EndOfTask>().map(|end| end.0.clone());
         Ok(match self.pace {
-            Pace::Turns => {
-                let end = context.session_config().get_extension::<EndOfTask>();
-                in_turns(rows, end.map(|end| end.0.clone()))
-            }
+            Pace::Turns => in_turns(rows, end()),
+            Pace::Polled => unread_probe::polled_anyway(rows, end()),
             Pace::Slices => Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None }),
         })
     }
@@ -264,6 +269,11 @@ impl Work {
     }
 }
 
+/// Counts work that takes much memory as so many times [`SLICE`], so that the next slice has fewer rows.
+pub(crate) fn charge(slices: f64) {
+    WORK.set(WORK.get().map(|work| Work { before: work.before + SLICE.mul_f64(slices), ..work }));
+}
+
 struct InTurns {
     schema: SchemaRef,
     input: Arc<Input>,
@@ -283,8 +293,7 @@ impl InTurns {
         held.open.get_or_insert_with(Open::new);
         let outer = WORK.replace(Some(Work { before: self.worked, since }));
         let polled = catch_unwind(AssertUnwindSafe(|| held.rows.poll_next_unpin(context)));
-        WORK.set(outer);
-        self.worked += since.elapsed();
+        self.worked = WORK.replace(outer).map_or(self.worked, |work| work.before) + since.elapsed();
         // A task that ends by a panic looks like the end of its rows to the library that sends them.
         let polled = polled.unwrap_or_else(|panic| Poll::Ready(Some(Err(broken(panic.as_ref())))));
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {

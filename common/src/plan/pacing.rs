@@ -30,6 +30,7 @@ use super::{
     pace::{Pace, PacedExec},
     scan::CayenneScanExec,
 };
+use crate::workarounds::unread_probe::must_poll_probe;
 
 /// The plan, with returns to the runtime above everything that works long or makes many rows, and slices below what
 /// works long on a row.
@@ -83,7 +84,10 @@ fn may_take_long(expr: &Arc<dyn PhysicalExpr>) -> bool {
 /// The last input in slices: the only one, or the probe side of a join.
 fn with_sliced_input(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let mut children: Vec<Arc<dyn ExecutionPlan>> = node.children().into_iter().cloned().collect();
-    if let Some(input) = children.pop() {
+    if let Some(mut input) = children.pop() {
+        if must_poll_probe(&node) {
+            input = Arc::new(PacedExec::new(input, Pace::Polled));
+        }
         children.push(Arc::new(PacedExec::new(input, Pace::Slices)));
     }
     node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))

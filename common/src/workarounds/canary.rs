@@ -55,3 +55,15 @@ pub(crate) async fn rows(context: &SessionContext, sql: &str) -> Result<Vec<Stri
     }
     Ok(rows)
 }
+
+/// Two small tables with NULLs, `t` and `u`.
+pub(crate) const TABLES: [&str; 2] = [
+    "CREATE TABLE t (id INT, k INT, x INT, s TEXT, d DECIMAL(10, 3)) AS VALUES (1, 1, 10, 'a', 1.234), \
+     (2, 1, NULL, 'b', 1.239), (3, 2, 5, NULL, 2.5), (4, NULL, 7, 'a', NULL), (5, 3, 1, 'c', -0.5)",
+    "CREATE TABLE u (id INT, k INT) AS VALUES (1, 1), (2, NULL), (3, 4), (4, 1)",
+];
+
+/// Like [`still_wrong`], for a query over [`TABLES`].
+pub(crate) async fn still_wrong_on_tables(query: &str, right: &[&str]) {
+    still_wrong(&[TABLES[0], TABLES[1], query], right).await;
+}

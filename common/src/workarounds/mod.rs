@@ -3,11 +3,24 @@
 //! Each file names its upstream report and has a canary: a test that runs a query on unmodified DataFusion and passes
 //! only while the answer is still wrong. When an upgrade fails a canary, remove that workaround. The right answers are
 //! held by the SQL corpus (`integration/sql/`).
+pub mod array_literal;
+pub mod barrier;
 #[cfg(test)]
 mod canary;
+pub mod casts;
+pub mod correlated;
+pub mod group_by;
+pub mod logical;
+pub mod operators;
+pub mod options;
+pub mod float_precision;
 pub mod floats;
 pub mod functions;
+mod similar_to;
+pub(crate) mod sliding;
+pub mod sort_keys;
 pub mod time;
+pub mod unread_probe;
 
 use std::sync::Arc;
 

@@ -24,6 +24,7 @@ use datafusion::{
         ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions,
         aggregates::{AggregateExec, AggregateMode},
         coalesce_partitions::CoalescePartitionsExec,
+        execution_plan::InvariantLevel,
         filter::FilterExec,
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
         projection::ProjectionExec,
@@ -123,7 +124,12 @@ fn is_row_wise(plan: &Arc<dyn ExecutionPlan>) -> bool {
         || plan.is::<ProjectionExec>()
         || matches!(
             plan.name(),
-            "CooperativeExec" | "CoalesceBatchesExec" | "SortExec" | "LocalLimitExec" | "GlobalLimitExec"
+            "BarrierExec"
+                | "CooperativeExec"
+                | "CoalesceBatchesExec"
+                | "SortExec"
+                | "LocalLimitExec"
+                | "GlobalLimitExec"
         )
 }
 
@@ -212,7 +218,7 @@ fn bucketed(plan: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewr
             PartitionMode::Auto => Ok(None),
         };
     }
-    if matches!(plan.name(), "CooperativeExec" | "CoalesceBatchesExec")
+    if matches!(plan.name(), "BarrierExec" | "CooperativeExec" | "CoalesceBatchesExec")
         && let [child] = plan.children().as_slice()
     {
         return through(plan, child, Some(keys.to_vec()));
@@ -316,6 +322,10 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     // Without its dynamic filter, which would route rows by the engine's own hash.
     let rebuilt =
         join.builder().reset_state().with_new_children(vec![left, right])?.recompute_properties().build_exec()?;
+    // An input that is itself a join on fewer keys is spread rightly, but does not say so in terms of these keys.
+    if rebuilt.check_invariants(InvariantLevel::Executable).is_err() {
+        return Ok(None);
+    }
     Ok(Some((rebuilt, left_buckets.merged(right_buckets))))
 }
 

@@ -12,6 +12,7 @@ use ancho_common::{
         session::{WorkerParts, apply_safe_defaults, extend, options_header, runtime_with_s3, s3_header},
     },
     spec::source::S3Options,
+    workarounds,
 };
 use arrow::ipc::CompressionType;
 use datafusion::{
@@ -117,8 +118,10 @@ impl Sessions {
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
+            .with_type_planner(Arc::new(workarounds::float_precision::FloatPrecision))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
             .with_analyzer_rules(exact::analyzer_rules())
+            .with_optimizer_rules(workarounds::logical::rules())
             .with_physical_optimizer_rules(rules(colocate))
             .with_distributed_planner()
             .with_distributed_worker_resolver(Workers(Vec::new()))
@@ -140,10 +143,11 @@ impl Sessions {
         for function in [TimeTravel::Version, TimeTravel::Time] {
             base.register_udtf(function.name(), Arc::new(function));
         }
+        base.register_expr_planner(workarounds::time::expr_planner())?;
         for aggregate in exact::aggregates() {
             base.register_udaf(aggregate)?;
         }
-        Ok(base)
+        Ok(crate::query::limits::guarded(base)?)
     }
 
     /// A session for one attempt at a statement, seeing exactly this state, and the attempt itself: what runs in the

@@ -10,7 +10,8 @@ use std::{
 
 use ancho_common::exact::named_cast;
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr, GroupByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Value, VisitMut, VisitorMut,
+    Expr, GroupByExpr, OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Value, VisitMut, VisitorMut,
+    visit_expressions, visit_expressions_mut,
 };
 
 use super::{calls::function, names::folded};
@@ -28,7 +29,10 @@ impl VisitorMut for NameCasts {
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         let SetExpr::Select(select) = query.body.as_mut() else { return ControlFlow::Continue(()) };
-        let ambiguous = ambiguous_casts(select);
+        let mut ambiguous = ambiguous_casts(select);
+        if let Some(OrderByKind::Expressions(by)) = query.order_by.as_ref().map(|order| &order.kind) {
+            ambiguous.extend(casts_of_sort_keys(select, by));
+        }
         if !ambiguous.is_empty() {
             let _: ControlFlow<()> = select.visit(&mut Rename(&ambiguous));
             if let Some(order) = &mut query.order_by
@@ -57,6 +61,43 @@ fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
     }
     let several = compared.0.into_values().filter(|written| written.len() > 1);
     several.flat_map(|written| written.into_values().flatten()).collect()
+}
+
+/// The casts in columns without an alias that would be named like a part of a sort key.
+fn casts_of_sort_keys(select: &Select, by: &[OrderByExpr]) -> Vec<String> {
+    let mut parts = Vec::new();
+    for key in by {
+        let _: ControlFlow<()> = visit_expressions(&key.expr, |part| {
+            parts.push(part.clone());
+            ControlFlow::Continue(())
+        });
+    }
+    let unnamed = select.projection.iter().filter_map(|item| match item {
+        SelectItem::UnnamedExpr(expr) => Some(expr),
+        _ => None,
+    });
+    let clashing = unnamed.filter_map(|expr| {
+        let (name, casts) = planned_name(expr);
+        let clashes =
+            !casts.is_empty() && !parts.contains(expr) && parts.iter().any(|part| planned_name(part).0 == name);
+        clashes.then_some(casts)
+    });
+    clashing.flatten().collect()
+}
+
+/// An expression without casts and table names, and its casts.
+fn planned_name(expr: &Expr) -> (String, Vec<String>) {
+    let (mut plain, mut casts) = (expr.clone(), Casts::default());
+    let _: ControlFlow<()> = plain.visit(&mut casts);
+    let _: ControlFlow<()> = visit_expressions_mut(&mut plain, |part| {
+        if let Expr::CompoundIdentifier(names) = part
+            && let Some(column) = names.pop()
+        {
+            *part = Expr::Identifier(column);
+        }
+        ControlFlow::Continue(())
+    });
+    (plain.to_string().to_lowercase(), casts.0)
 }
 
 /// For each expression without its casts: as it is written, with its casts.

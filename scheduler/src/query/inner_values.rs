@@ -2,7 +2,10 @@
 //! read from: `SELECT x * 2 FROM (VALUES (1.5)) AS v(x)` would store 2 in an integer. Such a query is planned by itself.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::error::Result;
+use ancho_common::{
+    error::Result,
+    workarounds::{array_literal, group_by, sort_keys},
+};
 use datafusion::{
     error::Result as DfResult,
     execution::SessionState,
@@ -18,6 +21,22 @@ use super::statement::parse_query;
 
 /// The logical plan of any statement.
 pub(super) async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    if let Statement::Statement(sql) = &mut statement {
+        array_literal::to_calls(sql);
+        sort_keys::separate(sql);
+        group_by::group_all_rows(sql);
+        // A statement that selects a column which only depends on its keys cannot be planned with the marks.
+        if let Some(marked) = group_by::mark(sql)
+            && let Ok(plan) = with_typed_values(session, Statement::Statement(marked)).await
+            && let Ok(plan) = group_by::unmark(plan)
+        {
+            return Ok(plan);
+        }
+    }
+    with_typed_values(session, statement).await
+}
+
+async fn with_typed_values(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let Some(source) = source_of(&mut statement).filter(|query| has_inner_values(query)) else {
         return Ok(session.statement_to_plan(statement).await?);
     };

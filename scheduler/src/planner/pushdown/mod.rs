@@ -9,6 +9,7 @@ mod routes;
 
 use std::sync::Arc;
 
+use ancho_common::workarounds::casts::is_unsafe_in_scan;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     config::ConfigOptions,
@@ -120,10 +121,12 @@ fn push_into(
     config: &ConfigOptions,
     phase: FilterPushdownPhase,
 ) -> Result<(Arc<dyn ExecutionPlan>, Answers)> {
+    let is_scan = child.children().is_empty();
+    let may_take = |filter: &Filter| -> Result<bool> { Ok(!(is_scan && is_unsafe_in_scan(filter, &child.schema())?)) };
     let mut given = Vec::new();
     let mut own_positions = Vec::new();
     for (position, filter) in own.iter().enumerate() {
-        if !is_volatile(filter) {
+        if !is_volatile(filter) && may_take(filter)? {
             given.push(Arc::clone(filter));
             own_positions.push(position);
         }
@@ -133,7 +136,9 @@ fn push_into(
         if is_volatile(filter) {
             continue;
         }
-        if let Some(routed) = route.map(|route| through(filter, route)).transpose()?.flatten() {
+        if let Some(routed) = route.map(|route| through(filter, route)).transpose()?.flatten()
+            && may_take(&routed)?
+        {
             given.push(routed);
             parent_positions.push(position);
         }

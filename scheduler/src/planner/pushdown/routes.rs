@@ -1,6 +1,7 @@
 //! The way of columns through the nodes of a physical plan, from a node's output to its children, by index.
 use std::{collections::HashMap, sync::Arc};
 
+use ancho_common::workarounds::barrier::BarrierExec;
 use datafusion::{
     common::{JoinSide, JoinType},
     error::Result,
@@ -60,6 +61,7 @@ pub fn of(node: &Arc<dyn ExecutionPlan>, phase: FilterPushdownPhase) -> Result<V
     let same_columns = node.is::<RepartitionExec>()
         || node.is::<CoalescePartitionsExec>()
         || node.is::<CooperativeExec>()
+        || node.is::<BarrierExec>()
         || node.is::<BufferExec>()
         || node.is::<SortExec>()
         || node.is::<UnionExec>()
