@@ -59,7 +59,7 @@ fn numbered_inside(subquery: Subquery) -> Result<Transformed<Subquery>> {
     Ok(plan.update_data(|plan| Subquery { subquery: Arc::new(plan), ..subquery }))
 }
 
-/// The plan with its outermost limit as a condition. One further inside is left to [`each`](super::each), or is refused.
+/// The plan with its outermost limit as a condition. One further inside is left to [`dependent_join`](super::dependent_join).
 fn numbered_on_top(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     match plan {
         LogicalPlan::Limit(limit) if !limit.input.all_out_ref_exprs().is_empty() => numbered(limit),

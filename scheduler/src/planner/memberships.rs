@@ -9,6 +9,7 @@
 //! that to the outer query goes above it, to the comparison.
 use std::sync::Arc;
 
+use ancho_common::workarounds::correlated::has_subquery;
 use datafusion::{
     common::{
         DFSchema, Spans,
@@ -26,7 +27,7 @@ use datafusion::{
     },
 };
 
-use super::ties::{Untied, has_subquery, ties, untied};
+use super::ties::{Untied, ties, untied};
 use crate::query::rows::ROWS;
 
 /// The plan with such conditions as comparisons. Output names stay.

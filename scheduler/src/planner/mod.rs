@@ -13,7 +13,7 @@
 //! * `ties` – what ties subqueries to the outer query
 //! * [`limits`] – `LIMIT` in subqueries that refer to the outer query
 //! * [`single_row`] – subqueries that stand for one value, in forms that the engine plans
-//! * [`each`] – subqueries run for each distinct outer row
+//! * [`dependent_join`] – correlated subqueries and `LATERAL`, evaluated for each distinct outer row
 //! * [`on_subqueries`] – subqueries in the ON of joins, put where the engine plans them
 //! * [`grouped_subqueries`] – subqueries that are grouped by or aggregated, computed below
 //! * [`parameters`] – parameters that are points in time
@@ -21,6 +21,7 @@
 //! * [`recursion`] – tables inside recursive terms, gathered first
 //! * [`pushdown`] – filters are pushed into scans by the positions of their columns
 //! * [`rules`] – the rules of the physical optimizer, in order
+//! * [`hints`] – rules that a statement switches off
 //! * [`spread`] – joins that one process would run otherwise than several
 //! * [`slots`] – one slot list for all leaves of a query
 //! * [`colocate`] – joins and aggregates of tables bucketed alike, without a shuffle
@@ -34,11 +35,13 @@ pub mod catalog;
 pub mod colocate;
 pub mod copies;
 mod demand;
+pub mod dependent_join;
 pub mod each;
 pub mod gather;
 pub mod grouped_subqueries;
 pub mod guard;
 pub mod handlers;
+pub mod hints;
 pub mod intervals;
 pub mod limits;
 pub mod memberships;

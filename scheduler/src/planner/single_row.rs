@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use ancho_common::exact::{named_cast::maybe_null, only_value::only_value};
+use ancho_common::workarounds::logical::forget_dependencies;
 use datafusion::{
     common::{
         Column,
@@ -46,7 +47,10 @@ pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
 fn may_have_several_rows(subquery: &Subquery) -> bool {
     !subquery.outer_ref_columns.is_empty()
         && subquery.subquery.schema().fields().len() == 1
-        && subquery.subquery.max_rows().is_none_or(|rows| rows > 1)
+        && forget_dependencies(subquery.subquery.as_ref().clone())
+            .ok()
+            .and_then(|plan| plan.max_rows())
+            .is_none_or(|rows| rows > 1)
 }
 
 /// Without a row it is NULL, which the planner does not see where its column is never NULL: it would fold `… IS NULL` to FALSE.

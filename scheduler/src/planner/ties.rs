@@ -1,6 +1,6 @@
 //! What ties a subquery to the outer query, moved to the end of its columns.
+use ancho_common::workarounds::correlated::has_subquery;
 use datafusion::{
-    common::tree_node::TreeNode,
     error::Result,
     logical_expr::{
         BinaryExpr, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Sort, cast,
@@ -87,12 +87,6 @@ fn tied_by_filter(input: &LogicalPlan, predicate: Expr) -> Result<Option<Untied>
 
 fn refers_outside(plan: &LogicalPlan) -> bool {
     plan.expressions().iter().any(Expr::contains_outer)
-}
-
-pub(super) fn has_subquery(expr: &Expr) -> Result<bool> {
-    expr.exists(|e| {
-        Ok(matches!(e, Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_)))
-    })
 }
 
 /// The columns that are to be equal to expressions over the outer query, of which there are so many.

@@ -8,6 +8,7 @@
 //! `ORDER BY` it becomes a column below.
 use std::sync::Arc;
 
+use ancho_common::workarounds::correlated::outer_references;
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
@@ -50,13 +51,18 @@ fn valued(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&node.inputs());
     node.map_expressions(|expr| {
         let name = names.save(&expr);
-        let rewritten = expr.transform_up(|e| match e {
-            Expr::Exists(exists) => counted(&exists).map(Transformed::yes),
-            Expr::InSubquery(condition) => is_in(condition, &schema),
-            other => Ok(Transformed::no(other)),
-        })?;
+        let rewritten = expr.transform_up(|e| by_counts(e, &schema))?;
         Ok(if rewritten.transformed { rewritten.update_data(|e| name.restore(e)) } else { rewritten })
     })
+}
+
+/// `EXISTS` or `IN` as a value that scalar subqueries compute; any other expression as it is.
+pub(super) fn by_counts(expr: Expr, outer: &DFSchema) -> Result<Transformed<Expr>> {
+    match expr {
+        Expr::Exists(exists) => counted(&exists).map(Transformed::yes),
+        Expr::InSubquery(condition) => is_in(condition, outer),
+        other => Ok(Transformed::no(other)),
+    }
 }
 
 /// Whether there are rows, by their number.
@@ -79,7 +85,9 @@ fn is_in(condition: InSubquery, outer: &DFSchema) -> Result<Transformed<Expr>> {
     };
     let InSubquery { expr: value, negated, .. } = condition;
     let nulls_inside = field.is_nullable();
-    let in_common = |e: Expr, own: &DataType| if *own == common { e } else { cast(e, common.clone()) };
+    // Timestamps of different units are compared exactly later; a cast could overflow.
+    let is_timestamp = matches!(common, DataType::Timestamp(..));
+    let in_common = |e: Expr, own: &DataType| if *own == common || is_timestamp { e } else { cast(e, common.clone()) };
     let inside = in_common(Expr::Column(Column::from((table, field))), field.data_type()).alias(VALUE);
     let values = Arc::new(LogicalPlanBuilder::from(Arc::clone(&subquery)).project([inside])?.build()?);
     let inside = Expr::Column(Column::from_name(VALUE));
@@ -126,7 +134,7 @@ fn compared_as(left: &DataType, right: &DataType) -> Option<DataType> {
 
 fn count(rows: Arc<LogicalPlan>) -> Result<Expr> {
     let count = LogicalPlanBuilder::from(rows).aggregate(Vec::<Expr>::new(), [count_all()])?.build()?;
-    let outer_ref_columns = count.all_out_ref_exprs();
+    let outer_ref_columns = outer_references(&count)?;
     Ok(Expr::ScalarSubquery(Subquery { subquery: Arc::new(count), outer_ref_columns, spans: Spans::new() }))
 }
 

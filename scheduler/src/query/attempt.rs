@@ -7,9 +7,11 @@ use std::{
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
+    exact::unify_numbers,
     ids::PartitionId,
     plan::{pacing::pace, running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
+    workarounds::{floats::canonicalize_keys, logical::simplify_expressions, time::widening::widen},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -19,7 +21,7 @@ use datafusion::{
     },
     execution::{SendableRecordBatchStream, SessionState},
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
-    optimizer::{Optimizer, simplify_expressions::SimplifyExpressions},
+    optimizer::Optimizer,
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
@@ -29,7 +31,7 @@ use url::Url;
 
 use super::{merged, names};
 use crate::planner::{
-    copies, each, gather, grouped_subqueries, guard, intervals, limits, memberships, misread, on_subqueries,
+    copies, dependent_join, gather, grouped_subqueries, guard, intervals, limits, memberships, misread, on_subqueries,
     parameters::points_in_time,
     recursion,
     refusal::{PlanError, PlanResult},
@@ -113,7 +115,7 @@ impl Attempt {
     pub fn announced(&self, plan: &LogicalPlan) -> Result<SchemaRef> {
         let analyzed =
             self.session.analyzer().execute_and_check(plan.clone(), self.session.config_options(), |_, _| {})?;
-        let folding = Optimizer::with_rules(vec![Arc::new(SimplifyExpressions::new())]);
+        let folding = Optimizer::with_rules(vec![simplify_expressions()]);
         let folded = folding.optimize(analyzed, &self.session, |_, _| {})?;
         // Nodes keep the schema they were made with until they are told to look again.
         let folded = folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()?;
@@ -132,7 +134,9 @@ impl Attempt {
         *self.subqueries.lock() += started.elapsed();
         let plan = self.session.optimize(&plan)?;
         let plan = self.gather_recursive(plan).await?;
-        let physical = self.session.query_planner().create_physical_plan(&plan, &self.session).await?;
+        let plan = canonicalize_keys(plan)?;
+        let physical = self.session.query_planner().create_physical_plan(&plan, &self.session).await;
+        let physical = physical.map_err(PlanError::of_physical_planning)?;
         let physical = pace(physical)?;
         guard::check(&physical)?;
         let reads = guard::scans(&physical).into_iter().flat_map(|source| {
@@ -150,8 +154,7 @@ impl Attempt {
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.
     pub async fn blame(&self, failure: PlanError) -> PlanError {
-        let error = &failure.error;
-        if error.kind != ErrorKind::Unavailable || error.message.contains("partition") {
+        if failure.error.kind != ErrorKind::Unavailable {
             return failure;
         }
         let mut reads = self.read.lock().clone();
@@ -232,11 +235,14 @@ async fn answers(url: &str) -> bool {
 /// # Errors
 /// `Unsupported` for what it would get wrong.
 pub(super) fn understood(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let plan = super::limits::admit_plan(plan)?;
+    let plan = unify_numbers(widen(points_in_time(plan)?)?)?;
+    let plan = dependent_join::prepare(plan)?;
     let plan = intervals::measure(copies::number(sort_subqueries::rewrite(plan)?)?)?;
     let plan = limits::rewrite(memberships::rewrite(plan)?)?;
     misread::check(&plan)?;
     let plan = single_row::rewrite(values::rewrite(on_subqueries::rewrite(plan)?)?)?;
-    Ok(points_in_time(each::rewrite(grouped_subqueries::rewrite(plan)?)?)?)
+    Ok(dependent_join::rewrite(grouped_subqueries::rewrite(plan)?)?)
 }
 
 /// Puts the values of a one-row batch in place of `$1`, `$2`, ….
@@ -253,5 +259,5 @@ pub fn bind(plan: LogicalPlan, parameters: Option<&RecordBatch>) -> Result<Logic
         .iter()
         .map(|column| ScalarValue::try_from_array(column, 0))
         .collect::<datafusion::error::Result<Vec<_>>>()?;
-    Ok(plan.with_param_values(values)?)
+    Ok(widen(plan.with_param_values(values)?)?)
 }
