@@ -49,6 +49,8 @@ pub fn split(text: &str) -> Split {
                 '\'' | '"' | '`' => state = In::Quotes(c),
                 '-' if rest.starts_with("--") => state = In::LineComment,
                 '/' if rest.starts_with("/*") => {
+                    // An optimizer hint belongs to the statement that follows it.
+                    part.add(at, 2, line, rest.starts_with("/*+"));
                     state = In::BlockComment(1);
                     width = 2;
                 }
@@ -157,6 +159,7 @@ mod tests {
             ("select $$a;b$$; select $t$a;$$;$t$;", &["select $$a;b$$", "select $t$a;$$;$t$"]),
             ("select a$b; select $1; x", &["select a$b", "select $1", "x"]),
             (" ;; -- nothing\n; /* nothing */ ;", &[]),
+            ("/* no */ /*+ hint */ select 1", &["/*+ hint */ select 1"]),
             ("-- first\nselect 1", &["select 1"]),
             ("select 'ä;ß'; select '😀'", &["select 'ä;ß'", "select '😀'"]),
             ("select 'a\n;\nb' ;", &["select 'a\n;\nb'"]),

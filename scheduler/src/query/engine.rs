@@ -1,5 +1,5 @@
 //! The service behind the front ends.
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
@@ -46,6 +46,7 @@ use crate::{
     },
     planner::{
         catalog::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, information_schema},
+        hints::DisabledRules,
         refusal::PlanResult,
         session::{PlanOptions, Sessions},
         system,
@@ -68,6 +69,8 @@ pub struct QueryEngine {
     transactions: Transactions,
     /// The transaction whose statements it runs; otherwise each commits by itself.
     within: Option<Arc<Transaction>>,
+    /// Optimizer rules that the statement at hand switches off.
+    disabled_rules: DisabledRules,
     /// Folders with local files that statements may read and write.
     local_files: Arc<[PathBuf]>,
     /// See [`PlacementPolicy::tolerance`](crate::placement::PlacementPolicy::tolerance).
@@ -109,6 +112,7 @@ impl QueryEngine {
             patience,
             transactions,
             within: None,
+            disabled_rules: DisabledRules::default(),
             local_files,
             balance_tolerance,
         }
@@ -119,6 +123,15 @@ impl QueryEngine {
         Self { within: Some(Arc::clone(transaction)), recent: RecentPlans::default(), ..self.clone() }
     }
 
+    /// The same, for a statement that may begin with a hint.
+    fn hinted(&self, sql: &str) -> Result<Cow<'_, Self>> {
+        let disabled_rules = DisabledRules::of(sql)?;
+        Ok(match disabled_rules == self.disabled_rules {
+            true => Cow::Borrowed(self),
+            false => Cow::Owned(Self { disabled_rules, ..self.clone() }),
+        })
+    }
+
     /// What statements read, the newest state being this.
     fn seen(&self, newest: Arc<ClusterState>) -> Arc<ClusterState> {
         self.within.as_ref().map_or_else(|| Arc::clone(&newest), |transaction| transaction.sees(&newest))
@@ -127,7 +140,7 @@ impl QueryEngine {
     fn attempt(&self, state: &Arc<ClusterState>, options: PlanOptions) -> Result<Attempt> {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (session, running) = self.sessions.open_within(state, options, staged)?;
-        Ok(Attempt::new(session, running))
+        Ok(Attempt::new(self.disabled_rules.apply(session)?, running))
     }
 
     /// Runs what takes effect at once. Inside a transaction that is fine as long as this has changed nothing; it reads the newest
@@ -562,10 +575,10 @@ impl QueryEngine {
         match Statement::parse(sql)? {
             Statement::Query(statement) => {
                 let announced = self.recent.take(sql, parameters.as_ref());
-                self.rows(&statement, parameters.as_ref(), announced).await
+                self.hinted(sql)?.rows(&statement, parameters.as_ref(), announced).await
             }
             Statement::Explain { inner, analyze, verbose, tree } => {
-                self.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await
+                self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await
             }
             other => match other.kind() {
                 StatementKind::Update => Err(Error::invalid("this statement yields no rows; run it as an update")),
@@ -580,7 +593,7 @@ impl QueryEngine {
     }
 
     pub(super) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        let rows = Box::pin(self.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
+        let rows = Box::pin(self.hinted(sql)?.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
 
