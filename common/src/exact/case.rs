@@ -85,7 +85,7 @@ fn is_true(number: Expr) -> Expr {
 }
 
 /// Whether computing an expression may raise an error for some row.
-fn may_fail(expr: &Expr, schema: &DFSchema) -> bool {
+pub(crate) fn may_fail(expr: &Expr, schema: &DFSchema) -> bool {
     let fails = |e: &Expr| {
         Ok(match e {
             Expr::Negative(_) | Expr::ScalarFunction(_) => true,

@@ -1,0 +1,108 @@
+//! `log`, `ceil` and `floor`.
+use std::sync::Arc;
+
+use arrow::datatypes::{
+    DECIMAL32_MAX_PRECISION, DECIMAL64_MAX_PRECISION, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType,
+};
+use datafusion::{
+    error::Result,
+    functions::math,
+    logical_expr::{
+        ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, cast,
+        preimage::PreimageResult,
+        simplify::{ExprSimplifyResult, SimplifyContext},
+    },
+};
+
+use super::patched::{Patch, cast_argument};
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![Logarithm.on(math::log()), Carry.on(math::ceil()), Carry.on(math::floor())]
+}
+
+/// DataFusion cancels `log` against `power` outside their domain (apache/datafusion#25138), takes it for increasing
+/// with any base (#25746), and rounds the base to the type of the number (#23676).
+///
+/// `power` cancels only the built-in `log`, so it needs no patch.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Logarithm;
+
+impl Patch for Logarithm {
+    fn simplify(&self, _: &ScalarUDF, args: Vec<Expr>, _: &SimplifyContext) -> Result<ExprSimplifyResult> {
+        Ok(ExprSimplifyResult::Original(args))
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let result_type = args.return_type().clone();
+        if args.args.len() < 2 || result_type == DataType::Float64 {
+            return builtin.inner().invoke_with_args(args);
+        }
+        cast_argument(&mut args, 1, &DataType::Float64)?;
+        builtin.inner().invoke_with_args(args)?.cast_to(&result_type, None)
+    }
+}
+
+/// Rounding a decimal away from zero may need one more digit: `ceil(9.5)` fails (apache/datafusion#24703).
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Carry;
+
+impl Patch for Carry {
+    fn result_type(&self, builtin: DataType) -> DataType {
+        use DataType::{Decimal32, Decimal64, Decimal128, Decimal256};
+        match builtin {
+            Decimal32(digits, scale @ 1..) => Decimal32(DECIMAL32_MAX_PRECISION.min(digits + 1), scale),
+            Decimal64(digits, scale @ 1..) => Decimal64(DECIMAL64_MAX_PRECISION.min(digits + 1), scale),
+            Decimal128(digits, scale @ 1..) => Decimal128(DECIMAL128_MAX_PRECISION.min(digits + 1), scale),
+            Decimal256(digits, scale @ 1..) => Decimal256(DECIMAL256_MAX_PRECISION.min(digits + 1), scale),
+            other => other,
+        }
+    }
+
+    fn preimage(
+        &self,
+        builtin: &ScalarUDF,
+        args: &[Expr],
+        value: &Expr,
+        info: &SimplifyContext,
+    ) -> Result<PreimageResult> {
+        // The bounds have the type of the result.
+        Ok(match builtin.preimage(args, value, info)? {
+            PreimageResult::Range { expr, interval } if info.get_data_type(&expr)? != interval.data_type() => {
+                PreimageResult::Range { expr: cast(expr, interval.data_type()), interval }
+            }
+            other => other,
+        })
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let result_type = args.return_type().clone();
+        cast_argument(&mut args, 0, &result_type)?;
+        builtin.inner().invoke_with_args(args)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::{still_wrong, still_wrong_on_tables};
+
+    #[tokio::test]
+    async fn canary_log_is_cancelled_outside_its_domain() {
+        still_wrong(&["SELECT power(2, log(2, -4e0 * value::DOUBLE)) FROM generate_series(1, 1)"], &["NaN"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_log_with_a_small_base_counts_as_increasing() {
+        let sql = "SELECT f FROM (SELECT id::DOUBLE f FROM t ORDER BY f LIMIT 2) ORDER BY log(0.5::DOUBLE, f)";
+        still_wrong_on_tables(sql, &["2.0", "1.0"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_log_rounds_its_base() {
+        still_wrong(&["SELECT log(1.00000001::DOUBLE, 2::REAL) < 100000000"], &["true"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_ceil_and_floor_have_no_room_for_a_carry() {
+        still_wrong(&["SELECT ceil(9.5)::INT, floor(-9.5)::INT"], &["10|-10"]).await;
+    }
+}

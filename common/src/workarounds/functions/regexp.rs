@@ -1,0 +1,107 @@
+//! `regexp_instr`, `regexp_match` and `regexp_replace`.
+use std::{collections::HashMap, sync::Arc};
+
+use arrow::{
+    array::{Array, AsArray, Int64Array, StringArray},
+    compute::cast,
+    datatypes::{DataType, Int64Type},
+};
+use datafusion::{
+    common::ScalarValue,
+    error::Result,
+    functions::regex::{self, compile_and_cache_regex},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
+};
+
+use super::patched::Patch;
+
+/// Turns on Unicode, which is on anyway.
+const NEUTRAL_FLAG: &str = "u";
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![
+        GroupOfNthMatch.on(regex::regexp_instr()),
+        EmptyFlags { position: 2 }.on(regex::regexp_match()),
+        EmptyFlags { position: 3 }.on(regex::regexp_replace()),
+    ]
+}
+
+/// An empty string of flags is a syntax error (apache/datafusion#24987, #25046).
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct EmptyFlags {
+    position: usize,
+}
+
+impl Patch for EmptyFlags {
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        match args.args.get_mut(self.position) {
+            Some(ColumnarValue::Scalar(flags)) if flags.try_as_str() == Some(Some("")) => {
+                *flags = ScalarValue::from(NEUTRAL_FLAG).cast_to(&flags.data_type())?;
+            }
+            Some(ColumnarValue::Array(flags)) => {
+                let strings = cast(flags.as_ref(), &DataType::Utf8)?;
+                let filled: StringArray = (strings.as_string::<i32>().iter())
+                    .map(|flags| flags.map(|flags| if flags.is_empty() { NEUTRAL_FLAG } else { flags }))
+                    .collect();
+                *flags = cast(&filled, flags.data_type())?;
+            }
+            _ => {}
+        }
+        builtin.inner().invoke_with_args(args)
+    }
+}
+
+/// Asked for a group, `regexp_instr` looks at the first match instead of the Nth (apache/datafusion#24991).
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct GroupOfNthMatch;
+
+impl Patch for GroupOfNthMatch {
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let (rows, values) = (args.number_rows, args.args.clone());
+        // This validates the arguments, and is right for the first match and for group 0.
+        let found = builtin.inner().invoke_with_args(args)?;
+        let [value, pattern, start, nth, flags, group] = values.as_slice() else { return Ok(found) };
+        let strings = |value: &ColumnarValue| -> Result<_> {
+            Ok(cast(&value.to_array(rows)?, &DataType::Utf8View)?.as_string_view().clone())
+        };
+        let numbers =
+            |value: &ColumnarValue| -> Result<_> { Ok(value.to_array(rows)?.as_primitive::<Int64Type>().clone()) };
+        let (value, pattern, flags) = (strings(value)?, strings(pattern)?, strings(flags)?);
+        let (found, start, nth, group) = (numbers(&found)?, numbers(start)?, numbers(nth)?, numbers(group)?);
+
+        let mut cache = HashMap::new();
+        let mut positions = Vec::with_capacity(rows);
+        for (row, first) in found.iter().enumerate() {
+            if first.is_none() || nth.value(row) <= 1 || group.value(row) <= 0 {
+                positions.push(first);
+                continue;
+            }
+            let regex = compile_and_cache_regex(pattern.value(row), Some(flags.value(row)), &mut cache)?;
+            let index = |number: i64| usize::try_from(number).unwrap_or(usize::MAX);
+            let text = value.value(row);
+            let position = text.char_indices().nth(index(start.value(row) - 1)).and_then(|(skipped, _)| {
+                let groups = regex.captures_iter(&text[skipped..]).nth(index(nth.value(row) - 1))?;
+                let offset = skipped + groups.get(index(group.value(row)))?.start();
+                i64::try_from(text[..offset].chars().count() + 1).ok()
+            });
+            positions.push(Some(position.unwrap_or(0)));
+        }
+        Ok(ColumnarValue::Array(Arc::new(Int64Array::from(positions))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::still_wrong;
+
+    #[tokio::test]
+    async fn canary_empty_flags_are_an_error() {
+        still_wrong(&["SELECT regexp_replace('ab', 'a', 'z', '')"], &["zb"]).await;
+        still_wrong(&["SELECT regexp_match('ab', 'a', '')"], &["[a]"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_regexp_instr_takes_the_group_of_the_first_match() {
+        still_wrong(&["SELECT regexp_instr('ab ab', '(a)(b)', 1, 2, 'i', 2)"], &["5"]).await;
+    }
+}
