@@ -6,12 +6,16 @@
 //! * numbers with an exponent, and those of more than 38 digits;
 //! * numbers that a `/` divides or divides by: a quotient of decimals has only four digits more than the dividend, too
 //!   few for `1 / 3.0` (DuckDB, too, divides decimals as doubles);
-//! * arguments of functions that approximate anyway, several of which take no decimals.
+//! * arguments of functions that approximate anyway, several of which take no decimals;
+//! * numbers in a column of `VALUES` that also has a float, which would otherwise become a decimal.
 use std::ops::ControlFlow;
 
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Value, ValueWithSpan, VisitMut, VisitorMut,
+    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, ValueWithSpan, VisitMut,
+    VisitorMut,
 };
+
+use crate::limits::chain_sql::divided_operands;
 
 /// Digits that a decimal holds.
 const MAX_DIGITS: usize = 38;
@@ -35,13 +39,46 @@ const APPROXIMATE: &[&str] = &[
 /// Marks the numbers of a query or statement that are DOUBLE, for a planner that takes all others for decimals.
 pub fn mark_doubles(query: &mut impl VisitMut) {
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = query.visit(&mut MarkDoubles);
+    let _: ControlFlow<()> = query.visit(&mut MarkDoubles { is_nested: false });
 }
 
-struct MarkDoubles;
+/// Marks the numbers in those columns of a `VALUES` list that also have a float. [`mark_doubles`] does so for all but the
+/// outermost query, which may be the rows of an `INSERT` and then has the types of the table.
+pub fn mark_double_columns(query: &mut Query) {
+    let SetExpr::Values(values) = query.body.as_mut() else { return };
+    let width = values.rows.first().map_or(0, |row| row.content.len());
+    for column in 0..width {
+        if values.rows.iter().filter_map(|row| row.content.get(column)).any(is_float) {
+            values.rows.iter_mut().filter_map(|row| row.content.get_mut(column)).for_each(make_operand_double);
+        }
+    }
+}
+
+/// Whether an expression is a float by how it is written.
+fn is_float(expr: &Expr) -> bool {
+    use DataType::{Double, DoublePrecision, Float, Float4, Float8, Real};
+    match expr {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_float(inner),
+        Expr::Cast { data_type, .. } => {
+            matches!(data_type, Double(_) | DoublePrecision | Float(_) | Float4 | Float8 | Real)
+        }
+        _ => number(expr).is_some_and(|digits| !fits_decimal(digits)),
+    }
+}
+
+struct MarkDoubles {
+    is_nested: bool,
+}
 
 impl VisitorMut for MarkDoubles {
     type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        if std::mem::replace(&mut self.is_nested, true) {
+            mark_double_columns(query);
+        }
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         match expr {
@@ -52,6 +89,7 @@ impl VisitorMut for MarkDoubles {
             Expr::Function(function) if is_approximate(&function.name.to_string()) => {
                 let _: ControlFlow<()> = function.args.visit(&mut AllDoubles);
             }
+            Expr::Function(_) => divided_operands(expr, false).into_iter().for_each(make_operand_double),
             _ if number(expr).is_some_and(|digits| !fits_decimal(digits)) => make_double(expr),
             _ => {}
         }
@@ -83,6 +121,7 @@ fn make_operand_double(operand: &mut Expr) {
             make_operand_double(left);
             make_operand_double(right);
         }
+        Expr::Function(_) => divided_operands(operand, true).into_iter().for_each(make_operand_double),
         _ if number(operand).is_some_and(|digits| !is_integer(digits)) => make_double(operand),
         _ => {}
     }

@@ -43,7 +43,7 @@ use super::{
     pacing::pace,
     row_ids,
 };
-use crate::{error::Error, ids::TableId};
+use crate::{error::Error, ids::TableId, workarounds::floats};
 
 /// One position of the query's executor list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -384,7 +384,7 @@ impl CayenneScanExec {
             schema: Arc::clone(&self.source.schema),
             partitions: variant.partitions.clone(),
             projection: Some(self.projection.clone()),
-            predicates: self.predicates.clone(),
+            predicates: self.predicates.iter().map(|p| floats::for_storage(p, &self.source.schema)).collect(),
             limit: self.limit,
             streams: self.streams,
             stream_of: variant.stream_of.clone(),

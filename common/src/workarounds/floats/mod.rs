@@ -1,4 +1,29 @@
-//! Workarounds: floats.
+//! One equality and one order for floats, as in PostgreSQL and DuckDB: `-0 = 0`, and all NaNs are equal and greater than
+//! every number.
+//!
+//! Arrow compares floats by IEEE 754 `totalOrder`, which tells the zeros apart, and NaNs by sign and payload. DataFusion
+//! normalizes zeros in comparisons, joins and `GROUP BY` only, and NaNs nowhere. So every operator that compares floats
+//! gets them in a [`canonical`] form, in which both orders agree. Values that are returned keep their sign.
+//!
+//! * [`comparisons`]: operands of expressions, before the optimizer folds constants.
+//! * [`keys`]: keys of joins, aggregates, sorts and windows, after the optimizer has introduced its own.
+//! * [`matching`]: functions that return some of the values that they compare.
+//! * [`min_max`]: grouped `min` and `max`.
+//! * [`pushdown`]: scan predicates, back in a form that statistics and indexes can use.
+//! * [`sliding`], [`moments`]: sums, averages and statistics over moving window frames.
+//!
+//! Upstream: see [`min_max`]; no report is known that covers the rest.
+mod canonical;
+mod comparisons;
+mod keys;
+mod matching;
+mod min_max;
+mod moments;
+mod pushdown;
+mod sliding;
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
 
 use datafusion::{
@@ -6,16 +31,20 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-/// Scalar functions that every session registers, in place of built-in ones of the same name.
+use self::canonical::Form;
+pub use self::keys::canonicalize_keys;
+pub(crate) use self::{pushdown::for_storage, sliding::SlidingFloats};
+
+/// Scalar functions that every session registers.
 #[must_use]
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    Vec::new()
+    [Form::Key, Form::Value].map(Form::function).into_iter().chain(matching::functions()).collect()
 }
 
-/// Aggregate functions that every session registers, in place of built-in ones of the same name.
+/// Aggregate functions that every session registers.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    Vec::new()
+    [min_max::float_min(), min_max::float_max()].into_iter().chain(moments::functions()).collect()
 }
 
 /// Analyzer rules that run before type coercion.
@@ -27,5 +56,5 @@ pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    Vec::new()
+    vec![Arc::new(comparisons::FloatComparisons)]
 }
