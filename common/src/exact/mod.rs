@@ -7,6 +7,8 @@
 //!   spread over tasks.
 //! * [`rule`] puts the functions of [`operators`] in place of `+`, `-`, `*` and negation of integers, once types are
 //!   known. Functions travel to executors by name; a flag on the engine's operator would be lost on the way.
+//! * `decimals` rounds quotients of decimals and checks results against their precision; `average` does so for `avg`.
+//! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
 //! * [`case`] computes the branches of a CASE for their own rows only.
 //! * [`named_cast`] is a cast that shows in names.
 //! * [`only_value`] is the value of a subquery that may have one row, and an error if it has more.
@@ -15,15 +17,21 @@
 //! * [`floats`] makes a decimal a double where it meets one.
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
 //! * [`literals`] decides which numbers of a statement are decimals.
+mod average;
 pub mod case;
+mod checked_total;
+mod decimals;
 pub(crate) mod expressions;
 pub mod floats;
 pub mod interval_length;
 pub mod literals;
 pub mod named_cast;
+mod narrow_decimals;
 pub mod not_in;
 pub mod only_value;
+pub(crate) mod operands;
 pub mod operators;
+mod quotient;
 pub mod rule;
 pub mod sum;
 pub mod year_bounds;
@@ -32,11 +40,12 @@ use std::sync::Arc;
 
 use datafusion::{
     config::ConfigOptions,
-    logical_expr::{AggregateUDF, ScalarUDF},
+    error::Result,
+    logical_expr::{AggregateUDF, LogicalPlan, ScalarUDF},
     optimizer::{Analyzer, AnalyzerRule},
 };
 
-use crate::{assertion, workarounds};
+use crate::{assertion, limits, workarounds};
 
 /// Scalar functions that plans of any session refer to.
 #[must_use]
@@ -48,27 +57,46 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         interval_length::interval_length(),
         assertion::assert(),
     ];
-    operators::Operation::ALL.into_iter().map(operators::function).chain(others).chain(workarounds::functions()).collect()
+    let all = operators::Operation::ALL
+        .into_iter()
+        .map(operators::function)
+        .chain(others)
+        .chain(decimals::functions())
+        .chain(workarounds::functions());
+    limits::with_functions(all)
 }
 
 /// Aggregates that stand in for the engine's.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    std::iter::once(sum::checked_sum()).chain(workarounds::aggregates()).collect()
+    let all = [sum::checked_sum(), average::exact_average()].into_iter().chain(workarounds::aggregates());
+    limits::with_aggregates(workarounds::sliding::with_fallback(all))
 }
 
 /// The rules of a session that plans: the engine's own between ours.
 #[must_use]
 pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     let mut rules: Vec<Arc<dyn AnalyzerRule + Send + Sync>> =
-        vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail)];
+        vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail), Arc::new(narrow_decimals::WidenDecimals)];
     rules.extend(workarounds::before_coercion());
     rules.extend(Analyzer::new().rules);
     rules.extend(workarounds::after_coercion());
     rules.push(Arc::new(year_bounds::YearsWithinBounds));
     rules.push(Arc::new(rule::ExactArithmetic));
     rules.push(Arc::new(case::BranchesOfCase));
+    rules.extend(limits::analyzer_rules());
     rules
+}
+
+/// The plan with the types that the analyzer will give to mixed numbers, for the steps before it that rely on types:
+/// rewriting subqueries, and fitting rows to a table.
+///
+/// # Errors
+/// The plan is not well typed.
+pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
+    operands::convert(plan, |own, all, usage| {
+        floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage))
+    })
 }
 
 /// Options of a session that plans.
@@ -76,4 +104,5 @@ pub fn configure(options: &mut ConfigOptions) {
     options.sql_parser.parse_float_as_decimal = true;
     // Without it a TIMESTAMP WITH TIME ZONE is one without.
     options.execution.time_zone = Some("+00:00".to_owned());
+    workarounds::options::configure(options);
 }

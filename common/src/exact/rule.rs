@@ -12,6 +12,7 @@ use datafusion::{
 };
 
 use super::{
+    decimals,
     expressions::{changed, columns_of},
     operators::{Operation, function},
 };
@@ -32,7 +33,10 @@ impl AnalyzerRule for ExactArithmetic {
 
 fn rewritten(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = columns_of(&plan)?;
-    changed(plan, |e| checked(e, &schema))
+    changed(plan, |e| match checked(e, &schema) {
+        integers if integers.transformed => integers,
+        other => decimals::checked(other.data, &schema),
+    })
 }
 
 /// The expression with its topmost operator checked.

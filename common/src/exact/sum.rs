@@ -3,7 +3,8 @@
 //! The engine's own `sum` wraps around. This one is the engine's for floats and narrow decimals, whose totals have room
 //! for more rows than can be stored; integers, durations and decimals of 38 digits are added in 128 bits. Partial totals
 //! travel in that width, too, so only the total of all rows is held to the type: whether a sum succeeds depends neither
-//! on the order of rows nor on how many tasks add them.
+//! on the order of rows nor on how many tasks add them. Intervals and decimals of 76 digits have no wider type and fail
+//! as soon as a partial total overflows. `Decimal32` and `Decimal64` arrive here as `Decimal128`.
 use std::sync::Arc;
 
 use arrow::{
@@ -29,8 +30,12 @@ use datafusion::{
 };
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::accumulate::NullState;
 
-use super::operators::sql_name;
-use crate::error::Error;
+use super::{
+    checked_total::{self, State},
+    narrow_decimals::widened,
+    operators::sql_name,
+};
+use crate::{error::Error, workarounds::floats::SlidingFloats};
 
 /// The function, to register in a session in place of the engine's.
 #[must_use]
@@ -51,6 +56,14 @@ fn can_overflow(total: &DataType) -> bool {
         DataType::Decimal128(precision, _) => *precision == DECIMAL128_MAX_PRECISION,
         _ => false,
     }
+}
+
+/// An accumulator that does not wrap around, if DataFusion's could for totals of this type.
+fn exact_total(total: &DataType) -> Option<Box<dyn Accumulator>> {
+    if can_overflow(total) {
+        return Some(Box::new(ExactTotal::new(total.clone())));
+    }
+    checked_total::applies_to(total).then(|| checked_total::accumulator(total, State::Total))
 }
 
 fn out_of_range(total: &DataType) -> DataFusionError {
@@ -78,24 +91,27 @@ impl AggregateUDFImpl for CheckedSum {
     }
 
     fn return_type(&self, arg_types: &[DataType]) -> Result<DataType> {
-        self.inner.return_type(arg_types)
+        self.inner.return_type(&arg_types.iter().map(widened).collect::<Vec<_>>())
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         let total = args.return_field.data_type().clone();
-        match (can_overflow(&total), args.is_distinct) {
-            (true, false) => Ok(Box::new(ExactTotal::new(total))),
-            (true, true) => Ok(Box::new(DistinctTotal { inner: self.inner.accumulator(args)?, total })),
-            (false, _) => self.inner.accumulator(args),
+        match (exact_total(&total), args.is_distinct) {
+            (Some(exact), false) => Ok(exact),
+            (Some(_), true) => Ok(Box::new(DistinctTotal { inner: self.inner.accumulator(args)?, total })),
+            (None, _) => self.inner.accumulator(args),
         }
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         let total = args.return_field.data_type().clone();
-        match (can_overflow(&total), args.is_distinct) {
-            (true, false) => Ok(Box::new(ExactTotal::new(total))),
-            (true, true) => Ok(Box::new(DistinctTotal { inner: self.inner.create_sliding_accumulator(args)?, total })),
-            (false, _) => self.inner.create_sliding_accumulator(args),
+        match (exact_total(&total), args.is_distinct) {
+            (Some(exact), false) => Ok(exact),
+            (Some(_), true) => {
+                Ok(Box::new(DistinctTotal { inner: self.inner.create_sliding_accumulator(args)?, total }))
+            }
+            (None, false) if total.is_floating() => Ok(Box::new(SlidingFloats::sum())),
+            (None, _) => self.inner.create_sliding_accumulator(args),
         }
     }
 
@@ -108,7 +124,7 @@ impl AggregateUDFImpl for CheckedSum {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
-        self.inner.groups_accumulator_supported(args)
+        !checked_total::applies_to(args.return_type()) && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
@@ -139,6 +155,10 @@ impl AggregateUDFImpl for CheckedSum {
         literal: &Expr,
         arg_is_left: bool,
     ) -> Result<Option<Expr>> {
+        // `sum(x + c)` becomes `sum(x) + c * count(x)` with the count cast to the type of `c`, which a decimal may not hold.
+        if !matches!(literal, Expr::Literal(value, _) if value.data_type().is_floating()) {
+            return Ok(None);
+        }
         self.inner.simplify_expr_op_literal(function, arg, op, literal, arg_is_left)
     }
 
@@ -292,7 +312,7 @@ impl Accumulator for DistinctTotal {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let mut exact = ExactTotal::new(self.total.clone());
+        let Some(mut exact) = exact_total(&self.total) else { return self.inner.evaluate() };
         for distinct in self.inner.state()? {
             let ScalarValue::List(list) = distinct else {
                 return Err(Error::internal("the state of a distinct sum is no list").into());
