@@ -118,6 +118,8 @@ class Scope:
     def nested(self, correlated: bool = False) -> "Scope":
         """The place of a query inside this one."""
         outer = tuple(leaf for leaf in self.columns if leaf.role == Role.COLUMN) if correlated else ()
+        if correlated and self.outer and self.chance(0.3):
+            outer += self.outer
         return replace(self, columns=(), outer=outer, depth=1, nesting=self.nesting - 1)
 
     def any_kind(self) -> Kind:

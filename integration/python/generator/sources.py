@@ -1,7 +1,7 @@
 """FROM clauses: tables, derived tables, VALUES and joins."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from .datatypes import MAX_ROWS, Domain, Kind, union
 from .expressions.predicates import COMPARISONS, conjunction, constant
@@ -93,7 +93,8 @@ def _primary(scope: Scope, subquery: Callable[[Scope], Query]) -> Relation:
         context.size *= cte.size
         return _named(Fragment(f"{cte.name} AS {alias}"), alias, cte.outputs)
     if scope.may_nest and scope.chance(0.25):
-        return derived(scope, subquery(scope.nested()))
+        outer = scope.outer if scope.outer and scope.chance(0.3) else ()
+        return derived(scope, subquery(replace(scope.nested(), outer=outer)))
     if scope.chance(0.03):
         return _values(scope)
     return scan(stored_table(scope), context.alias("t"))

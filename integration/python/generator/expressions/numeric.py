@@ -87,7 +87,7 @@ def integer_division(scope: Scope, kind: Kind) -> Expr:
 
 @GRAMMAR.rule(1, Kind.INT, Kind.DECIMAL)
 def modulo(scope: Scope, kind: Kind) -> Expr:
-    return remainder(scope.expr(kind), scope.pick(2, 3, 5))
+    return remainder(scope.expr(kind), scope.pick(2, 3, 5, 1))
 
 
 @GRAMMAR.rule(0.5, Kind.INT)
