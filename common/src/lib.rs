@@ -4,12 +4,15 @@
 pub mod alter;
 pub mod assertion;
 pub mod compute;
+pub mod dialect;
 pub mod durability;
 pub mod duration;
 pub mod error;
 pub mod exact;
 pub mod fingerprint;
 pub mod ids;
+pub mod ipc;
+pub mod limits;
 pub mod object_stores;
 pub mod partition;
 pub mod plan;

@@ -67,6 +67,7 @@ impl Resources {
             Ok(0) | Err(_) => DEFAULT_MEMORY,
             Ok(bytes) => bytes,
         };
+        ancho_common::limits::memory::set_process_memory(memory);
         let compaction = CompactionResources::share(memory, options.compaction_memory_fraction);
         let keys = memory / KEY_SHARE;
         let reserve = match options.disk_reserve_bytes {

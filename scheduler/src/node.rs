@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time
 use ancho_common::{
     compute::{Compute, OnCompute},
     error::{Error, Result},
+    limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
     object_stores::ObjectStores,
     plan::{
         channels::{
@@ -81,6 +82,8 @@ pub struct SchedulerOptions {
     pub streams: Option<usize>,
     /// Bytes for the parts of queries that run here; 2 GiB unless set.
     pub memory_bytes: Option<usize>,
+    /// Longest time for planning one statement.
+    pub planning_timeout: Duration,
 }
 
 impl SchedulerOptions {
@@ -108,6 +111,7 @@ impl SchedulerOptions {
             transaction_idle: Duration::from_secs(300),
             streams: None,
             memory_bytes: None,
+            planning_timeout: DEFAULT_PLANNING_TIME,
         }
     }
 }
@@ -145,6 +149,7 @@ impl Scheduler {
         let compute = Compute::start()?;
         let channels = Channels::default();
         let memory = options.memory_bytes.unwrap_or(DEFAULT_MEMORY);
+        set_process_memory(memory);
         let runtime = RuntimeEnvBuilder::new()
             .with_memory_pool(Arc::new(FairSpillPool::new(memory)))
             .with_object_store_registry(Arc::new(ObjectStores::default()))
@@ -211,7 +216,7 @@ impl Scheduler {
         }));
 
         let frontends = Frontends::start(
-            Arc::new(Computed::new(engine, compute)),
+            Arc::new(Computed::new(engine, compute).with_planning_timeout(options.planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
         )
         .await?;

@@ -50,6 +50,9 @@ pub struct Args {
     /// Longest time that nobody goes on with an open transaction before it is rolled back
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
     transaction_idle: Duration,
+    /// Longest time for planning one statement; a statement that takes longer is refused
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
+    planning_timeout: Duration,
     /// Time without a sign of life after which an executor's session ends; it is known to be down at most 2s later
     #[arg(long, value_name = "TIME", default_value = "8s", value_parser = duration)]
     session_ttl: Duration,
@@ -146,6 +149,7 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         transaction_idle: args.transaction_idle,
         streams: args.streams,
         memory_bytes: args.memory,
+        planning_timeout: args.planning_timeout,
     })
 }
 

@@ -28,6 +28,7 @@ pub mod router;
 pub mod row_ids;
 pub mod running;
 pub mod scan;
+pub(crate) mod sealed;
 pub mod session;
 pub mod snapshot_scan;
 pub mod write;

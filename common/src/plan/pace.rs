@@ -50,6 +50,7 @@ use tokio_util::{
 use super::figures::{Figures, counted};
 use crate::{
     error::{Error, ErrorKind, panic_text},
+    limits::outflow::Outflow,
     workarounds::unread_probe,
 };
 
@@ -184,7 +185,7 @@ fn in_turns(rows: SendableRecordBatchStream, end: Option<CancellationToken>) -> 
     let schema = rows.schema();
     let input = Arc::new(Input(Mutex::new(Some(Held { rows, open: None }))));
     let end = end.map(|end| End::new(end, &input));
-    Box::pin(InTurns { schema, input, turn: None, worked: Duration::ZERO, end })
+    Box::pin(InTurns { schema, input, turn: None, worked: Duration::ZERO, outflow: Outflow::default(), end })
 }
 
 /// What is below an [`InTurns`], until it is exhausted or its task has ended.
@@ -255,6 +256,8 @@ thread_local! {
 struct Work {
     before: Duration,
     since: Instant,
+    /// Bytes of values that functions have computed in this poll.
+    computed: u64,
 }
 
 impl Work {
@@ -269,9 +272,11 @@ impl Work {
     }
 }
 
-/// Counts work that takes much memory as so many times [`SLICE`], so that the next slice has fewer rows.
-pub(crate) fn charge(slices: f64) {
-    WORK.set(WORK.get().map(|work| Work { before: work.before + SLICE.mul_f64(slices), ..work }));
+/// Reports computed values. They count as so many times [`SLICE`], so that the next slice has fewer rows.
+pub(crate) fn charge(bytes: u64, slices: f64) {
+    let charged =
+        |work: Work| Work { before: work.before + SLICE.mul_f64(slices), computed: work.computed + bytes, ..work };
+    WORK.set(WORK.get().map(charged));
 }
 
 struct InTurns {
@@ -281,6 +286,7 @@ struct InTurns {
     turn: Option<Instant>,
     /// Time spent inside so far.
     worked: Duration,
+    outflow: Outflow,
     /// The end of the task, if it has one that is known.
     end: Option<End>,
 }
@@ -291,11 +297,14 @@ impl InTurns {
         let mut input = self.input.0.lock();
         let Some(held) = input.as_mut() else { return Poll::Ready(None) };
         held.open.get_or_insert_with(Open::new);
-        let outer = WORK.replace(Some(Work { before: self.worked, since }));
+        let outer = WORK.replace(Some(Work { before: self.worked, since, computed: 0 }));
         let polled = catch_unwind(AssertUnwindSafe(|| held.rows.poll_next_unpin(context)));
-        self.worked = WORK.replace(outer).map_or(self.worked, |work| work.before) + since.elapsed();
+        let work = WORK.replace(outer);
+        self.worked = work.map_or(self.worked, |work| work.before) + since.elapsed();
+        self.outflow.computed(work.map_or(0, |work| work.computed));
         // A task that ends by a panic looks like the end of its rows to the library that sends them.
         let polled = polled.unwrap_or_else(|panic| Poll::Ready(Some(Err(broken(panic.as_ref())))));
+        let polled = polled.map(|next| next.map(|batch| Ok(self.outflow.pass(batch?)?)));
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {
             *input = None;
         }

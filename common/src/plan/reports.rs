@@ -43,6 +43,7 @@ impl WorkerChannel for Reporting {
             MaybeEncoded::Decoded(plan) => Some(nodes(plan)),
             MaybeEncoded::Encoded(_) => None,
         };
+        let request = SetPlanRequest { plan: super::sealed::encode_plan(request.plan, context)?, ..request };
         let messages = self.0.coordinator_channel(headers, request, to_worker, metrics, context).await?;
         Ok(match nodes {
             Some(nodes) => reported(messages, nodes),

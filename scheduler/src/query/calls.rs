@@ -8,7 +8,7 @@ use ancho_common::error::{Condition, Error, Result};
 use datafusion::logical_expr::sqlparser::ast::{
     CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
     NullTreatment, ObjectName, Select, SelectItem, Value, VisitMut, Visitor, VisitorMut,
-    helpers::attached_token::AttachedToken,
+    helpers::attached_token::AttachedToken, visit_expressions,
 };
 
 /// Puts others in place of such calls.
@@ -30,6 +30,10 @@ impl VisitorMut for Rewrite {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
         for item in &mut select.projection {
             let SelectItem::UnnamedExpr(expr) = item else { continue };
+            // The item is visited again below; twice at each level of subqueries would be exponential.
+            if !has_rewritten_part(expr) {
+                continue;
+            }
             let name = expr.to_string();
             let mut expr = expr.clone();
             expr.visit(self)?;
@@ -62,6 +66,15 @@ impl VisitorMut for Rewrite {
         }
         ControlFlow::Continue(())
     }
+}
+
+fn has_rewritten_part(expr: &Expr) -> bool {
+    let found = visit_expressions(expr, |part| match part {
+        Expr::Like { escape_char: Some(_), .. } | Expr::ILike { escape_char: Some(_), .. } => ControlFlow::Break(()),
+        Expr::Function(call) if chosen_default(call).is_some() => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
 }
 
 fn bad_escape(escape: &str) -> Error {

@@ -1,12 +1,14 @@
 //! The service of the front ends, on the compute runtime.
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, error::Result};
+use ancho_common::{compute::Compute, error::Result, limits::watch::DEFAULT_PLANNING_TIME};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
 use futures::StreamExt;
+use tokio_util::sync::CancellationToken;
 
+use super::limits;
 use crate::frontend::{
     boxed::sql_service,
     caller::Caller,
@@ -21,13 +23,33 @@ const AHEAD: usize = 1;
 pub struct Computed {
     inner: SharedService,
     compute: Compute,
+    planning_timeout: Duration,
 }
 
 impl Computed {
     /// `inner`, there.
     #[must_use]
     pub fn new(inner: SharedService, compute: Compute) -> Self {
-        Self { inner, compute }
+        Self { inner, compute, planning_timeout: DEFAULT_PLANNING_TIME }
+    }
+
+    /// The same with another limit on the time for planning a statement.
+    #[must_use]
+    pub fn with_planning_timeout(self, planning_timeout: Duration) -> Self {
+        Self { planning_timeout, ..self }
+    }
+
+    /// Runs `work` on a statement, under the limits on its text and on planning.
+    async fn run_statement<T, F, Fut>(&self, sql: &str, work: F) -> Result<T>
+    where
+        T: Send + 'static,
+        F: FnOnce(SharedService, Arc<str>) -> Fut,
+        Fut: Future<Output = Result<T>> + Send + 'static,
+    {
+        let (sql, time_limit, abandoned) = (Arc::<str>::from(sql), self.planning_timeout, CancellationToken::new());
+        let _waiting = abandoned.clone().drop_guard();
+        let work = work(Arc::clone(&self.inner), Arc::clone(&sql));
+        self.compute.run(async move { limits::watched(&sql, time_limit, abandoned, work).await }).await
     }
 
     async fn run<T, F, Fut>(&self, work: F) -> Result<T>
@@ -58,24 +80,23 @@ impl Computed {
 
 impl Computed {
     async fn prepare(&self, sql: &str, parameters: Option<&RecordBatch>) -> Result<PreparedStatement> {
-        let (sql, parameters) = (sql.to_owned(), parameters.cloned());
-        self.run(|inner| async move { inner.prepare(&sql, parameters.as_ref()).await }).await
+        let parameters = parameters.cloned();
+        self.run_statement(sql, |inner, sql| async move { inner.prepare(&sql, parameters.as_ref()).await }).await
     }
 
     async fn query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let sql = sql.to_owned();
-        let query = self.run(|inner| async move { inner.query(&sql, parameters).await }).await?;
+        let query = self.run_statement(sql, |inner, sql| async move { inner.query(&sql, parameters).await }).await?;
         Ok(QueryStream { schema: query.schema, stream: self.drawn(query.stream) })
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        let (sql, caller) = (sql.to_owned(), caller.clone());
-        self.run(|inner| async move { inner.update(&sql, parameters, &caller).await }).await
+        let caller = caller.clone();
+        self.run_statement(sql, |inner, sql| async move { inner.update(&sql, parameters, &caller).await }).await
     }
 
     async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        let (sql, caller) = (sql.to_owned(), caller.clone());
-        self.run(|inner| async move { inner.update_many(&sql, parameters, &caller).await }).await
+        let caller = caller.clone();
+        self.run_statement(sql, |inner, sql| async move { inner.update_many(&sql, parameters, &caller).await }).await
     }
 
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
@@ -98,7 +119,8 @@ impl Computed {
     }
 
     fn within(&self, transaction: &str) -> Result<SharedService> {
-        Ok(Arc::new(Self::new(self.inner.within(transaction)?, self.compute.clone())))
+        let within = Self::new(self.inner.within(transaction)?, self.compute.clone());
+        Ok(Arc::new(within.with_planning_timeout(self.planning_timeout)))
     }
 
     fn catalog(&self) -> Result<CatalogListing> {

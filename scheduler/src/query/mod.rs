@@ -10,6 +10,7 @@
 //! * `inner_values` – `VALUES` within the query of an `INSERT`
 //! * `positions` – numbers of columns in grouping sets
 //! * `precedence` – operands that the parser takes too far
+//! * `limits` – bounds on the size, depth and planning time of a statement
 //! * [`recent`] – plans of announced queries, kept until they are run
 //! * [`retry`] – tries again while a partition has no serving owner, as long as no row was sent
 //! * [`change`] – `DELETE`, `UPDATE`, `MERGE`, `TRUNCATE` as queries that name rows
@@ -42,6 +43,7 @@ mod calls;
 pub mod casts;
 pub mod change;
 pub mod computed;
+mod clauses;
 pub mod copy;
 pub mod csv_format;
 pub(crate) mod datasets;
@@ -54,10 +56,12 @@ mod followed;
 pub mod forms;
 mod ingest;
 mod inner_values;
+pub(crate) mod limits;
 pub mod load;
 pub mod members;
 mod merged;
 pub mod mirror;
+mod named_windows;
 pub mod names;
 pub(crate) mod optimize;
 mod pinning;
@@ -68,12 +72,14 @@ mod recover;
 pub(crate) mod retention;
 pub mod retry;
 pub mod rows;
+mod sampling;
 mod service;
 mod snapshot_sql;
 mod snapshots;
 pub mod source;
 pub mod statement;
 pub mod status;
+mod time_forms;
 mod transaction;
 mod verify;
 pub mod write;

@@ -15,7 +15,7 @@ use datafusion::{
     },
 };
 
-use super::{names::folded, statement::parse_query};
+use super::{limits::balanced, names::folded, statement::parse_query};
 
 /// Name of a subquery whose rows are compared.
 pub const ROWS: &str = "__ancho_row";
@@ -236,7 +236,7 @@ fn in_place(expr: &mut Expr) -> Result<()> {
                 other => Err(Error::invalid(format!("{other} is compared with a row of {} values", row.len()))
                     .with(Condition::TypeMismatch)),
             });
-            let any = any.collect::<Result<Vec<_>>>()?.into_iter().reduce(|a, b| joined(a, BinaryOperator::Or, b));
+            let any = balanced(any.collect::<Result<Vec<_>>>()?, |a, b| joined(a, BinaryOperator::Or, b));
             let any = nested(any.unwrap_or_else(|| Expr::value(Value::Boolean(false))));
             *expr = if negated { not(any) } else { any };
         }
@@ -289,7 +289,7 @@ fn ordered(left: Vec<Expr>, right: Vec<Expr>, by: BinaryOperator, last: BinaryOp
 }
 
 fn all(conditions: impl Iterator<Item = Expr>) -> Expr {
-    let all = conditions.reduce(|a, b| joined(a, BinaryOperator::And, b));
+    let all = balanced(conditions.collect(), |a, b| joined(a, BinaryOperator::And, b));
     all.unwrap_or_else(|| Expr::value(Value::Boolean(true)))
 }
 

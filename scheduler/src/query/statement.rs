@@ -1,7 +1,7 @@
 //! What a text asks for.
 use ancho_common::{
     error::{Error, Result},
-    exact::literals::mark_doubles,
+    exact::literals::{mark_double_columns, mark_doubles},
 };
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
@@ -14,7 +14,7 @@ use super::{
     as_of, calls, casts,
     change::{Change, check_clauses},
     copy::{self, Copy},
-    forms,
+    forms, limits,
     names::mark_duplicates,
     positions, precedence, rows,
     snapshot_sql::SnapshotStatement,
@@ -80,7 +80,7 @@ impl Statement {
             // `TABLE t` stands for this, but the parser does not know it.
             return Self::parse(&format!("SELECT * FROM {rest}"));
         }
-        let mut parsed = parser(&sql)?.parse_statements()?;
+        let mut parsed = parse_with(&sql, |parser| Ok(parser.parse_statements()?))?;
         let first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
         if !parsed.is_empty() {
             return Err(Error::invalid(format!(
@@ -104,8 +104,10 @@ impl Statement {
             }
             DfStatement::Reset(_) => Err(not_offered("RESET", SETTINGS)),
             DfStatement::Statement(mut sql) => {
+                limits::admit(sql.as_mut())?;
                 precedence::restore(sql.as_mut());
                 positions::resolve(sql.as_mut())?;
+                super::clauses::resolve(sql.as_mut())?;
                 Self::classify_sql(*sql, None)
             }
         }
@@ -119,6 +121,9 @@ impl Statement {
         match sql {
             Sql::CreateTable(mut create) => {
                 if let Some(query) = &mut create.query {
+                    if create.columns.is_empty() {
+                        mark_double_columns(query);
+                    }
                     simplify(query)?;
                     name(query);
                 }
@@ -186,6 +191,7 @@ impl Statement {
             query.body.as_ref(),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
         ) {
+            mark_double_columns(&mut query);
             return Ok(Self::Query(of_query(query)?));
         }
         let with = query.with.take();
@@ -253,13 +259,16 @@ pub fn of_query(mut query: Box<ast::Query>) -> Result<DfStatement> {
 
 /// Without the forms that the planner does not take.
 fn simplify(query: &mut Box<ast::Query>) -> Result<()> {
+    super::clauses::resolve(query)?;
     forms::simplify(query)?;
     calls::rewrite(query)?;
+    super::named_windows::resolve(query)?;
     rows::take_apart(query)
 }
 
 /// With what the planner cannot see by itself.
 fn name(query: &mut Box<ast::Query>) {
+    super::time_forms::rewrite(query);
     casts::name_casts(query);
     mark_doubles(query);
 }
@@ -333,9 +342,10 @@ fn instead_of(statement: &Sql) -> &'static str {
 pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
     let wrong =
         |why: String| Error::internal(format!("a statement was turned into a query that cannot be read: {why}"));
-    match parser(sql)?.parse_statement().map_err(|e| wrong(e.to_string()))? {
+    match parse_with(sql, |parser| parser.parse_statement().map_err(|e| wrong(e.to_string())))? {
         DfStatement::Statement(statement) => match *statement {
             Sql::Query(mut query) => {
+                limits::admit_query(&mut query)?;
                 precedence::restore(&mut query);
                 positions::resolve(&mut query)?;
                 Ok(query)
@@ -353,8 +363,10 @@ pub(super) fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
     (first.eq_ignore_ascii_case(word) && rest.starts_with(char::is_whitespace)).then_some(rest)
 }
 
-fn parser(sql: &str) -> Result<DFParser<'_>> {
-    Ok(DFParserBuilder::new(sql).with_recursion_limit(RECURSION_LIMIT).build()?)
+fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
+    limits::with_dialect(sql.len(), |dialect| {
+        parse(&mut DFParserBuilder::new(sql).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
+    })
 }
 
 /// Depth of nested expressions that the parser follows.

@@ -16,7 +16,6 @@ use ancho_common::{
 use arrow::record_batch::RecordBatch;
 use datafusion::logical_expr::sqlparser::{
     ast::{Ident, ObjectName, Query},
-    dialect::GenericDialect,
     keywords::Keyword,
     parser::{IsOptional, Parser, ParserError},
     tokenizer::Token,
@@ -77,8 +76,12 @@ impl Copy {
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
         let wrong = |e: ParserError| Error::invalid(format!("{e}"));
-        let mut parser = Parser::new(&GenericDialect {}).try_with_sql(sql).map_err(wrong)?;
-        let (what, from, location, options) = read(&mut parser).map_err(wrong)?;
+        let (mut what, from, location, options) = super::limits::with_dialect(sql.len(), |dialect| {
+            read(&mut Parser::new(dialect).try_with_sql(sql).map_err(wrong)?).map_err(wrong)
+        })?;
+        if let What::Query(query) = &mut what {
+            super::limits::admit_query(query)?;
+        }
         if from && matches!(what, What::Query(_)) {
             return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));
         }

@@ -1,0 +1,117 @@
+//! What is beyond a limit is refused with the limit's name, and the cluster goes on.
+use std::{fs, time::Duration};
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{run, turns, wait_until};
+use anyhow::{Context, ensure};
+use tokio::time::sleep;
+
+use super::{Capped, chained, joined, nested};
+
+#[test]
+fn oversized_statements_are_refused() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let t = Capped::start("170s").await?;
+        for (sql, limit) in [
+            (format!("SELECT {}1{}", "(".repeat(50_000), ")".repeat(50_000)), "500 levels"),
+            (format!("SELECT {}", nested(250, "1", "CAST(@ AS INT)")), "nested too deep"),
+            (format!("SELECT k{} FROM t", "::INT".repeat(50_000)), "500 levels in an expression"),
+            (format!("SELECT {}", joined(600_000, "1", "+")), "1000000 tokens"),
+            (joined(20_000, "SELECT 1", " UNION ALL "), "10000 set operations"),
+            (format!("{}SELECT 1", "EXPLAIN ".repeat(50_000)), "500 levels"),
+            (chained(30, "SELECT * FROM @ UNION ALL SELECT * FROM @", "SELECT * FROM @"), "10000 SELECTs and tables"),
+            (format!("SELECT {}", nested(30, "1", "(SELECT @)")), "nested subqueries"),
+            (chained(1000, "SELECT * FROM @", "SELECT * FROM @"), "500 levels of queries"),
+            (format!("SELECT 1 FROM t GROUP BY CUBE ({})", joined(30, "k + #", ", ")), "16 items in a CUBE"),
+        ] {
+            t.refuses(&sql, "54001", limit).await?;
+        }
+        // The chain is dropped when the parser fails behind it.
+        t.refuses(&format!("SELECT {} +", joined(100_000, "1", "+")), "42601", "syntax error").await?;
+        let reply = t.post(&format!("SELECT {}", "1,".repeat(1_100_000))).await?;
+        ensure!(reply.starts_with("HTTP/1.1 400") && reply.contains("54000") && reply.contains("--memory"), "{reply}");
+        t.finish().await
+    });
+}
+
+#[test]
+fn oversized_values_are_refused() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let t = Capped::start("170s").await?;
+        let doubled = chained(40, "SELECT k || CAST(k AS VARCHAR) AS k FROM @", "SELECT max(length(k)) FROM @");
+        for sql in [
+            "SELECT length(repeat('x', 2000000000))",
+            "SELECT length(repeat('x', 2000000000 + k)) FROM t",
+            "SELECT k FROM t WHERE length(rpad(s, 2000000000)) > k",
+            "SELECT length(replace(repeat(s, 100000), 'x', repeat(s, 100000))) FROM t",
+            "SELECT cardinality(array_repeat(k, 2000000000)) FROM t",
+            "SELECT cardinality(generate_series(1, 2000000000))",
+            "SELECT repeat('x', 20000000 + value) FROM range(8192) ORDER BY value DESC",
+            "SELECT max(length(a)) FROM \
+             (SELECT string_agg(repeat('x', 4000 + value % 2), '') AS a FROM range(10000000) GROUP BY value % 2)",
+            "SELECT length(string_agg(s, repeat('x', 3000000))) FROM t",
+            "SELECT length(string_agg(repeat('x', 4000 + value % 2), '')) FROM range(10000000)",
+            "SELECT max(cardinality(a)) FROM (SELECT array_agg(value) OVER () AS a FROM range(100000))",
+            "WITH RECURSIVE r AS (SELECT 'x' AS s UNION ALL SELECT s || s FROM r) SELECT max(length(s)) FROM r",
+            &doubled,
+        ] {
+            t.refuses(sql, "54000", "--memory").await?;
+        }
+        // Each of them is within the limit.
+        let wide = format!("SELECT {} FROM t WHERE k = 1", joined(100, "repeat(s, 20000000 + #) AS c#", ", "));
+        let error = t.error(&wide).await?;
+        ensure!(error.kind == ErrorKind::Exhausted && error.message.contains("--memory"), "{error}");
+        t.answers("SELECT length(repeat('x', 20000000))", 20_000_000).await?;
+        // As one batch these would exceed the limit; they are computed a few rows at a time.
+        let constant = "CASE WHEN value > 0 THEN repeat('x', 1000000) END";
+        t.answers(&format!("SELECT count(*) FROM (SELECT DISTINCT {constant} FROM range(100))"), 2).await?;
+        t.answers("SELECT min(length(repeat('x', 2000000 + value))) FROM range(100)", 2_000_000).await?;
+        t.finish().await
+    });
+}
+
+/// Within all limits of size, and many minutes of planning in any build.
+fn slow_to_plan() -> String {
+    let branch = format!("SELECT 1 AS x FROM {}", joined(400, "t AS t#", ", "));
+    [branch.as_str(); 20].join(" UNION ALL ")
+}
+
+#[test]
+fn planning_ends_at_its_time_limit() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let t = Capped::start("3s").await?;
+        t.refuses(&slow_to_plan(), "54001", "--planning-timeout").await?;
+        t.finish().await
+    });
+}
+
+/// The clock ticks of processor time that a process takes in one second.
+async fn ticks_per_second(pid: u32) -> anyhow::Result<u64> {
+    let ticks = || -> anyhow::Result<u64> {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+        let fields = stat.rsplit_once(')').context("no name")?.1.split_whitespace();
+        fields.skip(11).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()
+    };
+    let before = ticks()?;
+    sleep(Duration::from_secs(1)).await;
+    Ok(ticks()? - before)
+}
+
+#[test]
+fn planning_ends_when_the_client_has_left() {
+    run(async {
+        let _turn = turns::alone().await?;
+        let t = Capped::start("1h").await?;
+        let scheduler = t.cluster.pids()[0];
+        let connection = t.send(&slow_to_plan()).await?;
+        let busy = || async { Ok((ticks_per_second(scheduler).await? > 20).then_some(())) };
+        wait_until("the scheduler plans", Duration::from_secs(60), busy).await?;
+        drop(connection);
+        let idle = || async { Ok((ticks_per_second(scheduler).await? < 8).then_some(())) };
+        wait_until("the scheduler is idle", Duration::from_secs(60), idle).await?;
+        t.finish().await
+    });
+}
