@@ -95,3 +95,28 @@ impl Dialect for Bounded {
         supports_with_fill supports_xml_expressions
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::sql::parser::DFParserBuilder;
+
+    use super::*;
+
+    #[test]
+    fn a_mistake_deep_inside_is_refused_at_once() {
+        let nested = |innermost: &str| format!("SELECT {}{innermost}{}", "CAST(".repeat(40), " AS INT)".repeat(40));
+        let parse = |sql: String| {
+            with_dialect(sql.len(), |dialect| {
+                Ok(DFParserBuilder::new(sql.as_str()).with_dialect(dialect).build()?.parse_statement().map(drop)?)
+            })
+        };
+        assert_eq!(parse(nested("1 +")).unwrap_err().sqlstate(), "54001");
+        parse(nested("1")).unwrap();
+    }
+
+    #[test]
+    fn the_parser_is_the_release_whose_methods_are_listed() {
+        let locked = "name = \"sqlparser\"\nversion = \"0.62.";
+        assert!(include_str!("../../Cargo.lock").contains(locked), "compare the list with GenericDialect");
+    }
+}

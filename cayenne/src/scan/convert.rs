@@ -11,7 +11,10 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::datatypes::{
+    DataType, Decimal32Type, Decimal64Type, Decimal128Type, Decimal256Type, DecimalType, FieldRef, Schema,
+};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result as DFResult;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
@@ -28,7 +31,7 @@ use vortex::session::VortexSession;
 use vortex_datafusion::convert::{DefaultExpressionConverter, ExpressionConverter, ProcessedProjection};
 
 use crate::row_id::ROW_COLUMN;
-use crate::scan::row_ids;
+use crate::scan::{row_ids, timestamps};
 
 /// A list in a dynamic filter longer than this is left to the join it comes from.
 const MAX_DYNAMIC_LIST: usize = 1024;
@@ -44,7 +47,7 @@ impl ExactConverter {
     }
 
     fn convert_hint(&self, hint: &Arc<dyn PhysicalExpr>, schema: &Schema) -> DFResult<Expression> {
-        let now = snapshot_physical_expr(Arc::clone(hint))?;
+        let now = timestamps::for_file(&snapshot_physical_expr(Arc::clone(hint))?, schema)?;
         let mut parts = Vec::new();
         for part in split_conjunction(&now) {
             let too_long = part.downcast_ref::<InListExpr>().is_some_and(|list| list.list().len() > MAX_DYNAMIC_LIST);
@@ -63,10 +66,14 @@ impl ExpressionConverter for ExactConverter {
         if expr.downcast_ref::<DynamicFilterPhysicalExpr>().is_some() {
             return self.convert_hint(expr, schema).map(Some);
         }
-        if !is_exact(expr, schema) || DynamicFilterTracking::classify(expr).contains_dynamic_filter() {
+        if DynamicFilterTracking::classify(expr).contains_dynamic_filter() {
             return Ok(None);
         }
-        self.inner.try_convert(expr, schema)
+        let expr = timestamps::for_file(expr, schema)?;
+        if !is_exact(&expr, schema) {
+            return Ok(None);
+        }
+        self.inner.try_convert(&expr, schema)
     }
 
     fn no_pushdown_projection(&self, projection: ProjectionExprs, schema: &Schema) -> DFResult<ProcessedProjection> {
@@ -108,7 +115,8 @@ fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     }
     if let Some(list) = expr.downcast_ref::<InListExpr>() {
         return is_value(list.expr(), schema)
-            && list.list().iter().all(|item| item.downcast_ref::<Literal>().is_some());
+            && list.list().iter().all(|item| item.downcast_ref::<Literal>().is_some())
+            && !list.list().iter().any(timestamps::is_out_of_range);
     }
     if let Some(like) = expr.downcast_ref::<LikeExpr>() {
         return !like.case_insensitive() && is_value(like.expr(), schema) && is_text_literal(like.pattern());
@@ -131,7 +139,8 @@ fn is_text_literal(expr: &Arc<dyn PhysicalExpr>) -> bool {
 /// A column, a literal that is not NULL, or a cast of a column, of a type that both sides compare alike.
 fn is_value(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     let known = match expr.downcast_ref::<Literal>() {
-        Some(literal) => !literal.value().is_null(),
+        Some(_) if timestamps::is_out_of_range(expr) => false,
+        Some(literal) => !literal.value().is_null() && fits_its_type(literal.value()),
         None => match expr.downcast_ref::<CastExpr>() {
             Some(cast) => is_column(cast.expr()) && is_value(cast.expr(), schema) && casts_alike(cast, schema),
             None => is_column(expr),
@@ -140,10 +149,28 @@ fn is_value(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     known && expr.data_type(schema).is_ok_and(|data_type| compares_alike(&data_type))
 }
 
-/// Other casts change digits or units, which is not for the file format to do.
+/// Other casts change digits or units, which is not for the file format to do. A narrowing cast can fail, so
+/// DataFusion applies it to the rows that the scan keeps.
 fn casts_alike(cast: &CastExpr, schema: &Schema) -> bool {
     let (Ok(from), to) = (cast.expr().data_type(schema), cast.cast_type()) else { return false };
-    from.is_integer() && to.is_integer() || from.is_string() && to.is_string() || from.is_binary() && to.is_binary()
+    widens(&from, to) || from.is_string() && to.is_string() || from.is_binary() && to.is_binary()
+}
+
+/// Whether both types are integers and the second holds every value of the first.
+fn widens(from: &DataType, to: &DataType) -> bool {
+    let keeps_sign = from.is_unsigned_integer() || to.is_signed_integer();
+    from.is_integer() && to.is_integer() && (from == to || keeps_sign && from.primitive_width() < to.primitive_width())
+}
+
+/// Rewrites such as that of `floor(d) = 99` make decimals with more digits than their type has; Vortex panics on them.
+fn fits_its_type(value: &ScalarValue) -> bool {
+    match *value {
+        ScalarValue::Decimal32(Some(value), digits, _) => Decimal32Type::is_valid_decimal_precision(value, digits),
+        ScalarValue::Decimal64(Some(value), digits, _) => Decimal64Type::is_valid_decimal_precision(value, digits),
+        ScalarValue::Decimal128(Some(value), digits, _) => Decimal128Type::is_valid_decimal_precision(value, digits),
+        ScalarValue::Decimal256(Some(value), digits, _) => Decimal256Type::is_valid_decimal_precision(value, digits),
+        _ => true,
+    }
 }
 
 fn compares_alike(data_type: &DataType) -> bool {

@@ -101,10 +101,7 @@ fn of_names(error: &SchemaError, resolved: bool) -> Error {
             if resolved
                 && valid_fields.iter().chain([&**field]).any(|name| name.flat_name().contains(DECORRELATED)) =>
         {
-            Error::unsupported(
-                "a subquery in this place or form is not offered: what ties it to the outer query has to be a comparison by `=`; \
-                 write it as a join",
-            )
+            Error::unsupported("a correlated subquery of this form is not supported; write it as a join")
         }
         SchemaError::FieldNotFound { field, valid_fields } => {
             let name = field.quoted_flat_name();
@@ -220,7 +217,7 @@ mod tests {
                 "42P01",
                 "table t does not exist",
             ),
-            (DataFusionError::NotImplemented("Odd things".into()), "0A000", "not offered: odd things"),
+            (DataFusionError::NotImplemented("Odd things".into()), "0A000", "not supported: odd things"),
             (DataFusionError::Internal("index out of bounds".into()), "XX000", "index out of bounds"),
         ] {
             let told = Error::from(error);

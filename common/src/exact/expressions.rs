@@ -25,10 +25,26 @@ pub(crate) fn changed(
     node: LogicalPlan,
     mut change: impl FnMut(Expr) -> Transformed<Expr>,
 ) -> Result<Transformed<LogicalPlan>> {
+    try_changed(node, |part| Ok(change(part)))
+}
+
+/// Like [`changed`], for a change that can fail.
+///
+/// # Errors
+/// Those of `change`.
+pub(crate) fn try_changed(
+    node: LogicalPlan,
+    mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&node);
-    node.map_expressions(|expr| {
+    let mut named = |expr: Expr| {
         let name = names.save(&expr);
-        let changed = expr.transform_up(|part| Ok(change(part)))?;
+        let changed = expr.transform_up(&mut change)?;
         Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
+    };
+    // A grouping set cannot have an alias; its members can.
+    node.map_expressions(|expr| match expr {
+        Expr::GroupingSet(_) => expr.map_children(&mut named),
+        other => named(other),
     })
 }

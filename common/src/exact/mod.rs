@@ -79,7 +79,12 @@ pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     let mut rules: Vec<Arc<dyn AnalyzerRule + Send + Sync>> =
         vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail), Arc::new(narrow_decimals::WidenDecimals)];
     rules.extend(workarounds::before_coercion());
-    rules.extend(Analyzer::new().rules);
+    for rule in Analyzer::new().rules {
+        if rule.name() == "type_coercion" {
+            rules.push(Arc::new(workarounds::group_by::NameSetMembers));
+        }
+        rules.push(rule);
+    }
     rules.extend(workarounds::after_coercion());
     rules.push(Arc::new(year_bounds::YearsWithinBounds));
     rules.push(Arc::new(rule::ExactArithmetic));

@@ -11,8 +11,9 @@ use std::ops::ControlFlow;
 use datafusion::{
     common::{
         ScalarValue,
-        tree_node::{Transformed, TransformedResult},
+        tree_node::{Transformed, TransformedResult, TreeNode},
     },
+    config::ConfigOptions,
     error::Result,
     logical_expr::{
         Expr, GroupingSet, LogicalPlan,
@@ -22,6 +23,7 @@ use datafusion::{
             parser::Parser,
         },
     },
+    optimizer::AnalyzerRule,
 };
 
 const MARKER: &str = "__ancho_end_of_keys";
@@ -105,6 +107,29 @@ fn cut_at_marker(keys: &mut Vec<Expr>) {
     keys.truncate(keys.iter().rposition(is_marker).unwrap_or(keys.len()));
 }
 
+/// Gives the computed members of grouping sets their names as aliases. It must run just before type coercion, which
+/// would alias the whole set where a member's name changes.
+#[derive(Debug)]
+pub struct NameSetMembers;
+
+impl AnalyzerRule for NameSetMembers {
+    fn name(&self) -> &'static str {
+        "ancho_name_set_members"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let named = |member: Expr| match member {
+            Expr::Column(_) | Expr::Alias(_) => Ok(Transformed::no(member)),
+            member => Ok(Transformed::yes(member.clone().alias(member.schema_name().to_string()))),
+        };
+        let in_sets = |expr: Expr| match expr {
+            Expr::GroupingSet(_) => expr.map_children(named),
+            expr => Ok(Transformed::no(expr)),
+        };
+        plan.transform_up_with_subqueries(|node| node.map_expressions(in_sets)).data()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::workarounds::canary::still_wrong_on_tables;
@@ -113,6 +138,12 @@ mod tests {
     async fn canary_dependent_column_is_grouped_by() {
         let query = "SELECT k, b FROM (SELECT k, count(x) b FROM t WHERE k = 2 GROUP BY k) a GROUP BY k, ROLLUP(b)";
         still_wrong_on_tables(query, &["2|1", "2|NULL"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_coercion_aliases_a_whole_set() {
+        let query = "SELECT DATE '2024-01-02' - k FROM t WHERE k = 1 GROUP BY ROLLUP (DATE '2024-01-02' - k)";
+        still_wrong_on_tables(query, &["2024-01-01", "NULL"]).await;
     }
 
     #[tokio::test]

@@ -22,8 +22,9 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::time::{expressions::rewrite, instants::on_arrays};
+use super::time::instants::on_arrays;
 use crate::error::{Condition, Error};
+use crate::exact::expressions::try_changed;
 
 const NAME: &str = "ancho_similar_to_regex";
 
@@ -37,7 +38,7 @@ impl AnalyzerRule for StandardSimilarTo {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_up_with_subqueries(|node| rewrite(node, |expr| Ok(as_regex_match(expr)))).data()
+        plan.transform_up_with_subqueries(|node| try_changed(node, |expr| Ok(as_regex_match(expr)))).data()
     }
 }
 

@@ -56,7 +56,7 @@ const QUERIES: &[(&str, &str, &str)] = &[
     ("SELECT name FROM m WHERE name ~ '('", "2201B", "("),
     ("SELECT (SELECT id FROM m)", "21000", "at most one"),
     ("SELECT id, (SELECT k.k FROM k WHERE k.k <> m.id) FROM m", "21000", "at most one"),
-    ("SELECT id, (SELECT max(k) FROM k WHERE k <> m.id AND v IN (SELECT v FROM k)) FROM m", "0A000", "subquery"),
+    ("SELECT id, (SELECT max(k) FROM k WHERE k <> r) FROM (SELECT id, random() r FROM m) q", "0A000", "subquery"),
     ("SELECT id FROM m ORDER BY 7", "42P10", "7"),
     ("SELECT count(*) FROM m GROUP BY 9", "42P10", "9"),
     ("SELECT id FROM m LIMIT -1", "2201W", "LIMIT"),

@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 use ancho_common::error::{Error, Result};
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
-/// Rules without which a plan cannot run, or is wrong.
-const REQUIRED: [&str; 16] = [
+/// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
+const REQUIRED: [&str; 20] = [
     "rewrite_set_comparison",
     "simplify_expressions",
     "replace_distinct_aggregate",
+    "ancho_compute_sort_keys",
     "decorrelate_predicate_subquery",
     "scalar_subquery_to_join",
     "decorrelate_lateral_join",
     "extract_equijoin_predicate",
+    "group_conjuncts",
+    "check_size",
+    "check_constants",
     "ancho_insert_barriers",
     "OutputRequirements",
     "join_selection",
@@ -75,12 +79,17 @@ impl DisabledRules {
 
 #[cfg(test)]
 mod tests {
+    use ancho_common::workarounds::logical;
+
     use super::*;
-    use crate::planner::rules::rules;
+    use crate::{planner::rules::rules, query::limits::guarded};
 
     fn rules_under(sql: &str) -> Result<BTreeSet<String>> {
-        let session = SessionStateBuilder::new().with_physical_optimizer_rules(rules(true)).build();
-        let session = DisabledRules::of(sql)?.apply(session)?;
+        let session = SessionStateBuilder::new()
+            .with_optimizer_rules(logical::rules())
+            .with_physical_optimizer_rules(rules(true))
+            .build();
+        let session = DisabledRules::of(sql)?.apply(guarded(session)?)?;
         let logical = session.optimizers().iter().map(|rule| rule.name());
         Ok(logical.chain(session.physical_optimizers().iter().map(|rule| rule.name())).map(str::to_owned).collect())
     }

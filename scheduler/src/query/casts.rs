@@ -28,7 +28,10 @@ impl VisitorMut for NameCasts {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        let SetExpr::Select(select) = query.body.as_mut() else { return ControlFlow::Continue(()) };
+        let SetExpr::Select(select) = query.body.as_mut() else {
+            name_in_branches(&mut query.body);
+            return ControlFlow::Continue(());
+        };
         let mut ambiguous = ambiguous_casts(select);
         if let Some(OrderByKind::Expressions(by)) = query.order_by.as_ref().map(|order| &order.kind) {
             ambiguous.extend(casts_of_sort_keys(select, by));
@@ -42,6 +45,23 @@ impl VisitorMut for NameCasts {
             }
         }
         ControlFlow::Continue(())
+    }
+}
+
+/// The branches of a set operation are no queries of their own, unless they stand in parentheses.
+fn name_in_branches(body: &mut SetExpr) {
+    let mut open = vec![body];
+    while let Some(branch) = open.pop() {
+        match branch {
+            SetExpr::SetOperation { left, right, .. } => open.extend([left.as_mut(), right.as_mut()]),
+            SetExpr::Select(select) => {
+                let ambiguous = ambiguous_casts(select);
+                if !ambiguous.is_empty() {
+                    let _: ControlFlow<()> = select.visit(&mut Rename(&ambiguous));
+                }
+            }
+            _ => {}
+        }
     }
 }
 

@@ -158,10 +158,7 @@ pub(super) fn substring_without_position(_: &str) -> Error {
 }
 
 pub(super) fn subquery(_: &str) -> Error {
-    Error::unsupported(
-        "a subquery in this place or form is not offered: one that refers to the outer query and stands for a value is tied \
-         to it by `=`; write it as a join",
-    )
+    Error::unsupported("a subquery in this place is not supported; write it as a join")
 }
 
 pub(super) fn frame_interval(_: &str) -> Error {
@@ -180,7 +177,7 @@ pub(in crate::error) fn not_implemented(message: &str) -> String {
         None if message.ends_with("not currently supported") || message.ends_with("not supported") => {
             return lower_case(&message);
         }
-        None => return format!("not offered: {}", lower_case(&message)),
+        None => return format!("not supported: {}", lower_case(&message)),
     };
     let word = tree.split(['{', '(']).next().unwrap_or_default().trim();
     let word = word.rsplit([' ', ':']).next().unwrap_or_default();

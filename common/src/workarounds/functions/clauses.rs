@@ -5,7 +5,8 @@ use datafusion::{
         tree_node::{Transformed, TreeNode},
     },
     error::Result,
-    logical_expr::{Case, Expr},
+    functions_aggregate::first_last::first_value_udaf,
+    logical_expr::{Case, Expr, expr::NullTreatment},
 };
 
 use crate::exact::case::may_fail;
@@ -33,6 +34,17 @@ const UNORDERED: &[&str] = &[
     "var",
     "var_pop",
 ];
+
+/// `any_value` ignores its `ORDER BY`; with one it is the first value that is not NULL. No report is known.
+pub(super) fn order_any_value(mut expr: Expr) -> Transformed<Expr> {
+    let Expr::AggregateFunction(call) = &mut expr else { return Transformed::no(expr) };
+    let ordered = call.func.name() == "any_value" && !call.params.order_by.is_empty();
+    if ordered {
+        call.func = first_value_udaf();
+        call.params.null_treatment = Some(NullTreatment::IgnoreNulls);
+    }
+    Transformed::new_transformed(expr, ordered)
+}
 
 /// Removes sort keys that have no effect.
 ///
@@ -104,6 +116,11 @@ fn can_repeat(filter: &Expr) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::workarounds::canary::{context, rows, still_wrong_on_tables};
+
+    #[tokio::test]
+    async fn canary_any_value_ignores_its_order() {
+        still_wrong_on_tables("SELECT any_value(x ORDER BY id DESC) FROM t", &["1"]).await;
+    }
 
     #[tokio::test]
     async fn canary_count_takes_its_sort_key_for_an_argument() {

@@ -70,9 +70,10 @@ impl AnalyzerRule for FenceCalls {
             let schema = columns_of(&node)?;
             changed(node, |expr| match expr {
                 Expr::ScalarFunction(_) => lists::patch_operator(expr),
-                Expr::AggregateFunction(_) => clauses::drop_needless_order(expr),
+                Expr::AggregateFunction(_) => then(clauses::order_any_value(expr), clauses::drop_needless_order),
                 Expr::WindowFunction(_) => {
-                    then(windows::fence_direction(expr), |expr| windows::frame_by_peers(expr, &schema))
+                    let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
+                    then(fenced, |expr| windows::frame_by_peers(expr, &schema))
                 }
                 _ => Transformed::no(expr),
             })

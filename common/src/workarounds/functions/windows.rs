@@ -11,10 +11,11 @@ use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::Transformed},
     error::Result,
     logical_expr::{
-        Expr, ExprSchemable, LimitEffect, PartitionEvaluator, Signature, WindowFrame, WindowFrameBound,
+        Case, Expr, ExprSchemable, LimitEffect, PartitionEvaluator, Signature, WindowFrame, WindowFrameBound,
         WindowFrameUnits, WindowFunctionDefinition, WindowUDF, WindowUDFImpl,
         expr::{NullTreatment, WindowFunctionParams},
         function::{ExpressionArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs},
+        lit,
     },
     physical_expr::PhysicalExpr,
 };
@@ -42,6 +43,18 @@ pub(super) fn fence_direction(expr: Expr) -> Transformed<Expr> {
         _ => return Transformed::no(Expr::WindowFunction(call)),
     };
     Transformed::yes(Expr::WindowFunction(call))
+}
+
+/// `lag` and `lead` take a NULL offset for 1, where the result is NULL. No report is known.
+pub(super) fn shift_by_null(mut expr: Expr) -> Transformed<Expr> {
+    let Expr::WindowFunction(call) = &mut expr else { return Transformed::no(expr) };
+    let is_null = |offset: &Expr| offset.as_literal().is_some_and(ScalarValue::is_null);
+    let by_null = matches!(call.fun.name(), "lag" | "lead") && call.params.args.get(1).is_some_and(is_null);
+    if by_null {
+        let never = (Box::new(lit(false)), Box::new(call.params.args.swap_remove(0)));
+        call.params.args = vec![Expr::Case(Case::new(None, vec![never], None))];
+    }
+    Transformed::new_transformed(expr, by_null)
 }
 
 fn is_plain_shift(params: &WindowFunctionParams) -> bool {
@@ -125,6 +138,11 @@ mod tests {
     use datafusion_proto::bytes::{physical_plan_from_bytes, physical_plan_to_bytes};
 
     use crate::workarounds::canary::{TABLES, context, rows, still_wrong, still_wrong_on_tables};
+
+    #[tokio::test]
+    async fn canary_a_null_offset_is_one() {
+        still_wrong_on_tables("SELECT count(l) FROM (SELECT lag(id, NULL) OVER (ORDER BY id) l FROM t)", &["0"]).await;
+    }
 
     #[tokio::test]
     async fn canary_serialization_loses_the_reversal() {

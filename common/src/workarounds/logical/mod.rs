@@ -1,6 +1,7 @@
 //! DataFusion's logical optimizer rules, the faulty ones behind fences.
 //!
 //! A fence runs in place of its rule, under the same name, and decides what the rule gets to see.
+mod computed_keys;
 mod dependencies;
 mod filters;
 mod join_nulls;
@@ -47,14 +48,16 @@ const FENCES: [(&str, Fence); 11] = [
 pub fn rules() -> Vec<Rule> {
     let mut rules: Vec<Rule> = Vec::new();
     for rule in Optimizer::new().rules {
-        let pushes_filters = rule.name() == "push_down_filter";
+        let follower: Option<Rule> = match rule.name() {
+            "replace_distinct_aggregate" => Some(Arc::new(computed_keys::ComputeSortKeys)),
+            "push_down_filter" => Some(Arc::new(join_nulls::RestoreJoinKeys)),
+            _ => None,
+        };
         rules.push(match FENCES.iter().find(|(name, _)| *name == rule.name()) {
             Some((_, fence)) => Arc::new(Fenced { rule, fence: *fence }),
             None => rule,
         });
-        if pushes_filters {
-            rules.push(Arc::new(join_nulls::RestoreJoinKeys));
-        }
+        rules.extend(follower);
     }
     rules
 }

@@ -21,10 +21,10 @@ use datafusion::{
 
 use super::{
     bound::{self, EXACT, Rounding, bound},
-    expressions::{branches, branches_mut, mentions_distant, rewrite},
+    expressions::{branches, branches_mut, mentions_distant},
     instants::{is_utc, resolution, tick},
 };
-use crate::exact::expressions::columns_of;
+use crate::exact::expressions::{columns_of, try_changed};
 
 /// The rule. It runs after type coercion, when the types of all operands are final.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl AnalyzerRule for ExactComparisons {
                 other => Transformed::no(other),
             };
             node.transform_data(|node| {
-                rewrite(node, |expr| Ok(compared(&expr, &schema)?.map_or(Transformed::no(expr), Transformed::yes)))
+                try_changed(node, |expr| Ok(compared(&expr, &schema)?.map_or(Transformed::no(expr), Transformed::yes)))
             })
         })
         .data()

@@ -1,34 +1,13 @@
-//! What the rules of this module share: a walk that keeps names, and the expressions that return one of their operands.
+//! What the rules of this module share: the expressions that return one of their operands.
 use datafusion::{
-    common::{
-        Result,
-        tree_node::{Transformed, TreeNode},
-    },
-    logical_expr::{Expr, LogicalPlan, WindowFunctionDefinition, expr_rewriter::NamePreserver},
+    common::tree_node::TreeNode,
+    logical_expr::{Expr, WindowFunctionDefinition},
 };
 
 use super::instants::is_distant;
 
 /// Functions that return one of their arguments.
 const CHOICES: [&str; 5] = ["coalesce", "greatest", "least", "nullif", "nvl"];
-
-/// The node with `change` applied to every part of its expressions, innermost first. Output names stay.
-pub(in crate::workarounds) fn rewrite(
-    node: LogicalPlan,
-    mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
-) -> Result<Transformed<LogicalPlan>> {
-    let names = NamePreserver::new(&node);
-    let mut named = |expr: Expr| {
-        let name = names.save(&expr);
-        let changed = expr.transform_up(&mut change)?;
-        Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
-    };
-    // A grouping set cannot have an alias; its members can.
-    node.map_expressions(|expr| match expr {
-        Expr::GroupingSet(_) => expr.map_children(&mut named),
-        other => named(other),
-    })
-}
 
 /// The operands of which a `CASE`, `coalesce` or similar expression returns one. None for other expressions.
 pub(super) fn branches(expr: &Expr) -> Vec<&Expr> {

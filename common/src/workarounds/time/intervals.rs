@@ -32,10 +32,11 @@ use datafusion::{
 };
 
 use super::{
-    expressions::{branches, rewrite},
+    expressions::branches,
     instants::{DAY, SECOND, on_arrays, tick},
 };
 use crate::error::Error;
+use crate::exact::expressions::try_changed;
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const STRICT: CastOptions<'static> =
@@ -116,7 +117,7 @@ impl AnalyzerRule for CastsOfDifferences {
         plan.transform_up_with_subqueries(|node| {
             let schema = merge_schema(&node.inputs());
             let is_difference = |expr: &Expr| matches!(expr.get_type(&schema), Ok(DataType::Duration(_)));
-            rewrite(node, |expr| match expr {
+            try_changed(node, |expr| match expr {
                 Expr::Cast(cast) if *cast.field.data_type() == INTERVAL && is_difference(&cast.expr) => {
                     Ok(Transformed::yes(function(Operation::Convert).call(vec![*cast.expr])))
                 }

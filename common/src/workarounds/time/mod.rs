@@ -7,7 +7,7 @@
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
 mod bound;
 mod comparisons;
-pub(super) mod expressions;
+mod expressions;
 pub mod extract;
 pub mod instants;
 pub mod intervals;

@@ -23,10 +23,11 @@ use datafusion::{
 
 use super::{
     bound::{self, Rounding, bound},
-    expressions::{branches, branches_mut, rewrite},
+    expressions::{branches, branches_mut},
     instants::{is_distant, resolution, zone_of},
     untyped, zones,
 };
+use crate::exact::expressions::try_changed;
 
 /// Functions whose result is near the date or timestamp that they are given.
 const NEARBY: [&str; 8] =
@@ -56,7 +57,8 @@ pub fn widen(plan: LogicalPlan) -> Result<LogicalPlan> {
             None => Transformed::no(expr),
         })
     };
-    plan.transform_up_with_subqueries(|node| rewrite(node, refreshed)?.map_data(LogicalPlan::recompute_schema)).data()
+    plan.transform_up_with_subqueries(|node| try_changed(node, refreshed)?.map_data(LogicalPlan::recompute_schema))
+        .data()
 }
 
 /// Whether the plan has a distant value or an untyped literal at all.
@@ -162,7 +164,7 @@ impl Pass {
     fn node(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         let before = Arc::clone(node.schema());
         let schema = merge_schema(&node.inputs());
-        let node = rewrite(node, |expr| self.expression(expr, &schema))?;
+        let node = try_changed(node, |expr| self.expression(expr, &schema))?;
         self.changed |= node.transformed;
         let mut node = match node.data {
             LogicalPlan::Union(union) => self.union(union)?,

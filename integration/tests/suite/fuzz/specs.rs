@@ -56,7 +56,7 @@ fn deep_brackets_in_a_spec_are_refused_before_they_are_scanned() {
 
 #[test]
 fn a_long_chain_in_a_partition_expression_is_refused() {
-    let yaml = |terms| SPECS[0].replace("bucket(16, o_orderkey)", &format!("k{}", "+k".repeat(terms)));
+    let yaml = |terms| SPECS[0].replace("bucket(16, o_orderkey)", &format!("o_orderkey{}", "+1".repeat(terms)));
     assert!(problem(&yaml(200_000)).contains("the limit is 4096"));
     assert!(problem(&yaml(1000)).contains("nested too deep"));
     ClusterSpec::parse(&yaml(100)).unwrap();

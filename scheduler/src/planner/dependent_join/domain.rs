@@ -114,7 +114,7 @@ fn check_deterministic(outer: LogicalPlan) -> Result<LogicalPlan> {
     outer.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| match expr.is_volatile() {
             true => not_impl_err!(
-                "this correlated subquery is not supported over rows that a volatile function such as random() \
+                "this correlated subquery over rows that a volatile function such as random() \
                  computes; store the rows in a table first"
             ),
             false => Ok(TreeNodeRecursion::Continue),

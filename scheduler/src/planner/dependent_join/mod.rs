@@ -179,7 +179,7 @@ fn of_lateral(join: &Join, names: &mut Names) -> Result<Option<LogicalPlan>> {
             let rows = per_outer_row(&join.right, &domain, names)?;
             Arc::new(join_back(join.left.as_ref().clone(), &domain, rows, join.join_type, condition)?)
         }
-        other => return not_impl_err!("LATERAL in a {other} join is not supported; use an inner or a left join"),
+        other => return not_impl_err!("LATERAL in a {other} join; use an inner or a left join"),
     };
     select(plan, join.schema.columns()).map(Some)
 }

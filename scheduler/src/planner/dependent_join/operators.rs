@@ -141,11 +141,9 @@ pub(super) fn per_outer_row(node: &LogicalPlan, domain: &Domain, names: &mut Nam
             unite(node, branches, names)
         }
         LogicalPlan::RecursiveQuery(_) => {
-            not_impl_err!(
-                "a recursive CTE that refers to the outer query is not supported; compute it outside, and join"
-            )
+            not_impl_err!("a recursive CTE that refers to the outer query; compute it outside, and join")
         }
-        other => not_impl_err!("{} is not supported in a correlated subquery", other.display()),
+        other => not_impl_err!("{} in a correlated subquery", other.display()),
     }
 }
 
@@ -199,7 +197,7 @@ fn of_aggregate(node: &LogicalPlan, aggregate: &Aggregate, domain: &Domain, name
     let Some(Expr::GroupingSet(GroupingSet::GroupingSets(sets))) =
         enumerate_grouping_sets([aggregate.group_expr.clone(), vec![no_keys]].concat())?.pop()
     else {
-        return not_impl_err!("these grouping sets are not supported in a correlated subquery");
+        return not_impl_err!("these grouping sets in a correlated subquery");
     };
     let sets = sets.iter().map(|set| rows.bind_named(set, node, domain)).collect::<Result<Vec<_>>>()?;
     let of_sets = |sets| vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets))];
@@ -242,7 +240,7 @@ fn with_empty_groups(
 fn of_limit(node: &LogicalPlan, limit: &Limit, domain: &Domain, names: &mut Names) -> Result<PerOuterRow> {
     let (Ok(SkipType::Literal(skip)), Ok(FetchType::Literal(fetch))) = (limit.get_skip_type(), limit.get_fetch_type())
     else {
-        return not_impl_err!("LIMIT and OFFSET in a correlated subquery must be numbers");
+        return not_impl_err!("a LIMIT or OFFSET in a correlated subquery that is not a number");
     };
     let Ordered { rows: input, order, above } = ordered(&limit.input);
     let rows = per_outer_row(input, domain, names)?;

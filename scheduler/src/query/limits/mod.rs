@@ -3,7 +3,7 @@
 //! | stage | module | what |
 //! |---|---|---|
 //! | text | `text` | counts tokens and nesting before the parser runs |
-//! | | `dialect` | bounds the parser's backtracking |
+//! | | [`ancho_common::dialect`] | bounds the parser's backtracking |
 //! | syntax tree | `flatten` | balances long chains of AND, OR and UNION; makes one call of other chains |
 //! | | `aliases` | calls deeply nested functions by their own names |
 //! | | `measure` | refuses what is still too deep, or too large once common table expressions are expanded |
@@ -14,7 +14,6 @@
 //! Limits on values, and the functions that these rewrites use, are in [`ancho_common::limits`].
 mod aliases;
 mod conjuncts;
-mod dialect;
 mod fence;
 mod flatten;
 mod measure;
@@ -37,7 +36,9 @@ use datafusion::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::{dialect::with_dialect, flatten::balanced, passes::guarded};
+pub(crate) use ancho_common::dialect::with_dialect;
+
+pub(crate) use self::{flatten::balanced, passes::guarded};
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
 const BYTES_PER_TOKEN: u64 = 256;
