@@ -213,6 +213,7 @@ mod tests {
         (2, 17_333_503_445_540_219_426),
         (3, 8_202_810_894_827_206_440),
         (4, 6_657_374_136_704_965_249),
+        (5, 4_230_475_397_815_974_167),
     ];
 
     /// What is ours in a plan, as text.
@@ -231,12 +232,14 @@ mod tests {
         ];
         for aggregate in exact::aggregates() {
             lines.push(format!("{} {:?}", aggregate.name(), aggregate.signature()));
+            // It looks at the types of its weight and its percentile, too.
+            let arguments = if aggregate.name().ends_with("_with_weight") { 3 } else { 1 };
             for data_type in &types {
-                let Ok(returned) = aggregate.return_type(std::slice::from_ref(data_type)) else { continue };
+                let Ok(returned) = aggregate.return_type(&vec![data_type.clone(); arguments]) else { continue };
                 for is_distinct in [false, true] {
                     let state = aggregate.state_fields(StateFieldsArgs {
                         name: "x",
-                        input_fields: &[Arc::new(Field::new("v", data_type.clone(), true))],
+                        input_fields: &vec![Arc::new(Field::new("v", data_type.clone(), true)); arguments],
                         return_field: Arc::new(Field::new("x", returned.clone(), true)),
                         ordering_fields: &[],
                         is_distinct,

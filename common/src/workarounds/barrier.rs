@@ -217,7 +217,7 @@ mod tests {
 
     #[tokio::test]
     async fn canary_constant_survives_a_grouping_set() {
-        let query = "SELECT c FROM (SELECT count(*) c FROM t WHERE x > 1) a GROUP BY ROLLUP(c) ORDER BY c NULLS FIRST";
-        still_wrong_on_tables(query, &["NULL", "3"]).await;
+        let query = "SELECT c FROM (SELECT count(*) c FROM t WHERE x > 1) a GROUP BY ROLLUP(c) ORDER BY c NULLS LAST";
+        still_wrong_on_tables(query, &["3", "NULL"]).await;
     }
 }

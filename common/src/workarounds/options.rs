@@ -26,8 +26,11 @@ mod tests {
     async fn canary_dynamic_filter_ignores_other_aggregates() {
         let context = context();
         context.register_object_store(&"memory://".parse().unwrap(), Arc::new(InMemory::new()));
-        rows(&context, "COPY (SELECT 1 AS v) TO 'memory:///m.parquet'").await.unwrap();
-        rows(&context, "CREATE EXTERNAL TABLE m STORED AS PARQUET LOCATION 'memory:///m.parquet'").await.unwrap();
+        // Two files, since only a partial aggregate makes the filter.
+        for file in ["a", "b"] {
+            rows(&context, &format!("COPY (SELECT 1 AS v) TO 'memory:///m/{file}.parquet'")).await.unwrap();
+        }
+        rows(&context, "CREATE EXTERNAL TABLE m STORED AS PARQUET LOCATION 'memory:///m/'").await.unwrap();
         let plan = rows(&context, "EXPLAIN SELECT min(v + 1), max(v) FROM m").await.unwrap().concat();
         assert!(plan.contains("DynamicFilter"), "DataFusion no longer filters this scan by max(v) alone: {plan}");
     }

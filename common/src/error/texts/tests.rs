@@ -108,7 +108,7 @@ const STATEMENTS: &[(&str, &str, &str)] = &[
     ("SELECT * FROM t JOIN t u ON t.i", "42804", "join condition"),
     ("SELECT CAST(d AS BOOLEAN) FROM t", "42846", "unsupported CAST"),
     ("SELECT EXISTS (SELECT 1 FROM t) FROM t", "0A000", "a subquery in this place"),
-    ("SELECT (SELECT max(k.i) FROM t k WHERE k.i <> t.i AND k.s IN (SELECT s FROM t)) FROM t", "0A000", "a subquery"),
+    ("SELECT (SELECT max(k.i) FROM t k WHERE k.i <> t.i AND k.s IN (SELECT s FROM t)) FROM t", "0A000", "a correlated subquery"),
     ("SELECT __correlated_sq_1.i FROM t", "42703", "column __correlated_sq_1.i does not exist"),
     ("SELECT * FROM t PIVOT (sum(i) FOR s IN ('a'))", "0A000", "PIVOT is not offered; write an aggregate"),
     ("SELECT MATCH (s) AGAINST ('a') FROM t", "0A000", "MATCH AGAINST is not offered"),

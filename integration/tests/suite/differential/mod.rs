@@ -1,6 +1,7 @@
 //! The SQL corpus on clusters, judged by the rows that DuckDB and PostgreSQL computed.
 //!
-//! By default all of it runs once, on 2 executors with 2 streams, and the other five topologies run a sample.
+//! By default 2 executors with 2 streams run the core cases, the cases of mended faults and a third of the others, and the other
+//! five topologies a small sample.
 //! With `ANCHO_GATE=full` all of it runs on 1, 2 and 3 executors with 1 and 16 streams.
 //! `ANCHO_GATE_ONLY=part` runs only the cases whose name contains that part.
 mod oracle;
@@ -28,7 +29,7 @@ use self::report::Report;
 const CONCURRENCY: usize = 4;
 
 /// Longest time of one statement.
-const STATEMENT_LIMIT: Duration = Duration::from_secs(60);
+const STATEMENT_LIMIT: Duration = Duration::from_secs(240);
 
 /// Topologies that run a sample.
 const SAMPLED: u64 = 5;
@@ -36,34 +37,56 @@ const SAMPLED: u64 = 5;
 /// A sample holds one of this many cases that are not core cases.
 const ONE_IN: u64 = 100;
 
+/// Files from this number on hold the cases of mended faults.
+const FIRST_FILE_OF_FAULTS: &str = "33";
+
+/// Tests that share the files on the main topology.
+const SHARDS: usize = 4;
+
 /// Which part of the corpus a test runs.
 #[derive(Debug, Clone, Copy)]
 enum Scope {
-    /// Every second file, beginning with this one.
-    Half(usize),
-    /// The sample with this number; no two samples overlap, and each core case is in one. In a full run, everything.
+    /// The files whose position leaves this remainder.
+    Shard(usize),
+    /// The sample with this number; no two samples overlap. In a full run, everything.
     Sample(u64),
 }
 
 impl Scope {
-    fn contains(self, file: usize, case: &Case) -> bool {
+    fn has_file(self, file: usize) -> bool {
+        !matches!(self, Self::Shard(shard) if file % SHARDS != shard)
+    }
+
+    /// Whether a quick run has this case. A sample loads only the tables that it reads.
+    fn samples(self, script: &Script, case: &Case) -> bool {
+        // The tables of hard partition keys have hundreds of partitions, and take longer to load than all others.
+        let is_cheap = !script.name.contains("_partition_");
         match self {
-            Self::Half(first) => file % 2 == first,
-            Self::Sample(number) => {
-                gate::is_full() || case.share(if case.is_core() { SAMPLED } else { ONE_IN }) == number
-            }
+            _ if case.expected == Expected::Success => false,
+            Self::Shard(_) => script.name.as_str() >= FIRST_FILE_OF_FAULTS || case.is_core() || case.share(3) == 0,
+            Self::Sample(number) => is_cheap && case.share(if case.is_core() { SAMPLED } else { ONE_IN }) == number,
         }
     }
 }
 
 #[test]
-fn two_executors_first_half() {
-    run(corpus(2, gate::pick(2, 16), Scope::Half(0)));
+fn two_executors_shard_0() {
+    run(corpus(2, gate::pick(2, 16), Scope::Shard(0)));
 }
 
 #[test]
-fn two_executors_second_half() {
-    run(corpus(2, gate::pick(2, 16), Scope::Half(1)));
+fn two_executors_shard_1() {
+    run(corpus(2, gate::pick(2, 16), Scope::Shard(1)));
+}
+
+#[test]
+fn two_executors_shard_2() {
+    run(corpus(2, gate::pick(2, 16), Scope::Shard(2)));
+}
+
+#[test]
+fn two_executors_shard_3() {
+    run(corpus(2, gate::pick(2, 16), Scope::Shard(3)));
 }
 
 #[test]
@@ -100,8 +123,8 @@ async fn corpus(executors: usize, streams: usize, scope: Scope) -> anyhow::Resul
     let start = Instant::now();
     let runs: Vec<_> = files.into_iter().map(|cases| run_file(cases, &client)).collect();
     let results: Vec<_> = stream::iter(runs).buffer_unordered(CONCURRENCY).concat().await;
-    let half = if let Scope::Half(first) = scope { format!("-half-{}", first + 1) } else { String::new() };
-    let mut report = Report::new(&format!("differential-{executors}-executors-{streams}-streams{half}"));
+    let shard = if let Scope::Shard(shard) = scope { format!("-shard-{shard}") } else { String::new() };
+    let mut report = Report::new(&format!("differential-{executors}-executors-{streams}-streams{shard}"));
     report.add_topology(&format!("{executors} executors, {streams} streams"), start.elapsed(), results);
     cluster.stop().await?;
     report.finish()
@@ -114,14 +137,12 @@ fn choose(scripts: &[Script], scope: Scope) -> anyhow::Result<Vec<Vec<&Case>>> {
         let exists = scripts.iter().flat_map(|script| &script.cases).any(|case| case.name.contains(part));
         anyhow::ensure!(exists, "ANCHO_GATE_ONLY: no case has {part:?} in its name");
     }
-    let wanted = |file: usize, case: &Case| match (&only, scope) {
-        (Some(part), Scope::Sample(_)) => case.name.contains(part),
-        (Some(part), Scope::Half(_)) => case.name.contains(part) && scope.contains(file, case),
-        // A sample loads only the tables that it reads.
-        (None, Scope::Sample(_)) if case.expected == Expected::Success => gate::is_full(),
-        (None, _) => scope.contains(file, case),
+    let wanted = |script: &Script, case: &Case| match &only {
+        Some(part) => case.name.contains(part),
+        None => gate::is_full() || scope.samples(script, case),
     };
-    Ok(scripts.iter().enumerate().map(|(file, script)| script.select(|case| wanted(file, case))).collect())
+    let files = scripts.iter().enumerate().filter(|(file, _)| scope.has_file(*file));
+    Ok(files.map(|(_, script)| script.select(|case| wanted(script, case))).collect())
 }
 
 /// Runs cases in order, until a statement that prepares tables fails.

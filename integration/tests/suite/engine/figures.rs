@@ -101,7 +101,7 @@ fn check(plan: &Plan) -> anyhow::Result<()> {
         }
         let rows = node.rows()?;
         // Neither these nodes nor what hands rows on within a process measure time.
-        let untimed = ["CooperativeExec", "BroadcastExec", "PlaceholderRowExec", "EmptyExec"];
+        let untimed = ["BarrierExec", "CooperativeExec", "BroadcastExec", "PlaceholderRowExec", "EmptyExec"];
         let handed = untimed.contains(&node.name.as_str())
             || (node.name.starts_with("Network") && !node.figures.contains_key("bytes_transferred"));
         let timed = node.figures.contains_key("elapsed_compute") || node.figures.contains_key("input_time");

@@ -64,6 +64,8 @@ fn every_row_is_read_from_the_executors_directories() {
         fixture.remove("source")?;
         let runs = index_runs(fixture)?;
         fixture.up()?;
+        // On a slow machine, compaction would replace the indexed file before the runs are compared.
+        fixture.sql("ALTER TABLE indexed SET (cayenne_compaction_background_interval_ms = 0)")?;
         fixture.replay("rows.txt")?;
         for (condition, index) in [("city = 'city 7'", "city"), ("city = 'city 50' AND v = 6", "city, v")] {
             let plan = fixture.sql(&format!("EXPLAIN ANALYZE SELECT * FROM indexed WHERE {condition}"))?;
