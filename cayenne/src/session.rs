@@ -143,7 +143,10 @@ mod tests {
     #[tokio::test]
     async fn every_session_writes_the_edition_of_the_first_release_and_no_other() {
         for session in [read_session(), write_session(), bounded_write_session()] {
-            assert_eq!(session.enabled_editions().editions(), [EditionId::new("core", 2026, 8, 3)]);
+            // The library also enables the edition of its JSON type, as it did in the first release.
+            let expected = [EditionId::new("core", 2026, 8, 3), EditionId::new("json", 2026, 8, 0)];
+            let editions = session.enabled_editions().editions();
+            assert!(editions.len() == 2 && expected.iter().all(|id| editions.contains(id)), "{editions:?}");
         }
     }
 
