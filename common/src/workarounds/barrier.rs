@@ -3,7 +3,7 @@
 //! Some beliefs are false: a constant stays one through an outer join, a union (apache/datafusion#26455) or a grouping
 //! set (#24422), and a running `max` counts as sorted whatever its NULLs (#14813 added that). True ones are lost where a
 //! plan is cut into stages, so that an executor rejects a window that the scheduler planned without a sort key. Scans
-//! promise no order, so little is given up.
+//! promise no order, so little is lost.
 use std::{
     fmt::{self, Formatter},
     sync::Arc,
@@ -24,11 +24,14 @@ use datafusion::{
         ReplaceChildrenOptions,
         aggregates::{AggregateExec, AggregateInputMode},
         execution_plan::CardinalityEffect,
+        metrics::{ExecutionPlanMetricsSet, MetricsSet},
         sorts::sort::SortExec,
         statistics::{ChildStats, StatisticsArgs},
         windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
+
+use crate::plan::figures::{Figures, counted};
 
 /// Inserts the barriers. It must run before any rule that adds or removes sorts.
 #[derive(Debug)]
@@ -122,6 +125,7 @@ pub struct BarrierExec {
     input: Arc<dyn ExecutionPlan>,
     hides: Hides,
     properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
 }
 
 impl BarrierExec {
@@ -136,7 +140,7 @@ impl BarrierExec {
         };
         let nothing = EquivalenceProperties::new(input.schema());
         let properties = PlanProperties::new(nothing, partitioning, input.pipeline_behavior(), input.boundedness());
-        Self { input, hides, properties: Arc::new(properties) }
+        Self { input, hides, properties: Arc::new(properties), metrics: ExecutionPlanMetricsSet::new() }
     }
 
     /// What it hides.
@@ -182,7 +186,11 @@ impl ExecutionPlan for BarrierExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        self.input.execute(stream, context)
+        Ok(counted(self.input.execute(stream, context)?, Figures::of_passage(&self.metrics, stream)))
+    }
+
+    fn metrics(&self) -> Option<MetricsSet> {
+        Some(self.metrics.clone_inner())
     }
 
     fn child_stats_requests(&self, partition: Option<usize>) -> Vec<ChildStats> {

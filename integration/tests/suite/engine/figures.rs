@@ -88,7 +88,7 @@ const OWN: &[(&str, &[&str])] = &[
     ("repartition_time", &["RepartitionExec"]),
     ("aggregation_time", &[]),
     ("reduction_factor", &[]),
-    ("input_time", &["PacedExec"]),
+    ("input_time", &["PacedExec", "BarrierExec"]),
     ("bytes_transferred", &["NetworkShuffleExec", "NetworkCoalesceExec", "NetworkBroadcastExec"]),
     ("build_input_rows", &["HashJoinExec"]),
 ];
@@ -101,7 +101,7 @@ fn check(plan: &Plan) -> anyhow::Result<()> {
         }
         let rows = node.rows()?;
         // Neither these nodes nor what hands rows on within a process measure time.
-        let untimed = ["BarrierExec", "CooperativeExec", "BroadcastExec", "PlaceholderRowExec", "EmptyExec"];
+        let untimed = ["CooperativeExec", "BroadcastExec", "PlaceholderRowExec", "EmptyExec"];
         let handed = untimed.contains(&node.name.as_str())
             || (node.name.starts_with("Network") && !node.figures.contains_key("bytes_transferred"));
         let timed = node.figures.contains_key("elapsed_compute") || node.figures.contains_key("input_time");
