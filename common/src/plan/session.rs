@@ -239,7 +239,7 @@ mod tests {
                 for is_distinct in [false, true] {
                     let state = aggregate.state_fields(StateFieldsArgs {
                         name: "x",
-                        input_fields: &vec![Arc::new(Field::new("v", data_type.clone(), true)); arguments],
+                        input_fields: &vec![Field::new("v", data_type.clone(), true).into(); arguments],
                         return_field: Arc::new(Field::new("x", returned.clone(), true)),
                         ordering_fields: &[],
                         is_distinct,
