@@ -82,8 +82,6 @@ pub struct SchedulerOptions {
     pub streams: Option<usize>,
     /// Bytes for the parts of queries that run here; 2 GiB unless set.
     pub memory_bytes: Option<usize>,
-    /// Longest time for planning one statement.
-    pub planning_timeout: Duration,
 }
 
 impl SchedulerOptions {
@@ -111,7 +109,6 @@ impl SchedulerOptions {
             transaction_idle: Duration::from_secs(300),
             streams: None,
             memory_bytes: None,
-            planning_timeout: DEFAULT_PLANNING_TIME,
         }
     }
 }
@@ -140,6 +137,18 @@ impl Scheduler {
     /// # Errors
     /// A setting, the directory or a peer contradicts another, or an address is taken.
     pub async fn start(options: SchedulerOptions) -> Result<SchedulerHandle> {
+        Self::start_with_planning_timeout(options, DEFAULT_PLANNING_TIME).await
+    }
+
+    /// As [`Self::start`], with the longest time for planning one statement. It is not a field of the options, since a
+    /// new field would break callers that list them all.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with_planning_timeout(
+        options: SchedulerOptions,
+        planning_timeout: Duration,
+    ) -> Result<SchedulerHandle> {
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
         let node = RaftNode::start(raft_options(&options, &internal_url)).await?;
@@ -216,7 +225,7 @@ impl Scheduler {
         }));
 
         let frontends = Frontends::start(
-            Arc::new(Computed::new(engine, compute).with_planning_timeout(options.planning_timeout)),
+            Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
         )
         .await?;

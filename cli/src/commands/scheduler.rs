@@ -92,7 +92,8 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
     let ready_file = args.ready_file.clone();
-    let handle = Scheduler::start(options(args)?).await?;
+    let planning_timeout = args.planning_timeout;
+    let handle = Scheduler::start_with_planning_timeout(options(args)?, planning_timeout).await?;
     let optional =
         |name: &str, address: Option<SocketAddr>| address.map_or(String::new(), |a| format!(", {name} http://{a}"));
     let line = format!(
@@ -149,7 +150,6 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         transaction_idle: args.transaction_idle,
         streams: args.streams,
         memory_bytes: args.memory,
-        planning_timeout: args.planning_timeout,
     })
 }
 
