@@ -50,6 +50,10 @@ impl Frontends {
         let (flight, flight_addr) = listen("flight", options.flight).await?;
         let http = listen_if("http", options.http).await?;
         let metrics = listen_if("metrics", options.metrics).await?;
+        if metrics.is_some() {
+            // Before the first statement: a gauge that misses an increment stays negative.
+            install_recorder()?;
+        }
         let stop = CancellationToken::new();
         let mut tasks = vec![serve_flight(flight, service.clone(), stop.clone())];
         let mut handle = FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, tasks: Vec::new() };
