@@ -1,0 +1,58 @@
+"""Runs the examples of the manual, or generates docs/flags.md."""
+
+import argparse
+import difflib
+import signal
+import sys
+from pathlib import Path
+
+from . import REPOSITORY, flags
+from .pages import ManualError, guides, read_page
+from .runner import run_pages
+
+
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m manual", description=__doc__)
+    commands = parser.add_subparsers(dest="command", required=True)
+    run = commands.add_parser("run", help="run the examples on temporary clusters")
+    run.add_argument("--base-port", type=int, help="the first port to use; by default free ones are found")
+    run.add_argument(
+        "pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default README.md and docs/*.md"
+    )
+    generate = commands.add_parser("flags", help="write docs/flags.md from the binary's --help")
+    generate.add_argument("--check", action="store_true", help="write nothing, and fail if the page is stale")
+    for command in (run, generate):
+        command.add_argument("--binary", type=Path, required=True, help="the ancho binary")
+    return parser.parse_args()
+
+
+def _flags(binary: Path, check: bool) -> bool:
+    path = REPOSITORY / "docs" / "flags.md"
+    wanted = flags.page(binary)
+    if not check:
+        path.write_text(wanted, encoding="utf-8")
+        return True
+    found = path.read_text(encoding="utf-8")
+    if found != wanted:
+        print(*difflib.unified_diff(found.splitlines(), wanted.splitlines(), n=0, lineterm=""), sep="\n")
+        print(f"docs/flags.md is stale; in integration/python, run: python3 -m manual flags --binary {binary}")
+    return found == wanted
+
+
+def main() -> int:
+    """Returns 0 if the manual agrees with the binary."""
+    arguments = _arguments()
+    binary = arguments.binary.resolve(strict=True)
+    if arguments.command == "flags":
+        return 0 if _flags(binary, arguments.check) else 1
+    # Clusters outlive their parent, so a test runner's SIGTERM has to unwind the stack to stop them.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    pages = [read_page(name) for name in arguments.pages or guides()]
+    return 0 if run_pages(pages, binary, arguments.base_port) else 1
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except (ManualError, OSError) as failure:
+        sys.exit(f"error: {failure}")
