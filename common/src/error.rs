@@ -264,10 +264,7 @@ impl From<tonic::Status> for Error {
             Code::DeadlineExceeded => ErrorKind::Deadline,
             _ => ErrorKind::Internal,
         };
-        // A transport fault of tonic (refused, reset, broken pipe) arrives as `Unknown` with a source; a request whose connection
-        // closed under it as `Cancelled`, which is also the code of the caller's own time limit.
-        let closed = status.code() == Code::Cancelled && status.message() == "operation was canceled";
-        if (closed || status.code() == Code::Unknown) && std::error::Error::source(&status).is_some() {
+        if texts::status::is_connection_lost(&status) {
             return Self::unavailable(format!("connection lost: {}", status.message()));
         }
         let error = Self::from_marked(status.message()).unwrap_or_else(|| Self::new(fallback, status.message()));

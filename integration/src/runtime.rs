@@ -25,7 +25,11 @@ where
     runtime.shutdown_timeout(Duration::from_secs(5));
     match result {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => panic!("{error:?}"),
+        Ok(Err(error)) => {
+            // Reports show stdout first, and may cut stderr, where the nodes' logs precede the panic.
+            println!("error: {error:#}");
+            panic!("{error:?}")
+        }
         Err(join) => match join.try_into_panic() {
             Ok(payload) => resume_unwind(payload),
             Err(join) => panic!("the test was cancelled: {join}"),

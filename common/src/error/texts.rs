@@ -6,6 +6,8 @@ pub(super) mod status;
 pub(super) mod store;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transport_tests;
 pub(super) mod wording;
 
 use Meaning::{Internal, Invalid, OutOfRange, Unsupported, Worded};

@@ -150,7 +150,7 @@ pub(super) fn no_arguments(message: &str) -> Error {
 
 pub(super) fn unknown_type(message: &str) -> Error {
     let name = one_line(message.trim_start_matches("Unsupported SQL type "));
-    Error::invalid(format!("type {name} does not exist, or is not offered")).with(Condition::UnknownType)
+    Error::invalid(format!("type {name} does not exist, or is not supported")).with(Condition::UnknownType)
 }
 
 pub(super) fn substring_without_position(_: &str) -> Error {
@@ -194,5 +194,5 @@ pub(in crate::error) fn not_implemented(message: &str) -> String {
         _ => "",
     };
     let what = if name.is_empty() { "this form of SQL" } else { &name };
-    format!("{what} is not offered{instead}")
+    format!("{what} is not supported{instead}")
 }

@@ -1,5 +1,5 @@
 //! One fault after the other in a cluster of three schedulers and three executors, each on a host of its own, with S3.
-//! `ANCHO_FAULT_ROUNDS` repeats the series with other victims.
+//! `ANCHO_FAULT_ROUNDS` repeats the series with other victims; `ANCHO_FAULT_ONLY=Isolate,Kill` keeps the faults so named.
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::snapshot::{Head, SnapshotSet};
@@ -172,6 +172,18 @@ async fn publish(client: &Client) -> anyhow::Result<i64> {
     .await
 }
 
+fn series() -> anyhow::Result<Vec<Fault>> {
+    let mut series = match std::env::var("ANCHO_FAULT_ROUNDS") {
+        Ok(rounds) => SERIES.repeat(rounds.parse()?),
+        Err(_) => gate::pick(QUICK.to_vec(), SERIES.to_vec()),
+    };
+    if let Ok(names) = std::env::var("ANCHO_FAULT_ONLY") {
+        series.retain(|fault| names.split(',').any(|name| format!("{fault:?}").contains(name)));
+        ensure!(!series.is_empty(), "no fault is named {names}");
+    }
+    Ok(series)
+}
+
 #[test]
 fn no_fault_costs_a_write_or_makes_a_read_wrong() {
     run(async {
@@ -191,11 +203,7 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
             Ledger::start(&clients, "journaled", "", &stored, true).await?,
         ];
         ledgers[0].advance(4).await?;
-        let series = match std::env::var("ANCHO_FAULT_ROUNDS") {
-            Ok(rounds) => SERIES.repeat(rounds.parse()?),
-            Err(_) => gate::pick(QUICK.to_vec(), SERIES.to_vec()),
-        };
-        for (number, fault) in series.into_iter().enumerate() {
+        for (number, fault) in series()?.into_iter().enumerate() {
             let begun = Instant::now();
             fault.strike(&mut cluster, &network, (&server, &store), (number + number / SERIES.len()) % EACH).await?;
             for ledger in &mut ledgers {
