@@ -1,11 +1,9 @@
 //! Generated Parquet files as tables to load, whichever benchmark they belong to.
 
-use serde::Serialize;
 use std::path::{Path, PathBuf};
 
 /// A benchmark whose queries the suite runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Benchmark {
     Tpch,
     Tpcds,

@@ -18,8 +18,6 @@ const PLANNING_WIDTH: usize = 12;
 /// A whole run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
-    /// Whose queries ran.
-    pub benchmark: Benchmark,
     /// Scale factor.
     pub scale: f64,
     /// Cores given to each engine.
@@ -113,14 +111,8 @@ impl QueryReport {
 }
 
 impl Report {
-    pub(super) fn new(
-        benchmark: Benchmark,
-        engines: Vec<String>,
-        options: &SuiteOptions,
-        verified_against: Option<String>,
-    ) -> Self {
+    pub(super) fn new(engines: Vec<String>, options: &SuiteOptions, verified_against: Option<String>) -> Self {
         Self {
-            benchmark,
             scale: options.scale,
             cores: options.cores,
             warmup: options.warmup,
@@ -165,20 +157,25 @@ impl Report {
         Ok(serde_json::to_string_pretty(self)?)
     }
 
-    /// The whole report as the text that the run printed.
+    /// The whole report as the text that a run of TPC-H printed.
     pub fn to_text(&self) -> String {
-        let mut text = self.header() + "\n";
+        self.to_text_of(Benchmark::Tpch)
+    }
+
+    /// The whole report as the text that a run of `benchmark` printed.
+    pub fn to_text_of(&self, benchmark: Benchmark) -> String {
+        let mut text = self.header(benchmark) + "\n";
         for query in &self.queries {
             text += &self.line(query);
             text.push('\n');
         }
-        text + &self.footer()
+        text + &self.footer(benchmark)
     }
 
-    pub(super) fn header(&self) -> String {
+    pub(super) fn header(&self, benchmark: Benchmark) -> String {
         let mut text = format!(
             "{} at scale {}, {} per engine, {} warm-up and {} timed runs; {}\n",
-            self.benchmark.title(),
+            benchmark.title(),
             self.scale,
             counted(self.cores, "core"),
             self.warmup,
@@ -222,7 +219,7 @@ impl Report {
         text
     }
 
-    pub(super) fn footer(&self) -> String {
+    pub(super) fn footer(&self, benchmark: Benchmark) -> String {
         let totals = self.totals_ms();
         let mut text = format!("{:<5}{:>8}", "total", self.comparable().count());
         for total in &totals {
@@ -235,7 +232,7 @@ impl Report {
         }
         text +=
             &format!("  (medians of the {} that every engine answered)\n", counted(self.comparable().count(), "query"));
-        text + &format!("{}: {} passed, {} failed\n", self.benchmark.name(), self.passed(), self.failed())
+        text + &format!("{}: {} passed, {} failed\n", benchmark.name(), self.passed(), self.failed())
     }
 }
 

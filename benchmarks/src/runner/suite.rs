@@ -106,8 +106,8 @@ async fn run_cases(
     ensure!(options.repeat > 0, "the number of timed runs must be above zero");
     let judge = Judge::new(benchmark, engines, options)?;
     let names = engines.iter().map(|engine| engine.name().to_owned()).collect();
-    let mut report = Report::new(benchmark, names, options, judge.description());
-    writeln!(out, "{}", report.header())?;
+    let mut report = Report::new(names, options, judge.description());
+    writeln!(out, "{}", report.header(benchmark))?;
     for &query in queries {
         let mut runs = Vec::with_capacity(engines.len());
         runs.resize_with(engines.len(), EngineRuns::default);
@@ -130,7 +130,7 @@ async fn run_cases(
             on_query(last, report.queries.len(), queries.len());
         }
     }
-    write!(out, "{}", report.footer())?;
+    write!(out, "{}", report.footer(benchmark))?;
     out.flush()?;
     Ok(report)
 }
