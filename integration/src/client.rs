@@ -45,6 +45,12 @@ impl Failure {
         self.error.kind
     }
 
+    /// Whether the cluster failed, as opposed to refusing the statement.
+    pub(crate) fn is_outage(&self) -> bool {
+        use ErrorKind::{Cancelled, Corrupt, Deadline, StaleRoute, Unavailable, Unknown};
+        !self.from_server || matches!(self.kind(), Unavailable | StaleRoute | Deadline | Unknown | Corrupt | Cancelled)
+    }
+
     /// A failure that this side noticed.
     #[must_use]
     pub fn local(error: Error) -> Self {

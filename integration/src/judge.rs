@@ -2,7 +2,6 @@
 //!
 //! Kept for compatibility: the corpus is judged by [`crate::slt`].
 use ancho_benchmarks::compare::{Column, Number, RowSet, Value, diff};
-use ancho_common::error::ErrorKind;
 use arrow::{
     array::Array,
     datatypes::{DataType, Field},
@@ -51,16 +50,7 @@ pub fn judge_reference<E: std::fmt::Display>(case: &QueryCase, outcome: &Outcome
 
 /// A statement that is wrong must be refused as such; a node that broke down on it is no refusal.
 fn check_refusal(failure: &Failure) -> Result<(), String> {
-    let broke_down = matches!(
-        failure.kind(),
-        ErrorKind::Unavailable
-            | ErrorKind::StaleRoute
-            | ErrorKind::Deadline
-            | ErrorKind::Unknown
-            | ErrorKind::Corrupt
-            | ErrorKind::Cancelled
-    );
-    if broke_down || !failure.from_server {
+    if failure.is_outage() {
         return Err(format!("must be refused, but broke down: {failure}"));
     }
     Ok(())

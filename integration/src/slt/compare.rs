@@ -1,6 +1,4 @@
 //! Whether an outcome is the expected one. `python/oracle/compare.py` applies the same rules.
-use ancho_common::error::ErrorKind;
-
 use super::{
     Case, Expected, Rows,
     cells::{self, without_trailing_zeros},
@@ -48,16 +46,7 @@ pub fn check_query(case: &Case, outcome: &Result<Answer, Failure>) -> Result<(),
 
 fn check_failure(case: &Case, failure: &Failure) -> Result<(), String> {
     let Expected::Error(pattern) = &case.expected else { return Err(format!("failed: {failure}")) };
-    let outage = matches!(
-        failure.kind(),
-        ErrorKind::Unavailable
-            | ErrorKind::StaleRoute
-            | ErrorKind::Deadline
-            | ErrorKind::Unknown
-            | ErrorKind::Corrupt
-            | ErrorKind::Cancelled
-    );
-    if outage || !failure.from_server {
+    if failure.is_outage() {
         return Err(format!("expected a refusal, got an outage: {failure}"));
     }
     if !pattern.is_match(&failure.error.to_string(), Some(failure.error.sqlstate())) {
