@@ -17,7 +17,8 @@
 CARGO_TARGET_DIR ?= $(HOME)/.cache/ancho/target
 export CARGO_TARGET_DIR
 
-# A debug build in which the code that touches every row is optimised; see Cargo.toml.
+# Two debug builds (see Cargo.toml): `quick` builds sooner, `gate` runs the tests sooner. PROFILE=… chooses one for both.
+TEST_PROFILE := $(or $(PROFILE),gate)
 PROFILE ?= quick
 ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
@@ -29,7 +30,7 @@ EXECUTORS ?= 2
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build test test-full test-ignored nightly release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-full test-ignored nightly release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -49,20 +50,23 @@ demo: build
 	@"$(ANCHO)" demo $(DEMO_ARGS)
 
 # Tests start the binary as processes, so it is built first.
-test: build setup-tests
-	.ci/test --cargo-profile $(PROFILE) $(TEST_ARGS)
+build-tests: setup-tests
+	cargo build --locked --workspace --bin ancho --profile $(TEST_PROFILE)
 
-test-full: build setup-tests
-	ANCHO_GATE=full .ci/test --cargo-profile $(PROFILE) $(TEST_ARGS)
+test: build-tests
+	.ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
-test-ignored: build setup-tests
-	NEXTEST_PROFILE=nightly .ci/test --cargo-profile $(PROFILE) --run-ignored only --success-output immediate $(TEST_ARGS)
+test-full: build-tests
+	ANCHO_GATE=full .ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
+
+test-ignored: build-tests
+	NEXTEST_PROFILE=nightly .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored only --success-output immediate $(TEST_ARGS)
 
 # Each failure prints how to repeat it. Hours on 2 cores.
-nightly: build setup-tests
+nightly: build-tests
 	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) ANCHO_SIM_RUNS=$(RUNS) \
 	  ANCHO_FAULT_ROUNDS=5 ANCHO_GATE=full NEXTEST_PROFILE=nightly \
-	  .ci/test --cargo-profile $(PROFILE) --run-ignored all $(TEST_ARGS)
+	  .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored all $(TEST_ARGS)
 
 # Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
 CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python-corpus
@@ -76,10 +80,10 @@ corpus: setup
 SEED ?= 1
 STATEMENTS ?= 20000
 .PHONY: fuzz-sql
-fuzz-sql: build
+fuzz-sql: build-tests
 	@test -x "$(CORPUS_VENV)/bin/pip" || python3 -m venv "$(CORPUS_VENV)"
 	@"$(CORPUS_VENV)/bin/pip" install --quiet --disable-pip-version-check -r benchmarks/python/requirements.txt
-	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(ANCHO))" \
+	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)" \
 	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY))
 
 release: setup

@@ -28,7 +28,7 @@ fn show(broken: &[(u64, String)]) -> ! {
     }
     let all: Vec<String> = broken.iter().map(|(seed, what)| format!("seed {seed}: {what}")).collect();
     panic!(
-        "{}\nreplay: ANCHO_SIM_SEED={seed} cargo nextest run --cargo-profile quick -p ancho-simulation \
+        "{}\nreplay: ANCHO_SIM_SEED={seed} cargo nextest run --cargo-profile gate -p ancho-simulation \
          --no-capture",
         all.join("\n")
     );
