@@ -1,13 +1,18 @@
-//! The generic SQL dialect, with a bound on the parser's backtracking.
+//! The generic SQL dialect, with PostgreSQL's `1_000`, `||` and `MATERIALIZED`, and a bound on the parser's backtracking.
 //!
 //! When `CAST(…)`, `NOT (…)` and the like fail to parse, the parser reads them again as function calls. A mistake or the
 //! recursion limit inside of thirty such levels would cost a billion attempts.
 use std::{any::TypeId, cell::Cell};
 
-use datafusion::logical_expr::sqlparser::{
-    ast::Expr,
-    dialect::{Dialect, GenericDialect},
-    parser::{Parser, ParserError},
+use datafusion::{
+    error::DataFusionError,
+    logical_expr::sqlparser::{
+        ast::Expr,
+        dialect::{Dialect, GenericDialect, Precedence},
+        keywords::Keyword,
+        parser::{Parser, ParserError},
+        tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace},
+    },
 };
 
 use crate::{error::Result, limits::too_complex};
@@ -32,6 +37,38 @@ pub fn with_dialect<T>(length: usize, parse: impl FnOnce(&dyn Dialect) -> Result
     ))
 }
 
+/// The tokens of a statement, without the `_` in numbers and the hint `[NOT] MATERIALIZED` of a `WITH` query.
+///
+/// # Errors
+/// The text has a malformed token.
+pub fn tokens(dialect: &dyn Dialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
+    let tokens = Tokenizer::new(dialect, sql).tokenize_with_location();
+    let mut tokens = tokens.map_err(|error| DataFusionError::from(ParserError::from(error)))?;
+    for at in 0..tokens.len() {
+        match &mut tokens[at].token {
+            Token::Number(digits, _) => digits.retain(|digit| digit != '_'),
+            Token::Word(word) if word.keyword == Keyword::AS => drop_hint(&mut tokens[at + 1..]),
+            _ => {}
+        }
+    }
+    Ok(tokens)
+}
+
+fn drop_hint(after_as: &mut [TokenWithSpan]) {
+    let is = |token: &Token, keywords: &[Keyword]| matches!(token, Token::Word(w) if keywords.contains(&w.keyword));
+    let words = after_as.iter_mut().map(|token| &mut token.token).filter(|t| !matches!(t, Token::Whitespace(_)));
+    let mut words: Vec<&mut Token> = words.take(4).collect();
+    let length = if words.first().is_some_and(|first| is(first, &[Keyword::NOT])) { 2 } else { 1 };
+    // `t AS materialized (a, b)` is an alias.
+    let starts = [Keyword::SELECT, Keyword::WITH, Keyword::VALUES, Keyword::FROM, Keyword::TABLE];
+    if let Some([hint, Token::LParen, first, ..]) = words.get(length - 1..)
+        && is(hint, &[Keyword::MATERIALIZED])
+        && (is(first, &starts) || **first == Token::LParen)
+    {
+        words.drain(..length).for_each(|word| *word = Token::Whitespace(Whitespace::Space));
+    }
+}
+
 #[derive(Debug)]
 struct Bounded {
     attempts_left: Cell<usize>,
@@ -53,6 +90,15 @@ impl Dialect for Bounded {
     fn parse_prefix(&self, _: &mut Parser) -> Option<Result<Expr, ParserError>> {
         self.attempts_left.set(self.attempts_left.get().saturating_sub(1));
         (self.attempts_left.get() == 0).then_some(Err(ParserError::RecursionLimitExceeded))
+    }
+
+    /// `||` binds less than arithmetic; the generic dialect puts it beside `*`.
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        (parser.peek_token_ref().token == Token::StringConcat).then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+    }
+
+    fn supports_numeric_literal_underscores(&self) -> bool {
+        true
     }
 
     fn is_delimited_identifier_start(&self, letter: char) -> bool {

@@ -21,4 +21,5 @@ pub mod schema;
 pub mod snapshot;
 pub mod spec;
 pub mod storable;
+mod version;
 pub mod workarounds;

@@ -45,7 +45,7 @@ use datafusion::{
     optimizer::{Analyzer, AnalyzerRule},
 };
 
-use crate::{assertion, limits, workarounds};
+use crate::{assertion, limits, version, workarounds};
 
 /// Scalar functions that plans of any session refer to.
 #[must_use]
@@ -56,6 +56,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         named_cast::named_cast(),
         interval_length::interval_length(),
         assertion::assert(),
+        version::function(),
     ];
     let all = operators::Operation::ALL
         .into_iter()

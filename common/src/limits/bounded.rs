@@ -24,7 +24,11 @@ use datafusion::{
 use super::{
     collected, concat, memory, rewrite_expressions,
     sizes::{self, Growth},
+    too_large, types,
 };
+
+/// Most pairs of bytes that are compared for one value, which cannot be interrupted.
+const MAX_PAIRS: u64 = 1 << 30;
 
 fn growth(function: &str) -> Option<Growth> {
     Some(match function {
@@ -40,6 +44,8 @@ fn growth(function: &str) -> Option<Growth> {
         "range" | "generate_series" => Growth::Series,
         "array_to_string" | "array_replace_all" | "array_replace_n" => Growth::PerElement,
         "string_to_array" => Growth::Split,
+        "levenshtein" => Growth::Pairs,
+        "arrow_cast" | "arrow_try_cast" => Growth::Cast,
         _ => return None,
     })
 }
@@ -50,7 +56,7 @@ pub(super) fn is_checked(function: &str) -> bool {
 }
 
 /// `functions` and the built-in ones that they do not replace, with checks where these are needed.
-pub(super) fn with_checks(functions: Vec<Arc<ScalarUDF>>) -> Vec<Arc<ScalarUDF>> {
+pub(crate) fn with_checks(functions: Vec<Arc<ScalarUDF>>) -> Vec<Arc<ScalarUDF>> {
     static BUILT_IN: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         SessionStateDefaults::default_scalar_functions().into_iter().filter(|f| needs_check(f)).collect()
     });
@@ -129,6 +135,14 @@ struct Bounded {
 }
 
 impl Bounded {
+    /// Checks the second argument, if it names the type of a cast.
+    fn check_type(&self, argument: Option<&ScalarValue>) -> Result<()> {
+        match argument.and_then(|name| name.try_as_str()?) {
+            Some(name) if self.growth == Growth::Cast => Ok(types::check_name(name)?),
+            _ => Ok(()),
+        }
+    }
+
     /// The size of a replacement's result from its number of matches, which is how much longer the result gets when the
     /// replacement gets one byte longer.
     fn counted(&self, args: &ScalarFunctionArgs) -> Result<u64> {
@@ -157,6 +171,14 @@ impl ScalarUDFImpl for Bounded {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let rows = args.number_rows;
+        if let (Growth::Pairs, [a, b]) = (self.growth, args.args.as_slice())
+            && (0..rows).any(|row| sizes::row_bytes(a, row).saturating_mul(sizes::row_bytes(b, row)) > MAX_PAIRS)
+        {
+            let name = self.name();
+            return Err(
+                too_large(format!("{name}: the product of the lengths exceeds the limit of {MAX_PAIRS}")).into()
+            );
+        }
         let mut bytes = sizes::estimate(self.growth, &args.args, rows)?;
         if self.growth == Growth::Replace && bytes > memory::value_limit() / 4 {
             bytes = self.counted(&args)?;
@@ -165,6 +187,7 @@ impl ScalarUDFImpl for Bounded {
     }
 
     fn simplify(&self, args: Vec<Expr>, info: &SimplifyContext) -> Result<ExprSimplifyResult> {
+        self.check_type(args.get(1).and_then(Expr::as_literal))?;
         Ok(match self.inner.simplify(args, info)? {
             ExprSimplifyResult::Simplified(expr) => ExprSimplifyResult::Simplified(checked(expr)?.data),
             original @ ExprSimplifyResult::Original(_) => original,
@@ -188,6 +211,7 @@ impl ScalarUDFImpl for Bounded {
     }
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        self.check_type(args.scalar_arguments.get(1).copied().flatten())?;
         self.inner.return_field_from_args(args)
     }
 

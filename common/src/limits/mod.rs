@@ -7,6 +7,7 @@
 //! * [`chain`] is a long chain of operators as one flat call; [`chain_sql`] is its SQL form.
 //! * [`compile`] hides from the optimizer what it would expand exponentially, as calls of [`compiled`]; [`weight`]
 //!   tells what that is.
+//! * [`types`], [`sketches`] and [`unnest`] bound what is allocated for a type, a sketch and the rows of a list.
 //! * [`marker`] has functions that only steer the planner.
 //!
 //! The limits on a statement's text and plan are applied by the scheduler.
@@ -23,8 +24,11 @@ pub mod memory;
 pub(crate) mod outflow;
 mod session;
 mod sizes;
+pub mod sketches;
 #[cfg(test)]
 mod tests;
+pub mod types;
+pub mod unnest;
 pub mod watch;
 pub mod weight;
 
@@ -61,6 +65,7 @@ pub fn too_large(message: impl Into<String>) -> Error {
 pub fn with_functions(functions: impl Iterator<Item = Arc<ScalarUDF>>) -> Vec<Arc<ScalarUDF>> {
     let mut all = bounded::with_checks(functions.collect());
     all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
+    all.push(unnest::function());
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
     all
 }

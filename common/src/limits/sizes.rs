@@ -31,6 +31,10 @@ pub(super) enum Growth {
     PerElement,
     /// `string_to_array(string, delimiter)`
     Split,
+    /// `levenshtein(a, b)`: the time grows with the product of the lengths.
+    Pairs,
+    /// `arrow_cast(value, type)`: the type may be large.
+    Cast,
 }
 
 /// An argument whose rows can be measured; a constant stands for every row.
@@ -87,6 +91,7 @@ pub(super) fn estimate(growth: Growth, args: &[ColumnarValue], rows: usize) -> R
             })
         }
         (Growth::Split, [string, ..]) => Argument(string).total(rows).saturating_mul(5),
+        (Growth::Pairs | Growth::Cast, _) => total(args),
         // The function itself says what is wrong with such arguments.
         _ => 0,
     })
@@ -109,6 +114,13 @@ pub(super) fn replaced(args: &[ColumnarValue], rows: usize, matches: &dyn Fn(usi
 /// The bytes of one row of a value.
 pub(super) fn row_bytes(value: &ColumnarValue, row: usize) -> u64 {
     Argument(value).bytes(row)
+}
+
+/// The elements of one row of a list.
+pub(super) fn row_length(list: &ColumnarValue, row: usize) -> Result<u64> {
+    let list = unrepeated(list)?;
+    let at = row.min(list.len().saturating_sub(1));
+    Ok(children(&list, at, at + 1).map_or(1, |(_, (start, end))| (end - start) as u64))
 }
 
 /// The bytes of an array's values once they are copied: views and dictionaries count each use.

@@ -93,7 +93,7 @@ impl Partitioner {
     /// calls, no column at all, or a type that cannot be a partition value.
     pub fn try_new(schema: SchemaRef, spec: &PartitionSpec) -> Result<Self> {
         let context = SessionContext::new();
-        for function in functions::all() {
+        for function in crate::limits::bounded::with_checks(functions::all().into_iter().collect()) {
             context.register_udf(function.as_ref().clone());
         }
         context.register_udf(crate::workarounds::time::truncation::date_trunc().as_ref().clone());

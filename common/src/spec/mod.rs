@@ -127,6 +127,8 @@ impl ClusterSpec {
                 problems.add(&path, "a list is needed here: one entry per dataset, each starting with `- from:`");
                 Vec::new()
             }
+            // A spec may only say where snapshots go.
+            None if defaults.location.is_some() => Vec::new(),
             None => {
                 problems.add(&KeyPath::root().key("datasets"), "missing: list the datasets of the cluster");
                 Vec::new()

@@ -276,6 +276,11 @@ fn sources_are_checked() {
 }
 
 #[test]
+fn a_snapshot_location_needs_no_datasets() {
+    assert_eq!(problems("runtime: {state: {location: 'file:///state'}}"), Vec::<String>::new());
+}
+
+#[test]
 fn documents_that_are_no_spec_are_refused() {
     for (yaml, part) in [
         ("", "the document is empty"),

@@ -3,6 +3,7 @@
 //! Each file names its upstream report and has a canary: a test that runs a query on unmodified DataFusion and passes
 //! only while the answer is still wrong. When an upgrade fails a canary, remove that workaround. The right answers are
 //! held by the SQL corpus (`integration/sql/`).
+pub mod any_of_list;
 pub mod array_literal;
 pub mod barrier;
 #[cfg(test)]
@@ -21,6 +22,7 @@ pub(crate) mod sliding;
 pub mod sort_keys;
 pub mod time;
 pub mod unread_probe;
+pub mod volatile_ctes;
 
 use std::sync::Arc;
 

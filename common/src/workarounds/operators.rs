@@ -1,8 +1,9 @@
-//! Replaces two operators, in the cases that they get wrong, by slower ones that do not.
+//! Replaces three operators, in the cases that they get wrong, by slower ones that do not.
 //!
 //! * A top-k sort compares lists and structs with its threshold as if their NULLs came first (apache/datafusion#25999).
 //! * A streaming window closes a `RANGE` frame that ends before the current row while more NULL peers are to come
 //!   (apache/datafusion#25860).
+//! * A top-k aggregate allocates ten times its limit before it sees a row. No report is known.
 use std::sync::Arc;
 
 use datafusion::{
@@ -13,11 +14,15 @@ use datafusion::{
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan,
+        aggregates::AggregateExec,
         limit::LocalLimitExec,
         sorts::sort::SortExec,
         windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
+
+/// Largest limit that an aggregate is told of.
+const MAX_TOP_K: usize = 10_000;
 
 /// The rule. It must run after limits are pushed down and windows are chosen.
 #[derive(Debug)]
@@ -37,7 +42,7 @@ impl PhysicalOptimizerRule for ReplaceFaultyOperators {
             let replacement = match (node.downcast_ref::<SortExec>(), node.downcast_ref::<BoundedWindowAggExec>()) {
                 (Some(sort), _) => full_sort(sort),
                 (_, Some(window)) => buffering_window(window)?,
-                _ => None,
+                _ => node.downcast_ref::<AggregateExec>().and_then(full_aggregate),
             };
             Ok(replacement.map_or_else(|| Transformed::no(node), Transformed::yes))
         })
@@ -50,6 +55,10 @@ fn full_sort(sort: &SortExec) -> Option<Arc<dyn ExecutionPlan>> {
     sort.expr().iter().find(|key| key.expr.data_type(&schema).is_ok_and(|data_type| data_type.is_nested()))?;
     let full = SortExec::new(sort.expr().clone(), Arc::clone(sort.input()));
     Some(Arc::new(LocalLimitExec::new(Arc::new(full.with_preserve_partitioning(sort.preserve_partitioning())), fetch)))
+}
+
+fn full_aggregate(aggregate: &AggregateExec) -> Option<Arc<dyn ExecutionPlan>> {
+    (aggregate.limit_options()?.limit > MAX_TOP_K).then(|| Arc::new(aggregate.with_new_limit_options(None)) as _)
 }
 
 fn buffering_window(window: &BoundedWindowAggExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
@@ -65,7 +74,15 @@ fn buffering_window(window: &BoundedWindowAggExec) -> Result<Option<Arc<dyn Exec
 
 #[cfg(test)]
 mod tests {
-    use crate::workarounds::canary::still_wrong;
+    use crate::workarounds::canary::{still_wrong, still_wrong_on_tables};
+
+    /// With this limit the allocation panics; with a smaller one it would abort the process.
+    #[tokio::test]
+    async fn canary_top_k_aggregate_allocates_its_limit() {
+        let query = "SELECT DISTINCT id FROM u ORDER BY id LIMIT 9223372036854775807";
+        let outcome = tokio::spawn(still_wrong_on_tables(query, &["not these rows"])).await;
+        assert!(outcome.is_err(), "DataFusion answers this now; remove the workaround");
+    }
 
     #[tokio::test]
     async fn canary_top_k_of_lists() {

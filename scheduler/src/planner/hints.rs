@@ -5,7 +5,7 @@ use ancho_common::error::{Error, Result};
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
 /// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
-const REQUIRED: [&str; 20] = [
+const REQUIRED: [&str; 22] = [
     "rewrite_set_comparison",
     "simplify_expressions",
     "replace_distinct_aggregate",
@@ -17,6 +17,8 @@ const REQUIRED: [&str; 20] = [
     "group_conjuncts",
     "check_size",
     "check_constants",
+    "check_sketches",
+    "check_unnest",
     "ancho_insert_barriers",
     "OutputRequirements",
     "join_selection",

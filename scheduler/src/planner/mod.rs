@@ -17,6 +17,7 @@
 //! * [`on_subqueries`] – subqueries in the ON of joins, put where the engine plans them
 //! * [`grouped_subqueries`] – subqueries that are grouped by or aggregated, computed below
 //! * [`parameters`] – parameters that are points in time
+//! * `misplaced` – aggregates and window functions in the wrong place, refused
 //! * [`misread`] – what the engine would answer wrongly, refused
 //! * [`recursion`] – tables inside recursive terms, gathered first
 //! * [`pushdown`] – filters are pushed into scans by the positions of their columns
@@ -45,6 +46,7 @@ pub mod hints;
 pub mod intervals;
 pub mod limits;
 pub mod memberships;
+pub(crate) mod misplaced;
 pub mod misread;
 pub mod on_subqueries;
 pub mod parameters;

@@ -144,6 +144,7 @@ impl Sessions {
             base.register_udtf(function.name(), Arc::new(function));
         }
         base.register_expr_planner(workarounds::time::expr_planner())?;
+        base.register_expr_planner(workarounds::sort_keys::expr_planner())?;
         for aggregate in exact::aggregates() {
             base.register_udaf(aggregate)?;
         }

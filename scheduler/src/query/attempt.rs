@@ -236,6 +236,7 @@ async fn answers(url: &str) -> bool {
 /// `Unsupported` for what it would get wrong.
 pub(super) fn understood(plan: LogicalPlan) -> Result<LogicalPlan> {
     let plan = super::limits::admit_plan(plan)?;
+    crate::planner::misplaced::check(&plan)?;
     let plan = unify_numbers(widen(points_in_time(plan)?)?)?;
     let plan = dependent_join::prepare(plan)?;
     let plan = intervals::measure(copies::number(sort_subqueries::rewrite(plan)?)?)?;

@@ -98,6 +98,7 @@ pub fn new_table(
 ) -> Result<NewTable> {
     storable::check(&schema)?;
     let partition_spec = PartitionSpec::new(partition_by);
+    partition_spec.expressions.iter().try_for_each(|sql| super::limits::admit_partitioning(sql))?;
     let partitioner = Partitioner::try_new(Arc::clone(&schema), &partition_spec)?;
     let keys = partitioner.enumerated_keys().unwrap_or_default();
     let table = NewTable {

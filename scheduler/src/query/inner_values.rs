@@ -4,7 +4,7 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
     error::Result,
-    workarounds::{array_literal, group_by, sort_keys},
+    workarounds::{any_of_list, array_literal, group_by, sort_keys},
 };
 use datafusion::{
     error::Result as DfResult,
@@ -23,7 +23,8 @@ use super::statement::parse_query;
 pub(super) async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     if let Statement::Statement(sql) = &mut statement {
         array_literal::to_calls(sql);
-        sort_keys::separate(sql);
+        any_of_list::as_all(sql);
+        sort_keys::separate(sql, &|name| session.aggregate_functions().contains_key(name));
         group_by::group_all_rows(sql);
         // A statement that selects a column which only depends on its keys cannot be planned with the marks.
         if let Some(marked) = group_by::mark(sql)

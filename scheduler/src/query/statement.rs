@@ -1,7 +1,9 @@
 //! What a text asks for.
 use ancho_common::{
+    dialect::tokens,
     error::{Error, Result},
     exact::literals::{mark_double_columns, mark_doubles},
+    workarounds::volatile_ctes,
 };
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
@@ -108,6 +110,7 @@ impl Statement {
                 precedence::restore(sql.as_mut());
                 positions::resolve(sql.as_mut())?;
                 super::clauses::resolve(sql.as_mut())?;
+                volatile_ctes::check(sql.as_ref())?;
                 Self::classify_sql(*sql, None)
             }
         }
@@ -365,7 +368,12 @@ pub(super) fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
 
 fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
     limits::with_dialect(sql.len(), |dialect| {
-        parse(&mut DFParserBuilder::new(sql).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
+        parse(
+            &mut DFParserBuilder::new(tokens(dialect, sql)?)
+                .with_dialect(dialect)
+                .with_recursion_limit(RECURSION_LIMIT)
+                .build()?,
+        )
     })
 }
 

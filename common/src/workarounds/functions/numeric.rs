@@ -1,8 +1,13 @@
-//! `log`, `ceil` and `floor`.
+//! `log`, `ceil`, `floor`, `round` and `trunc`.
 use std::sync::Arc;
 
-use arrow::datatypes::{
-    DECIMAL32_MAX_PRECISION, DECIMAL64_MAX_PRECISION, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType,
+use arrow::{
+    array::{AsArray, Float64Array},
+    compute::cast as cast_array,
+    datatypes::{
+        DECIMAL32_MAX_PRECISION, DECIMAL64_MAX_PRECISION, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType,
+        Float64Type,
+    },
 };
 use datafusion::{
     error::Result,
@@ -17,7 +22,13 @@ use datafusion::{
 use super::patched::{Patch, cast_argument};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Logarithm.on(math::log()), Carry.on(math::ceil()), Carry.on(math::floor())]
+    vec![
+        Logarithm.on(math::log()),
+        Carry.on(math::ceil()),
+        Carry.on(math::floor()),
+        ManyDigits.on(math::round()),
+        ManyDigits.on(math::trunc()),
+    ]
 }
 
 /// DataFusion cancels `log` against `power` outside their domain (apache/datafusion#25138), takes it for increasing
@@ -81,6 +92,30 @@ impl Patch for Carry {
     }
 }
 
+/// A float is rounded by way of a power of ten, which may overflow. No report is known.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct ManyDigits;
+
+impl Patch for ManyDigits {
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let (result_type, rows) = (args.return_type().clone(), args.number_rows);
+        let (true, [value, digits]) = (result_type.is_floating(), args.args.as_slice()) else {
+            return builtin.inner().invoke_with_args(args);
+        };
+        let doubles = |value: &ColumnarValue| -> Result<Float64Array> {
+            Ok(cast_array(&value.to_array(rows)?, &DataType::Float64)?.as_primitive::<Float64Type>().clone())
+        };
+        let (values, digits) = (doubles(value)?, doubles(digits)?);
+        let rounded = doubles(&builtin.inner().invoke_with_args(args)?)?;
+        let mended = rounded.iter().enumerate().map(|(row, rounded)| match (rounded?, values.value(row)) {
+            (rounded, _) if rounded.is_finite() => Some(rounded),
+            (_, value) if digits.value(row) >= 0.0 || !value.is_finite() => Some(value),
+            (rounded, _) => Some(if rounded.is_nan() { 0.0 } else { rounded }),
+        });
+        Ok(ColumnarValue::Array(cast_array(&mended.collect::<Float64Array>(), &result_type)?))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::workarounds::canary::{still_wrong, still_wrong_on_tables};
@@ -99,6 +134,11 @@ mod tests {
     #[tokio::test]
     async fn canary_log_rounds_its_base() {
         still_wrong(&["SELECT log(1.00000001::DOUBLE, 2::REAL) < 100000000"], &["true"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_rounding_to_many_digits_overflows() {
+        still_wrong(&["SELECT round(1.5::DOUBLE, 400), trunc(1.5::DOUBLE, 400)"], &["1.5|1.5"]).await;
     }
 
     #[tokio::test]

@@ -1,7 +1,8 @@
-//! Computes conditions that are sort keys as columns below the operator that sorts by them. No report is known.
+//! Computes sort keys that are conditions or volatile as columns below the operator that sorts by them. No report is known.
 //!
 //! DataFusion never finds rows sorted by `abs(x) <= 2`, even right after sorting them: it fails to derive the range of the
-//! comparison, takes that for "not sorted", and rejects its own plan.
+//! comparison, takes that for "not sorted", and rejects its own plan. It evaluates `random()` anew in each step of a sort,
+//! and fails to sort by it where no column is read.
 use std::sync::Arc;
 
 use datafusion::{
@@ -32,7 +33,7 @@ impl OptimizerRule for ComputeSortKeys {
         let original = Arc::clone(node.schema());
         let mut computed: Vec<(Expr, Column)> = Vec::new();
         let mut extract = |key: &mut Expr| {
-            if has_condition(key) {
+            if needs_column(key) {
                 let known = computed.iter().find(|(value, _)| value == key).map(|(_, column)| column.clone());
                 let column = known.unwrap_or_else(|| {
                     let column = Column::from_name(config.alias_generator().next("__ancho_key"));
@@ -72,7 +73,7 @@ fn project(columns: Vec<Column>, more: impl IntoIterator<Item = Expr>, input: Ar
 
 fn extract_from_calls(calls: &mut [Expr], extract: &mut impl FnMut(&mut Expr)) {
     for call in calls {
-        if keys_of(call).iter().any(|key| has_condition(key)) {
+        if keys_of(call).iter().any(|key| needs_column(key)) {
             let name = NamePreserver::new_for_projection().save(call);
             keys_of(call).into_iter().for_each(&mut *extract);
             *call = name.restore(std::mem::take(call));
@@ -98,13 +99,13 @@ fn keys_of(call: &mut Expr) -> Vec<&mut Expr> {
     }
 }
 
-fn has_condition(key: &Expr) -> bool {
+fn needs_column(key: &Expr) -> bool {
     use Operator::{And, Gt, GtEq, Lt, LtEq, Or};
     let is_condition = |part: &Expr| match part {
         Expr::BinaryExpr(binary) => matches!(binary.op, And | Or | Gt | GtEq | Lt | LtEq),
         part => matches!(part, Expr::Not(_)),
     };
-    key.exists(|part| Ok(is_condition(part))).unwrap_or(false)
+    key.is_volatile() || key.exists(|part| Ok(is_condition(part))).unwrap_or(false)
 }
 
 #[cfg(test)]
@@ -115,5 +116,11 @@ mod tests {
     async fn canary_rows_are_never_sorted_by_a_comparison() {
         let query = "SELECT id, row_number() OVER (PARTITION BY abs(k) <= 1 ORDER BY id) FROM u";
         still_wrong_on_tables(query, &["1|1", "2|1", "3|1", "4|2"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_rows_without_columns_cannot_be_shuffled() {
+        let query = "SELECT count(*) FROM (SELECT id FROM t WHERE id > 0 ORDER BY random() LIMIT 3)";
+        still_wrong_on_tables(query, &["3"]).await;
     }
 }

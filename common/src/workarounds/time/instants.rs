@@ -99,7 +99,8 @@ pub fn beyond_nanoseconds() -> Error {
 
 /// Parses a timestamp, which is in UTC unless it names a zone.
 pub(super) fn parse(string: &str) -> Result<i128> {
-    Ok(nanoseconds_of(string_to_datetime(&Utc, string)?.naive_utc()))
+    let completed = super::seconds::with_seconds(string);
+    Ok(nanoseconds_of(string_to_datetime(&Utc, completed.as_deref().unwrap_or(string))?.naive_utc()))
 }
 
 /// Whether this is a distant date or timestamp, or a string that reads as one.

@@ -24,8 +24,15 @@ fn oversized_statements_are_refused() {
             (format!("SELECT {}", nested(30, "1", "(SELECT @)")), "nested subqueries"),
             (chained(1000, "SELECT * FROM @", "SELECT * FROM @"), "500 levels of queries"),
             (format!("SELECT 1 FROM t GROUP BY CUBE ({})", joined(30, "k + #", ", ")), "16 items in a CUBE"),
+            (nested(30, "SELECT 1 AS a", "SELECT struct(a, a) AS a FROM (@)"), "10000 nested fields"),
+            (chained(30, "SELECT struct(k, k) AS k FROM @", "SELECT 1 FROM @"), "10000 nested fields"),
+            (format!("SELECT arrow_cast(NULL, '{}Int64{}')", "List(".repeat(20_000), ")".repeat(20_000)), "64 levels"),
         ] {
             t.refuses(&sql, "54001", limit).await?;
+        }
+        for expression in [nested(30, "k", "coalesce(@, k)"), nested(30, "k", "ifnull(@, k)")] {
+            let refusal = t.client.update(&format!("CREATE TABLE p (k INT) PARTITION BY ({expression})")).await;
+            ensure!(refusal.as_ref().is_err_and(|failure| failure.error.message.contains("12 levels")), "{refusal:?}");
         }
         // The chain is dropped when the parser fails behind it.
         t.refuses(&format!("SELECT {} +", joined(100_000, "1", "+")), "42601", "syntax error").await?;
@@ -55,10 +62,27 @@ fn oversized_values_are_refused() {
             "SELECT length(string_agg(repeat('x', 4000 + value % 2), '')) FROM range(10000000)",
             "SELECT max(cardinality(a)) FROM (SELECT array_agg(value) OVER () AS a FROM range(100000))",
             "WITH RECURSIVE r AS (SELECT 'x' AS s UNION ALL SELECT s || s FROM r) SELECT max(length(s)) FROM r",
+            "SELECT max(array_length(l)) FROM (SELECT unnest(l), l FROM (SELECT range(100000 + k) AS l FROM t WHERE k = 1))",
             &doubled,
         ] {
             t.refuses(sql, "54000", "--memory").await?;
         }
+        for (sql, limit) in [
+            ("SELECT approx_percentile_cont(v, 0.5, 100000 * 1000000) FROM t", "centroids"),
+            (
+                "SELECT approx_percentile_cont_with_weight(k, 0.5, 100000000000) WITHIN GROUP (ORDER BY v) FROM t",
+                "centroids",
+            ),
+            ("SELECT arrow_cast(NULL, 'FixedSizeList(2000000000, Int64)') IS NULL", "fixed-size type"),
+            ("SELECT k FROM t WHERE CAST(NULL AS BIGINT[2000000000]) IS NULL", "fixed-size type"),
+            ("SELECT levenshtein(repeat('a', 1000000 + k), repeat('b', 1000000)) FROM t", "product of the lengths"),
+        ] {
+            t.refuses(sql, "54000", limit).await?;
+        }
+        t.answers("SELECT CAST(approx_percentile_cont(k * 0 + 7, 0.5, 10 * 20) AS BIGINT) FROM t", 7).await?;
+        t.changes("CREATE TABLE p (k INT) PARTITION BY (k + length(repeat('x', 2000000000)))", 0).await?;
+        let refusal = t.client.update("INSERT INTO p VALUES (1)").await;
+        ensure!(refusal.as_ref().is_err_and(|failure| failure.error.sqlstate() == "54000"), "{refusal:?}");
         // Each of them is within the limit.
         let wide = format!("SELECT {} FROM t WHERE k = 1", joined(100, "repeat(s, 20000000 + #) AS c#", ", "));
         let error = t.error(&wide).await?;

@@ -17,6 +17,7 @@ mod conjuncts;
 mod fence;
 mod flatten;
 mod measure;
+mod partitioning;
 mod passes;
 mod size;
 mod text;
@@ -38,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use ancho_common::dialect::with_dialect;
 
-pub(crate) use self::{flatten::balanced, passes::guarded};
+pub(crate) use self::{flatten::balanced, partitioning::admit_partitioning, passes::guarded};
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
 const BYTES_PER_TOKEN: u64 = 256;

@@ -1,7 +1,7 @@
 //! Checks time, cancellation and size between the steps of DataFusion's planner and optimizers.
-use std::sync::Arc;
+use std::{cell::Cell, sync::Arc};
 
-use ancho_common::limits::{broadcast, watch::checkpoint, weight::Weight};
+use ancho_common::limits::{broadcast, sketches, unnest, watch::checkpoint, weight::Weight};
 use datafusion::{
     common::tree_node::Transformed,
     config::ConfigOptions,
@@ -9,7 +9,7 @@ use datafusion::{
     execution::{SessionState, SessionStateBuilder},
     logical_expr::{
         LogicalPlan,
-        planner::{RelationPlanner, RelationPlannerContext, RelationPlanning},
+        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
         sqlparser::ast::TableFactor,
     },
     optimizer::{AnalyzerRule, ApplyOrder, OptimizerConfig, OptimizerRule},
@@ -48,6 +48,8 @@ pub(crate) fn guarded(session: SessionState) -> Result<SessionState> {
         }
     }
     logical.push(Arc::new(EachNode("check_constants", broadcast::check_constants)));
+    logical.push(Arc::new(EachNode("check_sketches", sketches::check)));
+    logical.push(Arc::new(EachNode("check_unnest", unnest::guard)));
     let physical =
         session.physical_optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Physical).collect();
     let mut session = SessionStateBuilder::new_from_existing(session)
@@ -63,10 +65,28 @@ pub(crate) fn guarded(session: SessionState) -> Result<SessionState> {
 #[derive(Debug)]
 struct Checked<T>(T);
 
+thread_local! {
+    /// Set while a relation is handed back to the planner, which asks every extension again.
+    static HANDED_BACK: Cell<bool> = const { Cell::new(false) };
+}
+
 impl RelationPlanner for Checked<()> {
-    fn plan_relation(&self, relation: TableFactor, _: &mut dyn RelationPlannerContext) -> Result<RelationPlanning> {
+    /// Checks each relation before the next one builds on it: a struct of two copies of a column doubles its type.
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if HANDED_BACK.take() {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
         checkpoint()?;
-        Ok(RelationPlanning::Original(Box::new(relation)))
+        HANDED_BACK.set(true);
+        let plan = context.plan(relation);
+        HANDED_BACK.set(false);
+        let plan = plan?;
+        size::check_columns(&plan)?;
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
 }
 

@@ -1,16 +1,13 @@
 //! Limits on the size of a logical plan, which bound the memory that planning takes.
-use ancho_common::limits::{too_complex, watch};
-use arrow::datatypes::DataType;
+use ancho_common::limits::{too_complex, types, watch};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
     error::Result,
-    logical_expr::{Expr, LogicalPlan},
+    logical_expr::{Cast, Expr, LogicalPlan, TryCast},
 };
 
 /// Most operators of a plan.
 const MAX_OPERATORS: usize = 100_000;
-/// Most fields within the type of one column.
-const MAX_NESTED_FIELDS: usize = 10_000;
 
 /// Stops at the first excess, so it is quick also where shared parts make a plan huge.
 pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
@@ -20,13 +17,16 @@ pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
         operators += 1;
         within(operators, MAX_OPERATORS, "operators")?;
         if matches!(node, LogicalPlan::Projection(_)) {
-            node.schema().fields().iter().try_for_each(|field| count_fields(field.data_type(), &mut 0))?;
+            check_columns(node)?;
         }
         node.apply_expressions(|expr| {
             expr.apply(|part| {
                 expressions += 1;
                 if let Expr::Literal(value, _) = part {
                     constants += value.size().saturating_sub(size_of_val(value)) as u64;
+                }
+                if let Expr::Cast(Cast { field, .. }) | Expr::TryCast(TryCast { field, .. }) = part {
+                    types::check_target(field.data_type())?;
                 }
                 within(expressions, max_expressions, "expressions for this scheduler's --memory")?;
                 Ok(TreeNodeRecursion::Continue)
@@ -36,17 +36,9 @@ pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
     Ok(watch::measured_constants(constants)?)
 }
 
-fn count_fields(data_type: &DataType, count: &mut usize) -> Result<()> {
-    *count += 1;
-    within(*count, MAX_NESTED_FIELDS, "nested fields in a column")?;
-    match data_type {
-        DataType::Struct(fields) => fields.iter().try_for_each(|field| count_fields(field.data_type(), count)),
-        DataType::List(field)
-        | DataType::LargeList(field)
-        | DataType::FixedSizeList(field, _)
-        | DataType::Map(field, _) => count_fields(field.data_type(), count),
-        _ => Ok(()),
-    }
+/// Checks the types of a node's columns.
+pub(super) fn check_columns(node: &LogicalPlan) -> Result<()> {
+    Ok(node.schema().fields().iter().try_for_each(|field| types::check_fields(field.data_type()))?)
 }
 
 fn within(value: usize, limit: usize, what: &str) -> Result<()> {

@@ -1,0 +1,35 @@
+//! Aggregates and window functions in places where DataFusion does not notice that they do not belong.
+use ancho_common::error::{Condition, Error, Result};
+use datafusion::{
+    common::tree_node::{TreeNode, TreeNodeRecursion},
+    logical_expr::{Expr, LogicalPlan},
+};
+
+/// Checks a plan as it comes from the SQL planner.
+///
+/// # Errors
+/// `Invalid` for a window function in a condition or a group; `Unsupported` for an aggregate of an outer query.
+pub(crate) fn check(plan: &LogicalPlan) -> Result<()> {
+    plan.apply_with_subqueries(|node| {
+        if !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_) | LogicalPlan::Aggregate(_)) {
+            return Ok(TreeNodeRecursion::Continue);
+        }
+        node.apply_expressions(|expr| expr.apply(|part| Ok(check_part(part).map(|()| TreeNodeRecursion::Continue)?)))
+    })?;
+    Ok(())
+}
+
+fn check_part(expr: &Expr) -> Result<()> {
+    match expr {
+        Expr::WindowFunction(_) => Err(Error::invalid(
+            "window functions are not allowed in WHERE, ON, GROUP BY, HAVING or an aggregate; use QUALIFY or a subquery",
+        )
+        .with(Condition::Grouping)),
+        // It belongs to the outer query, but would be computed over the subquery's rows.
+        Expr::AggregateFunction(_) if expr.contains_outer() && !expr.any_column_refs() => Err(Error::unsupported(
+            "an aggregate in a subquery that reads only the outer query's columns is not supported; compute it in the \
+             outer query",
+        )),
+        _ => Ok(()),
+    }
+}
