@@ -230,6 +230,13 @@ impl TransactionWord {
     }
 }
 
+/// Whether the statement is DDL or transaction control, for which a count of no rows says nothing.
+pub(crate) fn is_command(sql: &str) -> bool {
+    let first = without_comments(sql).split_whitespace().next().unwrap_or_default();
+    TransactionWord::of(sql).is_some()
+        || ["CREATE", "ALTER", "DROP"].iter().any(|word| first.eq_ignore_ascii_case(word))
+}
+
 /// The text behind the comments at its start.
 fn without_comments(mut sql: &str) -> &str {
     loop {

@@ -111,7 +111,9 @@ fn statements_run_in_every_form_and_stop_at_the_first_error() {
         "table",
         "create table t (k bigint, v varchar) partition by (bucket(4, k)); insert into t values (1, 'a;b'), (2, NULL), (3, '')",
     );
-    assert!(told.contains("OK, 3 rows"), "{told}");
+    assert_eq!(told, "OK\nOK, 3 rows\n");
+    assert_eq!(cluster.sql("table", "begin; delete from t where k > 3; commit"), "OK\nOK, 0 rows\nOK\n");
+    assert!(cluster.sql("csv", "select version()").contains(concat!("Ancho ", env!("CARGO_PKG_VERSION"))));
     assert_eq!(cluster.sql("csv", "select k, v from t order by k"), "k,v\n1,a;b\n2,\n3,\"\"\n");
     assert_eq!(cluster.sql("json", "select v from t where k < 3 order by k"), "{\"v\":\"a;b\"}\n{\"v\":null}\n");
     assert!(cluster.sql("table", "select v from t order by k").contains("NULL"));
@@ -256,6 +258,29 @@ fn datasets_are_applied_once_and_a_cluster_comes_back_with_its_rows() {
     assert_eq!(cluster.sql("csv", query), "n,s\n4,100\n");
     let told = bad(1, &["up", "--schedulers", "3", "--executors", "2", "--data-dir", cluster.path()]);
     assert!(told.contains("fixed when it forms"), "{told}");
+}
+
+#[test]
+fn up_remembers_the_size_of_a_cluster_and_its_names_can_be_used() {
+    let cluster = Cluster { dir: tempfile::tempdir().expect("a directory") };
+    let files = tempfile::tempdir().expect("a directory");
+    let files = fs::canonicalize(files.path()).expect("a path");
+    let csv = write(&files, "a.csv", "k\n1\n2\n");
+    let with_files = ["up", "--data-dir", cluster.path(), "--local-files", files.to_str().expect("UTF-8")];
+    good(&["up", "--schedulers", "3", "--executors", "3", "--data-dir", cluster.path()]);
+    assert!(bad(1, &with_files).contains("ancho down"));
+    good(&["down", "--data-dir", cluster.path()]);
+    let told = good(&with_files);
+    assert!(told.contains("scheduler-3") && told.contains("executor-3"), "{told}");
+    let copy = format!("create table t (k bigint); copy t from 'file://{}'; select sum(k) as s from t", csv.display());
+    assert_eq!(cluster.sql("csv", &copy), "s\n3\n");
+
+    good(&["cluster", "drain", "executor-2", "--data-dir", cluster.path()]);
+    let address = cluster.file()["executors"][1]["address"].as_str().expect("an address").to_owned();
+    assert_eq!(
+        cluster.sql("csv", "select url from system.executors where state = 'draining'"),
+        format!("url\nhttp://{address}\n")
+    );
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    path::PathBuf,
+};
 
 use anyhow::Context;
 use clap::Subcommand;
@@ -8,6 +11,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use crate::{
     cluster_status::ClusterStatus,
     connection::{Connection, Target},
+    local::ClusterFile,
     output::{align_right, grouped, size, table},
 };
 
@@ -29,11 +33,27 @@ pub enum ClusterCommand {
 /// Which executor.
 #[derive(Debug, clap::Args)]
 pub struct ExecutorArgs {
-    /// Its id, the beginning of its id, or its URL
+    /// Its id, the beginning of its id, or its URL; with --data-dir also its name, such as executor-2
     #[arg(value_name = "EXECUTOR")]
     executor: String,
+    /// Directory of a cluster that `ancho up` started; it is used instead of --url
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
+}
+
+impl ExecutorArgs {
+    /// The scheduler's URL, and the executor as the cluster knows it: only `cluster.json` has the names.
+    fn resolve(&self) -> anyhow::Result<(String, String)> {
+        let Some(dir) = &self.data_dir else { return Ok((self.target.url.clone(), self.executor.clone())) };
+        let file = ClusterFile::read(dir)?.with_context(|| format!("{} holds no cluster", dir.display()))?;
+        let running = file.schedulers.iter().find(|scheduler| scheduler.process.is_alive());
+        let scheduler = running.with_context(|| format!("no scheduler of {} is running", dir.display()))?;
+        let named = file.executors.iter().find(|executor| executor.name == self.executor);
+        let executor = named.map_or_else(|| self.executor.clone(), |executor| format!("http://{}", executor.address));
+        Ok((format!("grpc://{}", scheduler.flight), executor))
+    }
 }
 
 /// How to move.
@@ -111,8 +131,9 @@ struct PlannedMove {
 }
 
 async fn act<T: DeserializeOwned>(args: &ExecutorArgs, action: &str) -> anyhow::Result<T> {
-    let mut connection = Connection::open(&args.target.url).await?;
-    let body = serde_json::json!({ "executor": args.executor }).to_string();
+    let (url, executor) = args.resolve()?;
+    let mut connection = Connection::open(&url).await?;
+    let body = serde_json::json!({ "executor": executor }).to_string();
     let reply = connection.act(action, body.into_bytes()).await?;
     serde_json::from_slice(&reply).context("read the cluster's answer")
 }

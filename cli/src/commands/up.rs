@@ -1,5 +1,7 @@
 //! `ancho up`: a cluster of processes on this machine.
-use std::{io::Write, path::PathBuf, time::Duration};
+use std::{fs, io::Write, path::PathBuf, time::Duration};
+
+use anyhow::{Context, bail};
 
 use crate::{
     local::{self, ClusterFile, StartFailure, UpOptions},
@@ -10,12 +12,12 @@ use crate::{
 /// What to start.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Number of schedulers: 1, 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    schedulers: usize,
-    /// Number of executors
-    #[arg(long, value_name = "N", default_value_t = 2)]
-    executors: usize,
+    /// Number of schedulers: 1, 3 or 5; by default as many as the directory has, or 1
+    #[arg(long, value_name = "N")]
+    schedulers: Option<usize>,
+    /// Number of executors; by default as many as the directory has, or 2
+    #[arg(long, value_name = "N")]
+    executors: Option<usize>,
     /// Directory for data, logs and cluster.json
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -25,6 +27,9 @@ pub struct Args {
     /// Streams per task of each executor; by default one per core
     #[arg(long, value_name = "N")]
     streams: Option<u32>,
+    /// Directory with files that COPY may read and write; repeatable. Applies to the schedulers that this call starts
+    #[arg(long, value_name = "DIR")]
+    local_files: Vec<PathBuf>,
     /// Longest time until everything is ready
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     timeout: Duration,
@@ -35,17 +40,28 @@ pub struct Args {
 /// # Errors
 /// A process did not come up; the end of its log is shown.
 pub async fn run(args: Args) -> anyhow::Result<()> {
+    let existing = ClusterFile::read(&args.data_dir)?;
+    let (schedulers, executors) = existing.map_or((1, 2), |file| (file.schedulers.len(), file.executors.len()));
     let options = UpOptions {
         data_dir: args.data_dir.clone(),
-        schedulers: args.schedulers,
-        executors: args.executors,
+        schedulers: args.schedulers.unwrap_or(schedulers),
+        executors: args.executors.unwrap_or(executors),
         base_port: args.base_port,
         streams: args.streams,
         timeout: args.timeout,
         program: None,
     };
     let tell = |text: &str| eprintln!("{text}");
-    let started = local::up(&options, &tell).await.map_err(report)?;
+    let mut scheduler_flags = Vec::new();
+    for dir in &args.local_files {
+        // The processes run in the cluster's directory.
+        let dir = fs::canonicalize(dir).with_context(|| format!("--local-files {}", dir.display()))?;
+        scheduler_flags.push(format!("--local-files={}", dir.display()));
+    }
+    let started = local::up_with(&options, &scheduler_flags, &tell).await.map_err(report)?;
+    if !scheduler_flags.is_empty() && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name)) {
+        bail!("--local-files does not apply to schedulers that were running: stop the cluster with `ancho down` first");
+    }
     let mut out = std::io::stdout().lock();
     let shown = args.data_dir.display();
     if started.started.is_empty() {

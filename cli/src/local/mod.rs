@@ -24,6 +24,7 @@ use std::{fmt, fs, io, path::Path};
 
 use anyhow::Context;
 
+pub(crate) use self::start::up_with;
 pub use self::{
     file::{ClusterFile, ExecutorEntry, SchedulerEntry},
     start::{Started, UpOptions, up},

@@ -61,6 +61,15 @@ pub(super) struct Spawned {
 /// A [`StartFailure`] with the end of a log when a process does not come up; other errors when the options contradict
 /// the directory, or files cannot be written.
 pub async fn up(options: &UpOptions, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Started> {
+    up_with(options, &[], tell).await
+}
+
+/// [`up`], with further flags for the schedulers that it starts.
+pub(crate) async fn up_with(
+    options: &UpOptions,
+    scheduler_flags: &[String],
+    tell: &(dyn Fn(&str) + Sync),
+) -> anyhow::Result<Started> {
     ensure!(matches!(options.schedulers, 1 | 3 | 5), "a group has 1, 3 or 5 schedulers, not {}", options.schedulers);
     ensure!(options.executors > 0, "a cluster needs at least one executor");
     let dir = &options.data_dir;
@@ -73,7 +82,8 @@ pub async fn up(options: &UpOptions, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Re
         None => std::env::current_exe().context("find the program file of this process")?,
     };
     let mut spawned = Vec::new();
-    let outcome = match spawn_missing(dir, &program, options, &mut cluster, &mut spawned) {
+    let arguments = arguments(dir, options, scheduler_flags, &cluster);
+    let outcome = match spawn_missing(dir, &program, &arguments, &mut cluster, &mut spawned) {
         Ok(()) => {
             if !spawned.is_empty() {
                 let number = spawned.len();
@@ -159,7 +169,7 @@ fn executor(number: usize, ports: &mut Ports) -> anyhow::Result<ExecutorEntry> {
 fn spawn_missing(
     dir: &Path,
     program: &Path,
-    options: &UpOptions,
+    arguments: &BTreeMap<String, Vec<String>>,
     cluster: &mut ClusterFile,
     spawned: &mut Vec<Spawned>,
 ) -> anyhow::Result<()> {
@@ -167,7 +177,6 @@ fn spawn_missing(
         fs::create_dir_all(dir.join(folder)).with_context(|| format!("create {}", dir.join(folder).display()))?;
     }
     check_ports(cluster)?;
-    let arguments = arguments(dir, options, cluster);
     for position in 0..cluster.schedulers.len() + cluster.executors.len() {
         let (name, mark) = match position.checked_sub(cluster.schedulers.len()) {
             None => {
@@ -204,7 +213,12 @@ fn check_ports(cluster: &ClusterFile) -> anyhow::Result<()> {
 }
 
 /// The command line of each process, by name.
-fn arguments(dir: &Path, options: &UpOptions, cluster: &ClusterFile) -> BTreeMap<String, Vec<String>> {
+fn arguments(
+    dir: &Path,
+    options: &UpOptions,
+    scheduler_flags: &[String],
+    cluster: &ClusterFile,
+) -> BTreeMap<String, Vec<String>> {
     let data_dir = |name: &str| dir.join(name).display().to_string();
     let mut all = BTreeMap::new();
     for s in &cluster.schedulers {
@@ -222,6 +236,7 @@ fn arguments(dir: &Path, options: &UpOptions, cluster: &ClusterFile) -> BTreeMap
         ] {
             line.extend([option.to_owned(), value]);
         }
+        line.extend_from_slice(scheduler_flags);
         all.insert(s.name.clone(), line);
     }
     for e in &cluster.executors {

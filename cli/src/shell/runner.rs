@@ -7,7 +7,7 @@ use futures::StreamExt;
 
 use super::render::{Expanded, Format, Renderer};
 use crate::{
-    connection::{Connection, Outcome, Rows},
+    connection::{Connection, Outcome, Rows, is_command},
     output::{counted, time},
 };
 
@@ -38,6 +38,7 @@ pub async fn run(
 ) -> anyhow::Result<Ran> {
     let start = Instant::now();
     let (line, changed) = match connection.run(sql).await? {
+        Outcome::Changed(0) if is_command(sql) => ("OK".to_owned(), true),
         Outcome::Changed(rows) => (format!("OK, {}", counted(u64::try_from(rows).unwrap_or(0), "row")), true),
         Outcome::Rows(rows) => (counted(show(rows, settings, out).await?, "row"), false),
     };
