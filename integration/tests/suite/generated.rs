@@ -1,24 +1,7 @@
 //! Generated statements, checked against DuckDB and against Ancho itself (`python/generator`).
-use std::path::Path;
-
-use ancho_benchmarks::python::PythonEnv;
 use ancho_integration::{cluster::in_process::ClusterBuilder, gate, run, turns};
-use anyhow::ensure;
-use tokio::process::Command;
 
-/// Runs a module of `python/`. Its output goes straight to the test's, so that a run that hangs shows its findings.
-async fn python(arguments: &[&str]) -> anyhow::Result<()> {
-    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await??.python;
-    let status = Command::new(python)
-        .args(["-B", "-m"])
-        .args(arguments)
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python"))
-        .kill_on_drop(true)
-        .status()
-        .await?;
-    ensure!(status.success(), "python -m {}: {status}", arguments.join(" "));
-    Ok(())
-}
+use crate::python::python;
 
 fn generate(cluster: ClusterBuilder, first_seed: &'static str) {
     run(async move {

@@ -23,6 +23,7 @@
 //! * `slt_format`, `corpus_format` – the readers of the corpus
 //! * `history` – the checker of transaction histories
 //! * `scaling` – executors that join and leave while statements run
+//! * `manual` – the examples of the README and the guides
 //! * `tidy` – rules for the source tree
 mod abandoned;
 mod cases;
@@ -42,7 +43,9 @@ mod history;
 mod leader_kill;
 mod limits;
 mod loading;
+mod manual;
 mod mistakes;
+mod python;
 mod released;
 mod replacing;
 mod scaling;

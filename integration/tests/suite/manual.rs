@@ -1,0 +1,22 @@
+//! The examples of the README and the guides run as written, and generated pages are current (`python/manual`).
+use ancho_integration::{cluster::processes::binary, run, turns};
+
+use crate::python::python;
+
+#[test]
+fn the_examples_run() {
+    run(async {
+        let _turn = turns::shared().await?;
+        python(&["manual", "run", "--binary", &binary()?.to_string_lossy()]).await
+    });
+}
+
+#[test]
+fn the_page_of_flags_is_current() {
+    run(async { python(&["manual", "flags", "--check", "--binary", &binary()?.to_string_lossy()]).await });
+}
+
+#[test]
+fn the_runner_notices_a_wrong_example() {
+    run(python(&["unittest", "manual.test_manual"]));
+}
