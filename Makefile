@@ -5,7 +5,7 @@
 #   make test-full     the same with the long series in full
 #   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
-#   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: 40 minutes on 2 cores, cold)
+#   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: an hour on 2 cores, cold)
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
 #   make check    what a change must pass: format and lints of Rust and Python
@@ -87,7 +87,7 @@ fuzz-sql: build-tests
 	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY))
 
 release: setup
-	@echo "An optimised build: about 40 minutes on 2 cores when nothing is built yet."
+	@echo "An optimised build: about an hour on 2 cores when nothing is built yet."
 	cargo build --locked --workspace --bin ancho --release
 	@echo "built $(CARGO_TARGET_DIR)/release/ancho"
 

@@ -52,6 +52,8 @@ const UNIFYING: &[&str] = &[
 pub(super) enum Usage {
     /// They are compared or chosen from.
     Common,
+    /// The same, where DataFusion would make strings of numbers that meet one.
+    Choice,
     /// Arithmetic, `sum` or `avg`.
     Arithmetic,
 }
@@ -127,10 +129,13 @@ fn in_expr(expr: &mut Expr, schema: &DFSchema, target: Target) -> bool {
         Expr::Case(case) => {
             let (whens, thens): (Vec<_>, Vec<_>) =
                 case.when_then_expr.iter_mut().map(|(when, then)| (&mut **when, &mut **then)).unzip();
-            let results = convert(thens.into_iter().chain(case.else_expr.as_deref_mut()).collect(), Usage::Common);
+            let results = convert(thens.into_iter().chain(case.else_expr.as_deref_mut()).collect(), Usage::Choice);
             let operand = case.expr.as_deref_mut();
             operand.is_some_and(|operand| convert(std::iter::once(operand).chain(whens).collect(), Usage::Common))
                 || results
+        }
+        Expr::ScalarFunction(call) if call.func.name() == "nvl" => {
+            convert(call.args.iter_mut().collect(), Usage::Choice)
         }
         Expr::ScalarFunction(call) if UNIFYING.contains(&call.func.name()) => {
             convert(call.args.iter_mut().collect(), Usage::Common)
@@ -201,12 +206,13 @@ fn projected(input: Arc<LogicalPlan>, row: Vec<Expr>) -> Result<Arc<LogicalPlan>
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(named.collect(), input)?)))
 }
 
-fn cast_all(operands: Vec<Operand<'_>>, usage: Usage, target: Target) -> bool {
+fn cast_all(mut operands: Vec<Operand<'_>>, usage: Usage, target: Target) -> bool {
+    let mut changed = usage == Usage::Choice && type_quoted_numbers(&mut operands);
+    let usage = if usage == Usage::Choice { Usage::Common } else { usage };
     let mut types: Vec<DataType> = operands.iter().flatten().map(|(_, own)| element_type(own).clone()).collect();
     // Keeps long lists linear.
     types.sort_unstable();
     types.dedup();
-    let mut changed = false;
     for (operand, own) in operands.into_iter().flatten() {
         if let Some(element) = target(element_type(&own), &types, usage) {
             *operand = cast_to(std::mem::take(operand), with_element_type(&own, element));
@@ -214,6 +220,23 @@ fn cast_all(operands: Vec<Operand<'_>>, usage: Usage, target: Target) -> bool {
         }
     }
     changed
+}
+
+/// Gives literals such as `'0'` the type of the numbers beside them, unless there are other strings.
+fn type_quoted_numbers(operands: &mut [Operand<'_>]) -> bool {
+    let others = operands.iter().flatten().map(|(_, own)| own.clone()).filter(|own| !own.is_string() && !own.is_null());
+    let common = others.map(Some).reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
+    let Some(common) = common.filter(DataType::is_numeric) else { return false };
+    let mut strings: Vec<_> = operands.iter_mut().flatten().filter(|(_, own)| own.is_string()).collect();
+    let is_number = |expr: &Expr| expr.as_literal().is_some_and(|text| text.cast_to(&common).is_ok());
+    if strings.is_empty() || !strings.iter().all(|(expr, _)| is_number(expr)) {
+        return false;
+    }
+    for (operand, own) in &mut strings {
+        **operand = cast(std::mem::take(&mut **operand), common.clone());
+        *own = common.clone();
+    }
+    true
 }
 
 fn element_type(data_type: &DataType) -> &DataType {

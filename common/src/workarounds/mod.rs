@@ -20,6 +20,8 @@ pub mod options;
 mod similar_to;
 pub(crate) mod sliding;
 pub mod sort_keys;
+mod spellings;
+pub mod subquery_order;
 pub mod time;
 pub mod unread_probe;
 pub mod volatile_ctes;
@@ -34,7 +36,7 @@ use datafusion::{
 /// Scalar functions that every session registers.
 #[must_use]
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    [floats::functions(), time::functions(), functions::functions()].concat()
+    [floats::functions(), time::functions(), functions::functions(), spellings::functions()].concat()
 }
 
 /// Aggregate functions that every session registers.
@@ -52,5 +54,5 @@ pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    [time::after_coercion(), functions::after_coercion(), floats::after_coercion()].concat()
+    [vec![spellings::rule()], time::after_coercion(), functions::after_coercion(), floats::after_coercion()].concat()
 }

@@ -8,6 +8,8 @@ pub fn configure(options: &mut ConfigOptions) {
     options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     // A limit is pushed below stacked windows with the largest look-ahead of one, not their sum (apache/datafusion#26773).
     options.optimizer.enable_window_limits = false;
+    // See `subquery_order`.
+    options.sql_parser.enable_subquery_sort_elimination = false;
     // Logical and physical plans disagree on whether a CASE is nullable (apache/datafusion#25369). The physical schema
     // is the one that is used.
     options.execution.skip_physical_aggregate_schema_check = true;

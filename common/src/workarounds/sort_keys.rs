@@ -34,6 +34,9 @@ pub fn separate(statement: &mut impl VisitMut, is_aggregate: IsAggregate<'_>) {
         type Break = ();
 
         fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+            if query.order_by.is_some() {
+                drop_parentheses(&mut query.body);
+            }
             if let (SetExpr::Select(select), Some(order)) = (query.body.as_mut(), &mut query.order_by)
                 && let OrderByKind::Expressions(keys) = &mut order.kind
                 && let Some(outer) = rewrite(select, keys, self.0)
@@ -44,6 +47,17 @@ pub fn separate(statement: &mut impl VisitMut, is_aggregate: IsAggregate<'_>) {
         }
     }
     let _: ControlFlow<()> = statement.visit(&mut Queries(is_aggregate));
+}
+
+/// `(SELECT …) ORDER BY …` is the same without the parentheses.
+fn drop_parentheses(body: &mut SetExpr) {
+    while let SetExpr::Query(inner) = body
+        && let Query { with: None, order_by: None, limit_clause: None, fetch: None, pipe_operators, .. } =
+            inner.as_ref()
+        && pipe_operators.is_empty()
+    {
+        *body = inner.body.as_ref().clone();
+    }
 }
 
 /// Plans what [`separate`] writes.
@@ -123,9 +137,13 @@ pub(super) fn is_volatile(expr: &Expr) -> bool {
 }
 
 fn aliases(select: &Select) -> impl Iterator<Item = (&Ident, &Expr)> {
-    select.projection.iter().filter_map(|item| match item {
-        SelectItem::ExprWithAlias { expr, alias } => Some((alias, expr)),
-        _ => None,
+    select.projection.iter().flat_map(|item| match item {
+        SelectItem::ExprWithAlias { expr, alias } => vec![(alias, expr)],
+        SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options) => {
+            let replaced = options.opt_replace.iter().flat_map(|replace| &replace.items);
+            replaced.map(|item| (&item.column_name, &item.expr)).collect()
+        }
+        _ => Vec::new(),
     })
 }
 
@@ -137,8 +155,8 @@ fn aliased<'a>(name: &Ident, select: &'a Select) -> Option<&'a Expr> {
 /// Whether a key is the name or the position of an output column.
 fn is_output(key: &Expr, select: &Select) -> bool {
     match key {
+        Expr::Identifier(name) if aliased(name, select).is_some() => true,
         Expr::Identifier(name) => select.projection.iter().any(|item| match item {
-            SelectItem::ExprWithAlias { alias, .. } => folded(alias) == folded(name),
             SelectItem::UnnamedExpr(column) => last_name(column).is_some_and(|column| folded(column) == folded(name)),
             _ => false,
         }),
@@ -188,6 +206,12 @@ impl<'a> Binder<'a> {
                 }
             }
         }
+        let selected = |member: &&Expr| match member {
+            Expr::Value(position) => values(select).nth(position.to_string().parse::<usize>().ok()?.checked_sub(1)?),
+            Expr::Identifier(name) => aliased(name, select),
+            _ => None,
+        };
+        groups.extend(groups.iter().filter_map(selected).collect::<Vec<_>>());
         let aggregates = values(select).any(|value| contains(value, |part| binder.aggregates(part)));
         binder.groups = (aggregates || select.having.is_some() || !groups.is_empty()).then_some(groups);
         binder
@@ -249,7 +273,11 @@ impl VisitorMut for Binder<'_> {
         }
         if matches!(expr, Expr::CompoundIdentifier(_)) {
             self.may_read_input = true;
-        } else if self.subqueries == 0 {
+        } else if self.subqueries > 0 {
+            // The subquery's tables could capture a copy of the value, so this is for names that are surely an input's.
+            let is_input = contains(value, |part| last_name(part).is_some_and(|read| folded(read) == folded(name)));
+            self.may_read_input |= is_input && self.sees_input(name);
+        } else {
             if contains(value, cannot_be_copied) {
                 return ControlFlow::Break(());
             }

@@ -11,7 +11,7 @@ use ancho_common::{
     ids::PartitionId,
     plan::{pacing::pace, running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
-    workarounds::{floats::canonicalize_keys, logical::simplify_expressions, time::widening::widen},
+    workarounds::{floats::canonicalize_keys, logical::simplify_expressions, subquery_order, time::widening::widen},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
@@ -237,6 +237,7 @@ async fn answers(url: &str) -> bool {
 pub(super) fn understood(plan: LogicalPlan) -> Result<LogicalPlan> {
     let plan = super::limits::admit_plan(plan)?;
     crate::planner::misplaced::check(&plan)?;
+    let plan = subquery_order::drop_unobserved(plan)?;
     let plan = unify_numbers(widen(points_in_time(plan)?)?)?;
     let plan = dependent_join::prepare(plan)?;
     let plan = intervals::measure(copies::number(sort_subqueries::rewrite(plan)?)?)?;

@@ -4,7 +4,12 @@
 use std::ops::ControlFlow;
 
 use ancho_common::error::{Error, Result};
-use datafusion::logical_expr::sqlparser::ast::{Expr, GroupByExpr, Select, SelectItem, Value, VisitMut, VisitorMut};
+use datafusion::logical_expr::sqlparser::ast::{
+    CastKind, DataType, Expr, Function, FunctionArgumentClause, FunctionArguments, GroupByExpr, Select, SelectItem,
+    Value, VisitMut, VisitorMut,
+};
+
+use super::names::folded;
 
 /// Puts the columns in place of their positions.
 ///
@@ -26,6 +31,16 @@ impl VisitorMut for Resolve {
         let Select { group_by: GroupByExpr::Expressions(groups, _), projection, .. } = select else {
             return ControlFlow::Continue(());
         };
+        for item in projection.iter_mut() {
+            if let SelectItem::ExprWithAlias { expr, alias } = item
+                && is_integer(expr)
+                && groups.iter().any(|group| matches!(group, Expr::Identifier(name) if folded(name) == folded(alias)))
+            {
+                // DataFusion puts the number in place of its alias, and then reads it as a position.
+                let (kind, data_type) = (CastKind::Cast, DataType::BigInt(None));
+                *expr = Expr::Cast { kind, expr: Box::new(expr.clone()), data_type, array: false, format: None };
+            }
+        }
         for group in groups {
             let (Expr::GroupingSets(sets) | Expr::Rollup(sets) | Expr::Cube(sets)) = group else { continue };
             for expr in sets.iter_mut().flatten() {
@@ -37,6 +52,26 @@ impl VisitorMut for Resolve {
             }
         }
         ControlFlow::Continue(())
+    }
+
+    /// In the `ORDER BY` of an aggregate a number is a constant; DataFusion reads it as a position in the input.
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        if let Expr::Function(Function { args: FunctionArguments::List(list), .. }) = expr {
+            list.clauses.retain_mut(|clause| {
+                let FunctionArgumentClause::OrderBy(keys) = clause else { return true };
+                keys.retain(|key| !is_integer(&key.expr));
+                !keys.is_empty()
+            });
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn is_integer(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_integer(inner),
+        Expr::Value(value) => matches!(&value.value, Value::Number(digits, _) if digits.parse::<i64>().is_ok()),
+        _ => false,
     }
 }
 

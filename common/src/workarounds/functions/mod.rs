@@ -69,7 +69,7 @@ impl AnalyzerRule for FenceCalls {
             })?;
             let schema = columns_of(&node)?;
             changed(node, |expr| match expr {
-                Expr::ScalarFunction(_) => lists::patch_operator(expr),
+                Expr::ScalarFunction(_) => then(lists::patch_operator(expr), numeric::type_digits),
                 Expr::AggregateFunction(_) => then(clauses::order_any_value(expr), clauses::drop_needless_order),
                 Expr::WindowFunction(_) => {
                     let fenced = then(windows::shift_by_null(expr), windows::fence_direction);

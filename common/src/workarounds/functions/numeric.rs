@@ -10,6 +10,7 @@ use arrow::{
     },
 };
 use datafusion::{
+    common::{ScalarValue, tree_node::Transformed},
     error::Result,
     functions::math,
     logical_expr::{
@@ -114,6 +115,20 @@ impl Patch for ManyDigits {
         });
         Ok(ColumnarValue::Array(cast_array(&mended.collect::<Float64Array>(), &result_type)?))
     }
+}
+
+/// The scale of a rounded decimal follows from a literal number of digits. Type coercion hides that literal in a cast, and
+/// then casts other operands to a type that the result does not have. No report is known.
+pub(super) fn type_digits(mut expr: Expr) -> Transformed<Expr> {
+    if let Expr::ScalarFunction(call) = &mut expr
+        && call.name() == "round"
+        && let Some(Expr::Literal(digits @ ScalarValue::Int64(_), _)) = call.args.get_mut(1)
+        && let Ok(typed) = digits.cast_to(&DataType::Int32)
+    {
+        *digits = typed;
+        return Transformed::yes(expr);
+    }
+    Transformed::no(expr)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         GroupOfNthMatch.on(regex::regexp_instr()),
         EmptyFlags { position: 2 }.on(regex::regexp_match()),
-        EmptyFlags { position: 3 }.on(regex::regexp_replace()),
+        Replacement.on(EmptyFlags { position: 3 }.on(regex::regexp_replace())),
     ]
 }
 
@@ -49,6 +49,55 @@ impl Patch for EmptyFlags {
         }
         builtin.inner().invoke_with_args(args)
     }
+}
+
+/// Every `$` in a replacement starts the name of a group, and `\\` stays two characters. No report is known.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Replacement;
+
+impl Patch for Replacement {
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let [_, pattern, replacement, ..] = args.args.as_mut_slice() {
+            let both = ColumnarValue::values_to_arrays(&[pattern.clone(), replacement.clone()])?;
+            let (patterns, texts) = (cast(&both[0], &DataType::Utf8View)?, cast(&both[1], &DataType::Utf8View)?);
+            let rows = texts.as_string_view().iter().zip(patterns.as_string_view());
+            let escaped: StringArray = rows.map(|(text, pattern)| Some(escaped(text?, pattern?))).collect();
+            let escaped = cast(&escaped, &replacement.data_type())?;
+            *replacement = match (&pattern, &replacement) {
+                (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)) => {
+                    ScalarValue::try_from_array(&escaped, 0)?.into()
+                }
+                _ => escaped.into(),
+            };
+        }
+        builtin.inner().invoke_with_args(args)
+    }
+}
+
+/// A replacement in the syntax of the `regex` crate. `$1` and `${name}` stay groups where the pattern has such a group.
+fn escaped(replacement: &str, pattern: &str) -> String {
+    let opens = |(at, _): &(usize, &str)| !pattern[..*at].ends_with('\\') && !pattern[at + 1..].starts_with("?:");
+    let groups = pattern.match_indices('(').filter(opens).count();
+    let names_group = |rest: &str| {
+        let rest = rest.strip_prefix('{').unwrap_or(rest);
+        let name = rest.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default();
+        name.parse().map_or_else(|_| !name.is_empty() && pattern.contains(&format!("<{name}>")), |n: usize| n <= groups)
+    };
+    let (mut text, mut rest) = (String::new(), replacement);
+    while let Some(at) = rest.find(['$', '\\']) {
+        text.push_str(&rest[..at]);
+        let (written, read) = match &rest.as_bytes()[at..] {
+            [b'$', b'$', ..] => ("$$", 2),
+            [b'$', ..] if names_group(&rest[at + 1..]) => ("$", 1),
+            [b'$', ..] => ("$$", 1),
+            [_, b'&', ..] => ("${0}", 2),
+            [_, b'\\', ..] => ("\\", 2),
+            _ => ("\\", 1),
+        };
+        text.push_str(written);
+        rest = &rest[at + read..];
+    }
+    text + rest
 }
 
 /// Asked for a group, `regexp_instr` looks at the first match instead of the Nth (apache/datafusion#24991).
@@ -98,6 +147,11 @@ mod tests {
     async fn canary_empty_flags_are_an_error() {
         still_wrong(&["SELECT regexp_replace('ab', 'a', 'z', '')"], &["zb"]).await;
         still_wrong(&["SELECT regexp_match('ab', 'a', '')"], &["[a]"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_a_dollar_sign_is_lost() {
+        still_wrong(&["SELECT regexp_replace('x', 'x', '$5.00')"], &["$5.00"]).await;
     }
 
     #[tokio::test]

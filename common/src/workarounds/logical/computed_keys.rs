@@ -1,4 +1,4 @@
-//! Computes sort keys that are conditions or volatile as columns below the operator that sorts by them. No report is known.
+//! Computes sort keys that are conditions, remainders or volatile as columns below the operator that sorts by them. No report is known.
 //!
 //! DataFusion never finds rows sorted by `abs(x) <= 2`, even right after sorting them: it fails to derive the range of the
 //! comparison, takes that for "not sorted", and rejects its own plan. It evaluates `random()` anew in each step of a sort,
@@ -100,9 +100,9 @@ fn keys_of(call: &mut Expr) -> Vec<&mut Expr> {
 }
 
 fn needs_column(key: &Expr) -> bool {
-    use Operator::{And, Gt, GtEq, Lt, LtEq, Or};
+    use Operator::{And, Gt, GtEq, Lt, LtEq, Modulo, Or};
     let is_condition = |part: &Expr| match part {
-        Expr::BinaryExpr(binary) => matches!(binary.op, And | Or | Gt | GtEq | Lt | LtEq),
+        Expr::BinaryExpr(binary) => matches!(binary.op, And | Or | Gt | GtEq | Lt | LtEq | Modulo),
         part => matches!(part, Expr::Not(_)),
     };
     key.is_volatile() || key.exists(|part| Ok(is_condition(part))).unwrap_or(false)

@@ -9,6 +9,7 @@ mod limits;
 mod projections;
 mod shield;
 mod simplify;
+mod single_distinct;
 mod unions;
 
 use std::sync::Arc;
@@ -29,7 +30,7 @@ type Apply<'a> = &'a dyn Fn(LogicalPlan) -> Rewritten;
 type Fence = fn(LogicalPlan, Apply<'_>) -> Rewritten;
 
 /// The fences, by the names of their rules.
-const FENCES: [(&str, Fence); 11] = [
+const FENCES: [(&str, Fence); 12] = [
     ("optimize_unions", unions::optimize_unions),
     ("simplify_expressions", simplify::simplify_expressions),
     ("replace_distinct_aggregate", dependencies::replace_distinct),
@@ -40,6 +41,7 @@ const FENCES: [(&str, Fence); 11] = [
     ("propagate_empty_relation", unions::propagate_empty_relation),
     ("push_down_limit", limits::push_down_limit),
     ("push_down_filter", filters::push_down_filter),
+    ("single_distinct_aggregation_to_group_by", single_distinct::single_distinct),
     ("optimize_projections", projections::optimize_projections),
 ];
 

@@ -99,7 +99,7 @@ pub fn beyond_nanoseconds() -> Error {
 
 /// Parses a timestamp, which is in UTC unless it names a zone.
 pub(super) fn parse(string: &str) -> Result<i128> {
-    let completed = super::seconds::with_seconds(string);
+    let completed = crate::workarounds::spellings::Kind::Time.normalize(string);
     Ok(nanoseconds_of(string_to_datetime(&Utc, completed.as_deref().unwrap_or(string))?.naive_utc()))
 }
 

@@ -7,11 +7,11 @@
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
 mod bound;
 mod comparisons;
+mod days;
 mod expressions;
 pub mod extract;
 pub mod instants;
 pub mod intervals;
-mod seconds;
 mod template;
 mod to_char;
 pub mod truncation;
@@ -63,5 +63,5 @@ pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    vec![Arc::new(seconds::CompleteSeconds), Arc::new(comparisons::ExactComparisons)]
+    vec![Arc::new(comparisons::ExactComparisons), Arc::new(days::DayNumbers)]
 }

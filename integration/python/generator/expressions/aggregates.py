@@ -51,6 +51,10 @@ def _sum(scope: Scope, kind: Kind) -> Call | None:
         # DuckDB's HUGEINT would make a DOUBLE of a comparison with a decimal.
         duckdb = "CAST(sum({0}{2}){1} AS BIGINT)"
         return Call(BIGINT.domain(domain.bound), "sum({0}{2}){1}", (value,), duckdb, combiner="sum")
+    if kind == Kind.DECIMAL:
+        # With 38 digits, DuckDB would round the values of a greater scale that the sum meets in a UNION or CASE.
+        duckdb = f"CAST(sum({{0}}{{2}}){{1}} AS DECIMAL({20 + domain.scale},{domain.scale}))"
+        return Call(domain, "sum({0}{2}){1}", (value,), duckdb, combiner="sum")
     return Call(domain, "sum({0}{2}){1}", (value,), combiner="sum")
 
 
