@@ -2,7 +2,11 @@
 //! arithmetic; whether that is right is for written rows to say.
 //!
 //! Kept for compatibility. It is no oracle, since it shares DataFusion's bugs with Ancho.
-use ancho_common::{exact, partition::functions};
+use ancho_common::{
+    exact,
+    functions::{aggregates, analyzer_rules, configure, functions},
+    partition::functions,
+};
 use datafusion::{
     error::Result,
     execution::SessionStateBuilder,
@@ -26,17 +30,17 @@ impl Reference {
     #[must_use]
     pub fn new(streams: usize) -> Self {
         let mut config = SessionConfig::new().with_target_partitions(streams).with_information_schema(true);
-        exact::configure(config.options_mut());
+        configure(config.options_mut());
         let state = SessionStateBuilder::new()
             .with_config(config)
             .with_default_features()
-            .with_analyzer_rules(exact::analyzer_rules())
+            .with_analyzer_rules(analyzer_rules())
             .build();
         let context = SessionContext::new_with_state(state);
-        for function in functions::all().into_iter().chain(exact::functions()) {
+        for function in functions::all().into_iter().chain(functions()) {
             context.register_udf(function.as_ref().clone());
         }
-        for aggregate in exact::aggregates() {
+        for aggregate in aggregates() {
             context.register_udaf(aggregate.as_ref().clone());
         }
         Self { context }

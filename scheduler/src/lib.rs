@@ -1,22 +1,34 @@
-//! The scheduler of Ancho: owns placement and commits (through Raft) and plans distributed queries.
+//! The scheduler of Ancho: runs statements, loads datasets and takes snapshots.
 //!
-//! * [`state`] – what the schedulers agree on, and its pure transition function
-//! * [`raft`] – the replicated log that feeds it
-//! * [`placement`] – who should hold which partition, as a pure function of the state
-//! * [`sessions`] – executors' sessions: liveness upwards, assignments downwards
-//! * [`snapshots`] – tables into object stores, under leases
-//! * [`planner`] – tables for the query engine, routing of scans to owners, checks on plans
-//! * [`query`] – one statement from text to rows: parse, plan, run, retry
-//! * [`frontend`] – Flight SQL and HTTP
-//! * [`node`] – the process: all of these, started and stopped in order
-pub mod frontend;
+//! Each module uses only those after it:
+//!
+//! * [`node`] – the process, started and stopped in order
+//! * `service` – what the front ends call
+//! * `admin` – admin actions
+//! * `statements` – SQL statements
+//! * `datasets` – tables that are loaded from a source
+//! * `context` – what all of these run on
+//! * `snapshot` – tables into object stores
+//! * `write` – the commit protocol and transactions
+//! * `retry`, `plan_cache` – planning again, and not planning again
+//!
+//! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
+mod admin;
+mod compat;
+mod context;
+mod datasets;
 pub mod node;
-pub mod placement;
-pub mod planner;
-pub mod query;
-pub mod raft;
-pub mod sessions;
-pub mod snapshots;
-pub mod state;
+mod plan_cache;
+mod retry;
+mod service;
+mod snapshot;
+mod statements;
+mod write;
 
-pub use node::{Scheduler, SchedulerHandle, SchedulerOptions};
+pub use ancho_control::{placement, raft, sessions, state};
+pub use ancho_frontend as frontend;
+
+pub use self::{
+    compat::{planner, query, snapshots},
+    node::{Scheduler, SchedulerHandle, SchedulerOptions},
+};

@@ -14,6 +14,13 @@ use ancho_common::{
         session::{WorkerParts, worker},
     },
 };
+use ancho_control::{
+    placement::{self, PlacementPolicy},
+    raft::{RaftNode, RaftOptions, SchedulerService},
+    sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
+};
+use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle};
+use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
@@ -21,17 +28,11 @@ use tonic::transport::{Server, server::TcpIncoming};
 use url::Url;
 
 use crate::{
-    frontend::{FrontendOptions, Frontends, FrontendsHandle},
-    placement::{self, PlacementPolicy},
-    planner::session::Sessions,
-    query::{
-        assigner::RaftAssigner,
-        computed::Computed,
-        engine::{Patience, QueryEngine},
-    },
-    raft::{RaftNode, RaftOptions, SchedulerService},
-    sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
-    snapshots::{self, Publisher},
+    context::{Patience, QueryEngine},
+    datasets::{mirroring, reloading},
+    service::computed::Computed,
+    snapshot::{self, Publisher},
+    write::assigner::RaftAssigner,
 };
 
 /// How long a group of one may take to elect itself.
@@ -213,17 +214,21 @@ impl Scheduler {
         let publisher = engine.publisher().clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);
         let duties = futures::future::join5(
-            snapshots::automatic::run(node.clone(), publisher.clone()),
-            snapshots::journals::run(node.clone()),
-            snapshots::mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
-            snapshots::reloading::run(Arc::clone(&engine), compute.clone(), absence),
-            crate::query::retention::run(Arc::clone(&engine), compute.clone()),
+            snapshot::automatic::run(node.clone(), publisher.clone()),
+            snapshot::journals::run(node.clone()),
+            mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
+            reloading::run(Arc::clone(&engine), compute.clone(), absence),
+            crate::datasets::retention::run(Arc::clone(&engine), compute.clone()),
         );
         let stopped = stop.clone();
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(duties).await;
         }));
 
+        if options.metrics.is_some() {
+            ancho_common::recorder::install()?;
+            snapshot::metrics::describe();
+        }
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },

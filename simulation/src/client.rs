@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use ancho_common::ids::PartitionId;
-use ancho_scheduler::state::TableName;
+use ancho_control::state::TableName;
 use rand::Rng;
 
 use crate::{

@@ -8,8 +8,8 @@ use ancho_common::{
     error::ErrorKind,
     ids::{ExecutorId, PartitionId, WriteId},
 };
+use ancho_control::state::{Request, Response, TableName, Uploaded};
 use ancho_proto::v1;
-use ancho_scheduler::state::{Request, Response, TableName, Uploaded};
 
 use crate::{
     disk::{Change, Operation, Version},

@@ -23,10 +23,10 @@ use std::{
 };
 
 use ancho_common::ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId};
-use ancho_executor::session::Lease;
-use ancho_scheduler::state::{
+use ancho_control::state::{
     ClusterState, Command, CommittedPart, Liveness, Outcome, Partition, Request, Response, TableName, violations,
 };
+use ancho_executor::session::Lease;
 
 use crate::{
     clock::{Clock, Time},

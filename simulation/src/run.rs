@@ -1,7 +1,7 @@
 //! One run: a while of faults, then peace, then the question whether everything has settled.
 use std::time::Duration;
 
-use ancho_scheduler::{
+use ancho_control::{
     placement::{PlacementPolicy, plan},
     state::{Liveness, Partition},
 };

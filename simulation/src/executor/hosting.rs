@@ -5,12 +5,12 @@ use ancho_common::{
     error::ErrorKind,
     ids::{PartitionId, WriteId},
 };
+use ancho_control::state::{Checkpoint, Uploaded};
 use ancho_executor::host::{
     Assignment, Assignments, Duty, Wanted,
     tenure::{Fit, Standing},
 };
 use ancho_proto::v1;
-use ancho_scheduler::state::{Checkpoint, Uploaded};
 use rand::seq::IteratorRandom;
 
 use super::Executor;

@@ -3,7 +3,7 @@ use ancho_common::{
     ids::{PartitionId, TableId},
     snapshot::Head,
 };
-use ancho_scheduler::{
+use ancho_control::{
     sessions::assignments::assignments,
     state::{Partition, PublishedSnapshot},
 };

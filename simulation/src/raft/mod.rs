@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_scheduler::state::{ClusterState, Request};
+use ancho_control::state::{ClusterState, Request};
 use rand::{Rng, rngs::StdRng};
 
 pub use self::stored::{Entry, Saved, Stored};

@@ -1,7 +1,7 @@
 //! What a node of the group keeps through a crash.
 use std::sync::Arc;
 
-use ancho_scheduler::state::{ClusterState, Request};
+use ancho_control::state::{ClusterState, Request};
 
 /// One entry; without a request it only marks the begin of a term.
 #[derive(Debug, Clone)]

@@ -15,7 +15,7 @@ use std::{
 };
 
 use ancho_common::ids::{ExecutorId, PartitionId};
-use ancho_scheduler::{
+use ancho_control::{
     placement::{self, PlacementPolicy},
     sessions::{
         absence::Absence,

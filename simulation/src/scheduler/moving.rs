@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use ancho_common::ids::{ExecutorId, PartitionId};
-use ancho_scheduler::{
+use ancho_control::{
     placement::{PlacementPolicy, moves},
     state::{Command, NewMove},
 };

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use ancho_common::ids::{ExecutorId, RequestId};
-use ancho_scheduler::{
+use ancho_control::{
     placement,
     state::{Command, Request, Response},
 };

@@ -10,7 +10,7 @@ use ancho_common::{
         change::{ATTEMPTS, Change, Step, step},
     },
 };
-use ancho_scheduler::state::{Command, Outcome as Applied, PublishedSnapshot, Response, SnapshotPart, Table};
+use ancho_control::state::{Command, Outcome as Applied, PublishedSnapshot, Response, SnapshotPart, Table};
 use rand::{Rng, seq::IteratorRandom};
 use uuid::Uuid;
 

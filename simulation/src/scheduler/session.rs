@@ -4,7 +4,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_scheduler::sessions::{
+use ancho_control::sessions::{
     assignments::{Digest, assignments},
     claims::{Claims, Correction},
     ledger::{SessionKey, Standing},

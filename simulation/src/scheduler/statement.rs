@@ -9,7 +9,7 @@ use ancho_common::{
     ids::{PartitionId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
 };
-use ancho_scheduler::state::{
+use ancho_control::state::{
     ClusterState, Command, CommittedPart, Executor, NewPartition, NewTable, Outcome as Applied, Partition, Schema,
     Table, TableName,
 };

@@ -5,7 +5,7 @@ use ancho_common::{
     durability::Durability,
     ids::{ExecutorId, PartitionId, TableId, WriteId},
 };
-use ancho_scheduler::state::{
+use ancho_control::state::{
     Command, Partition, Protection, StagedPart, Table, TableName, TransactionPart, WriteRequest,
 };
 

@@ -1,4 +1,5 @@
 //! Today's binary opens what the release e145004 stored: `fixtures/e145004/`, whose README says what is in it.
+mod api;
 mod fixture;
 
 use std::{

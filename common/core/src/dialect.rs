@@ -1,0 +1,174 @@
+//! The generic SQL dialect, with PostgreSQL's `1_000`, `||` and `MATERIALIZED`, and a bound on the parser's backtracking.
+//!
+//! When `CAST(…)`, `NOT (…)` and the like fail to parse, the parser reads them again as function calls. A mistake or the
+//! recursion limit inside of thirty such levels would cost a billion attempts.
+use std::{any::TypeId, cell::Cell};
+
+use datafusion::{
+    error::DataFusionError,
+    logical_expr::sqlparser::{
+        ast::{Expr, Ident},
+        dialect::{Dialect, GenericDialect, Precedence},
+        keywords::Keyword,
+        parser::{Parser, ParserError},
+        tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace},
+    },
+};
+
+use crate::{error::Result, limits::too_complex};
+
+/// Operands that the parser may begin to read in any statement, and for each byte of it.
+const ATTEMPTS: usize = 20_000;
+const ATTEMPTS_PER_BYTE: usize = 4;
+
+/// Runs `parse` with the dialect for a text of `length` bytes or tokens.
+///
+/// # Errors
+/// Those of `parse`; the bound was reached.
+pub fn with_dialect<T>(length: usize, parse: impl FnOnce(&dyn Dialect) -> Result<T>) -> Result<T> {
+    let dialect = Bounded { attempts_left: Cell::new(ATTEMPTS + ATTEMPTS_PER_BYTE * length) };
+    let parsed = parse(&dialect);
+    if dialect.attempts_left.get() > 0 {
+        return parsed;
+    }
+    Err(too_complex(
+        "the parser reached its limit on backtracking: expressions are nested too deep, or there is a syntax error \
+         inside of deeply nested ones",
+    ))
+}
+
+/// The tokens of a statement, without the `_` in numbers and the hint `[NOT] MATERIALIZED` of a `WITH` query.
+///
+/// # Errors
+/// The text has a malformed token.
+pub fn tokens(dialect: &dyn Dialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
+    let tokens = Tokenizer::new(dialect, sql).tokenize_with_location();
+    let mut tokens = tokens.map_err(|error| DataFusionError::from(ParserError::from(error)))?;
+    for at in 0..tokens.len() {
+        match &mut tokens[at].token {
+            Token::Number(digits, _) => digits.retain(|digit| digit != '_'),
+            Token::Word(word) if word.keyword == Keyword::AS => drop_hint(&mut tokens[at + 1..]),
+            _ => {}
+        }
+    }
+    Ok(tokens)
+}
+
+fn drop_hint(after_as: &mut [TokenWithSpan]) {
+    let is = |token: &Token, keywords: &[Keyword]| matches!(token, Token::Word(w) if keywords.contains(&w.keyword));
+    let words = after_as.iter_mut().map(|token| &mut token.token).filter(|t| !matches!(t, Token::Whitespace(_)));
+    let mut words: Vec<&mut Token> = words.take(4).collect();
+    let length = if words.first().is_some_and(|first| is(first, &[Keyword::NOT])) { 2 } else { 1 };
+    // `t AS materialized (a, b)` is an alias.
+    let starts = [Keyword::SELECT, Keyword::WITH, Keyword::VALUES, Keyword::FROM, Keyword::TABLE];
+    if let Some([hint, Token::LParen, first, ..]) = words.get(length - 1..)
+        && is(hint, &[Keyword::MATERIALIZED])
+        && (is(first, &starts) || **first == Token::LParen)
+    {
+        words.drain(..length).for_each(|word| *word = Token::Whitespace(Whitespace::Space));
+    }
+}
+
+#[derive(Debug)]
+struct Bounded {
+    attempts_left: Cell<usize>,
+}
+
+macro_rules! as_generic {
+    ($($method:ident)*) => {
+        $(fn $method(&self) -> bool {
+            GenericDialect.$method()
+        })*
+    };
+}
+
+impl Dialect for Bounded {
+    fn dialect(&self) -> TypeId {
+        GenericDialect.dialect()
+    }
+
+    fn parse_prefix(&self, _: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        self.attempts_left.set(self.attempts_left.get().saturating_sub(1));
+        (self.attempts_left.get() == 0).then_some(Err(ParserError::RecursionLimitExceeded))
+    }
+
+    /// `||` binds less than arithmetic; the generic dialect puts it beside `*`.
+    fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
+        (parser.peek_token_ref().token == Token::StringConcat).then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+    }
+
+    fn supports_numeric_literal_underscores(&self) -> bool {
+        true
+    }
+
+    fn is_delimited_identifier_start(&self, letter: char) -> bool {
+        GenericDialect.is_delimited_identifier_start(letter)
+    }
+
+    fn is_identifier_start(&self, letter: char) -> bool {
+        GenericDialect.is_identifier_start(letter)
+    }
+
+    fn is_identifier_part(&self, letter: char) -> bool {
+        GenericDialect.is_identifier_part(letter)
+    }
+
+    // All other methods that `GenericDialect` overrides.
+    as_generic! {
+        allow_extract_custom allow_extract_single_quotes support_map_literal_syntax supports_array_join_syntax
+        supports_array_typedef_with_brackets supports_asc_desc_in_column_definition
+        supports_bitwise_shift_operators supports_comma_separated_set_assignments
+        supports_comma_separated_trim supports_comment_on supports_comment_optimizer_hint supports_connect_by
+        supports_constraint_keyword_without_name supports_create_index_with_clause
+        supports_create_view_comment_syntax supports_cte_without_as supports_data_type_signed_suffix
+        supports_detach supports_dictionary_syntax supports_empty_projections
+        supports_explain_with_utility_options supports_extract_comma_syntax supports_filter_during_aggregation
+        supports_from_first_select supports_group_by_expr supports_group_by_with_modifier supports_install
+        supports_interpolate supports_interval_options supports_key_column_option
+        supports_left_associative_joins_without_parens supports_limit_by supports_limit_comma
+        supports_load_extension supports_match_against supports_match_recognize
+        supports_multiline_comment_hints supports_named_fn_args_with_assignment_operator
+        supports_nested_comments supports_optimize_table supports_parens_around_table_factor
+        supports_parenthesized_set_variables supports_partition_by_after_order_by supports_pipe_operator
+        supports_prewhere supports_projection_trailing_commas supports_quote_delimited_string
+        supports_select_format supports_select_item_multi_column_alias supports_select_wildcard_except
+        supports_select_wildcard_exclude supports_select_wildcard_ilike supports_select_wildcard_rename
+        supports_select_wildcard_replace supports_set_names supports_settings
+        supports_start_transaction_modifier supports_string_escape_constant supports_struct_literal
+        supports_try_convert supports_unicode_string_literal supports_update_order_by
+        supports_user_host_grantee supports_values_as_table_factor
+        supports_window_clause_named_window_reference supports_window_function_null_treatment_arg
+        supports_with_fill supports_xml_expressions
+    }
+}
+
+/// An identifier as the planner resolves it: in lower case unless it is quoted.
+#[must_use]
+pub fn folded(name: &Ident) -> String {
+    if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::sql::parser::DFParserBuilder;
+
+    use super::*;
+
+    #[test]
+    fn a_mistake_deep_inside_is_refused_at_once() {
+        let nested = |innermost: &str| format!("SELECT {}{innermost}{}", "CAST(".repeat(40), " AS INT)".repeat(40));
+        let parse = |sql: String| {
+            with_dialect(sql.len(), |dialect| {
+                Ok(DFParserBuilder::new(sql.as_str()).with_dialect(dialect).build()?.parse_statement().map(drop)?)
+            })
+        };
+        assert_eq!(parse(nested("1 +")).unwrap_err().sqlstate(), "54001");
+        parse(nested("1")).unwrap();
+    }
+
+    #[test]
+    fn the_parser_is_the_release_whose_methods_are_listed() {
+        let locked = "name = \"sqlparser\"\nversion = \"0.62.";
+        assert!(include_str!("../../../Cargo.lock").contains(locked), "compare the list with GenericDialect");
+    }
+}

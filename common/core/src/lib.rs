@@ -1,0 +1,26 @@
+//! What every part of Ancho shares: IDs, errors, partitioning, the cluster spec and the snapshot format.
+//!
+//! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
+pub mod alter;
+pub mod calendar;
+pub mod clock;
+pub mod compute;
+pub mod dialect;
+pub mod durability;
+pub mod duration;
+pub mod error;
+pub mod expressions;
+pub mod fingerprint;
+pub mod ids;
+pub mod ipc;
+pub mod limits;
+pub mod object_stores;
+pub mod partition;
+pub mod recorder;
+pub mod row_ids;
+pub mod rpc;
+pub mod schema;
+pub mod snapshot;
+pub mod spec;
+pub mod sql_text;
+pub mod storable;

@@ -1,0 +1,41 @@
+//! The time and bytes that the operator being polled on this thread has spent, from which it sizes its next slice.
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
+
+/// Time that a join should take for one slice.
+pub const SLICE: Duration = Duration::from_millis(20);
+
+thread_local! {
+    /// The work of the innermost paced stream that is being polled on this thread.
+    pub static WORK: Cell<Option<Work>> = const { Cell::new(None) };
+}
+
+/// Time spent inside a stream: before this poll, and since its start.
+#[derive(Debug, Clone, Copy)]
+pub struct Work {
+    pub before: Duration,
+    pub since: Instant,
+    /// Bytes of values that functions have computed in this poll.
+    pub computed: u64,
+}
+
+impl Work {
+    /// Time since the poll began.
+    pub fn turn() -> Option<Duration> {
+        WORK.get().map(|work| work.since.elapsed())
+    }
+
+    /// Time spent inside.
+    pub fn so_far() -> Option<Duration> {
+        WORK.get().map(|work| work.before + work.since.elapsed())
+    }
+}
+
+/// Reports computed values. They count as so many times [`SLICE`], so that the next slice has fewer rows.
+pub(crate) fn charge(bytes: u64, slices: f64) {
+    let charged =
+        |work: Work| Work { before: work.before + SLICE.mul_f64(slices), computed: work.computed + bytes, ..work };
+    WORK.set(WORK.get().map(charged));
+}

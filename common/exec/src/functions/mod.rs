@@ -1,0 +1,97 @@
+//! The functions, analyzer rules and options of every session, and the functions that evaluate large expressions.
+//!
+//! * [`chain`] is a long chain of operators as one flat call.
+//! * [`compile`] hides from the optimizer what it would expand exponentially, as calls of [`compiled`]; [`weight`]
+//!   tells what that is.
+//! * [`broadcast`] checks the size of a constant before it is repeated for every row.
+//! * [`marker`] has functions that only steer the planner.
+pub mod broadcast;
+#[cfg(test)]
+mod case_tests;
+pub mod chain;
+pub mod compile;
+pub mod compiled;
+pub mod marker;
+mod session;
+#[cfg(test)]
+mod tests;
+pub(crate) mod version;
+pub mod weight;
+
+use std::sync::Arc;
+
+use ancho_core::limits::{bounded, collected, concat, unnest};
+use datafusion::{
+    config::ConfigOptions,
+    logical_expr::{AggregateUDF, ScalarUDF},
+    optimizer::{Analyzer, AnalyzerRule},
+};
+
+use crate::{
+    assertion,
+    exact::{
+        average, case, decimals, floats, interval_length, named_cast, narrow_decimals, not_in, only_value, operators,
+        rule, sum, year_bounds,
+    },
+    workarounds,
+};
+
+/// Scalar functions that plans of any session refer to.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    let others = [
+        only_value::only_value(),
+        year_bounds::date_part_within_bounds(),
+        named_cast::named_cast(),
+        interval_length::interval_length(),
+        assertion::assert(),
+        version::function(),
+    ];
+    let all = operators::Operation::ALL
+        .into_iter()
+        .map(operators::function)
+        .chain(others)
+        .chain(decimals::functions())
+        .chain(workarounds::functions());
+    let mut all = bounded::with_checks(all.collect());
+    all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
+    all.push(unnest::function());
+    all.extend(marker::Marker::ALL.map(marker::Marker::function));
+    all
+}
+
+/// Aggregates that stand in for the engine's.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    let all = [sum::checked_sum(), average::exact_average()].into_iter().chain(workarounds::aggregates());
+    collected::with_checks(workarounds::sliding::with_fallback(all).collect())
+}
+
+/// The rules of a session that plans: the engine's own between ours.
+#[must_use]
+pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    let mut rules: Vec<Arc<dyn AnalyzerRule + Send + Sync>> =
+        vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail), Arc::new(narrow_decimals::WidenDecimals)];
+    rules.extend(workarounds::before_coercion());
+    for rule in Analyzer::new().rules {
+        if rule.name() == "type_coercion" {
+            rules.push(Arc::new(workarounds::group_by::NameSetMembers));
+        }
+        rules.push(rule);
+    }
+    rules.extend(workarounds::after_coercion());
+    rules.push(Arc::new(year_bounds::YearsWithinBounds));
+    rules.push(Arc::new(rule::ExactArithmetic));
+    rules.push(Arc::new(case::BranchesOfCase));
+    rules.push(Arc::new(bounded::CheckValueSizes));
+    rules.push(Arc::new(compile::CompileHeavyExpressions));
+    rules
+}
+
+/// Options of a session that plans.
+pub fn configure(options: &mut ConfigOptions) {
+    options.sql_parser.parse_float_as_decimal = true;
+    // Without it a TIMESTAMP WITH TIME ZONE is one without.
+    options.execution.time_zone = Some("+00:00".to_owned());
+    workarounds::options::configure(options);
+}

@@ -1,0 +1,118 @@
+//! Workarounds for faults of built-in scalar, aggregate and window functions.
+//!
+//! Where a function itself is wrong, a thin wrapper takes its name. Where only some calls are, a rule changes those.
+mod accumulators;
+mod clauses;
+mod conditional;
+mod identity;
+mod lists;
+mod null_slots;
+mod numeric;
+mod patched;
+mod regexp;
+mod time_of_day;
+mod vectors;
+mod windows;
+
+use std::sync::Arc;
+
+use ancho_core::expressions::{changed, columns_of};
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    config::ConfigOptions,
+    error::Result,
+    logical_expr::{AggregateUDF, Expr, LogicalPlan, ScalarUDF},
+    optimizer::AnalyzerRule,
+};
+
+use self::identity::Identity;
+
+/// Scalar functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    let own = vec![Identity::Opaque.function(), Identity::ClearNullSlots.function()];
+    [own, conditional::functions(), lists::functions(), numeric::functions(), regexp::functions(), vectors::functions()]
+        .concat()
+}
+
+/// Aggregate functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    accumulators::aggregates()
+}
+
+/// Analyzer rules that run before type coercion.
+#[must_use]
+pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![Arc::new(FenceCalls)]
+}
+
+/// Analyzer rules that run after type coercion.
+#[must_use]
+pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![Arc::new(FenceArguments)]
+}
+
+/// Changes which function is called, and its clauses.
+#[derive(Debug)]
+struct FenceCalls;
+
+impl AnalyzerRule for FenceCalls {
+    fn name(&self) -> &'static str {
+        "ancho_fence_calls"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.transform_up_with_subqueries(|node| {
+            node.apply_expressions(|expr| {
+                expr.apply(|part| clauses::check_distinct(part).map(|()| TreeNodeRecursion::Continue))
+            })?;
+            let schema = columns_of(&node)?;
+            changed(node, |expr| match expr {
+                Expr::ScalarFunction(_) => then(lists::patch_operator(expr), numeric::type_digits),
+                Expr::AggregateFunction(_) => then(clauses::order_any_value(expr), clauses::drop_needless_order),
+                Expr::WindowFunction(_) => {
+                    let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
+                    then(fenced, |expr| windows::frame_by_peers(expr, &schema))
+                }
+                _ => Transformed::no(expr),
+            })
+        })
+        .data()
+    }
+}
+
+/// Changes arguments, once their types are settled.
+#[derive(Debug)]
+struct FenceArguments;
+
+impl AnalyzerRule for FenceArguments {
+    fn name(&self) -> &'static str {
+        "ancho_fence_arguments"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.transform_up_with_subqueries(|node| {
+            if matches!(node, LogicalPlan::Unnest(_)) {
+                return null_slots::clear_unnested(node);
+            }
+            let schema = columns_of(&node)?;
+            changed(node, |expr| match expr {
+                Expr::ScalarFunction(_) => {
+                    then(lists::fold_null_elements(expr, &schema), |expr| null_slots::clear_argument(expr, &schema))
+                }
+                Expr::AggregateFunction(_) | Expr::WindowFunction(_) => {
+                    clauses::guard_filtered_arguments(expr, &schema)
+                }
+                _ => time_of_day::hide_cast(expr, &schema),
+            })
+        })
+        .data()
+    }
+}
+
+/// Applies a second change to the result of a first.
+fn then(first: Transformed<Expr>, change: impl FnOnce(Expr) -> Transformed<Expr>) -> Transformed<Expr> {
+    let second = change(first.data);
+    Transformed::new_transformed(second.data, first.transformed || second.transformed)
+}

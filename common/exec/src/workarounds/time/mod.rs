@@ -1,0 +1,69 @@
+//! Workarounds for dates, timestamps, time zones and intervals.
+//!
+//! * `comparisons` and `bound` compare values of different units exactly.
+//! * [`widening`] gives microseconds to results that nanoseconds cannot hold; [`untyped`] lets strings take part.
+//! * [`truncation`] is `date_trunc` and `date_bin` for such values.
+//! * [`zones`] is `AT TIME ZONE`; `to_char` and `template` are `to_char`.
+//! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
+mod bound;
+mod comparisons;
+mod days;
+pub mod distant;
+#[cfg(test)]
+mod distant_truncation;
+mod expressions;
+pub mod extract;
+pub mod intervals;
+mod template;
+mod to_char;
+pub mod untyped;
+pub mod widening;
+pub mod zones;
+
+use std::sync::Arc;
+
+use ancho_core::calendar::truncation;
+use datafusion::{
+    logical_expr::{AggregateUDF, ScalarUDF, planner::ExprPlanner},
+    optimizer::AnalyzerRule,
+};
+
+use super::similar_to;
+
+/// Scalar functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    let single = [
+        bound::function(),
+        similar_to::function(),
+        truncation::date_bin(),
+        truncation::date_trunc(),
+        untyped::function(),
+        zones::function(),
+    ];
+    single.into_iter().chain(intervals::functions()).chain(to_char::functions()).collect()
+}
+
+/// Aggregate functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    Vec::new()
+}
+
+/// Plans arithmetic with intervals.
+#[must_use]
+pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+    Arc::new(intervals::IntervalPlanner)
+}
+
+/// Analyzer rules that run before type coercion.
+#[must_use]
+pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![Arc::new(similar_to::StandardSimilarTo), Arc::new(intervals::CastsOfDifferences)]
+}
+
+/// Analyzer rules that run after type coercion.
+#[must_use]
+pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![Arc::new(comparisons::ExactComparisons), Arc::new(days::DayNumbers)]
+}

@@ -1,0 +1,2 @@
+//! Reads the outside sources of datasets and of `COPY`.
+pub mod file;

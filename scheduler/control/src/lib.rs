@@ -1,0 +1,10 @@
+//! The control plane: what the schedulers agree on, and how.
+//!
+//! * [`state`] – the replicated state and its pure transition function
+//! * [`placement`] – which executor should hold which partition, as a pure function of the state
+//! * [`raft`] – the replicated log
+//! * [`sessions`] – executors' leases, heartbeats and assignments
+pub mod placement;
+pub mod raft;
+pub mod sessions;
+pub mod state;

@@ -1,0 +1,70 @@
+//! What every call of the service carries: who asks, with which settings, and until when.
+use std::time::Duration;
+
+use ancho_core::error::{Error, ErrorKind, Result};
+use tokio::time::{Instant, timeout_at};
+
+/// Who makes a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Principal {
+    /// Code in the scheduler's own process.
+    #[default]
+    Local,
+    /// A client that has not authenticated.
+    Anonymous,
+}
+
+/// What a request wants to differ from the scheduler's flags.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Settings {
+    /// A limit on planning time. It cannot exceed `--planning-timeout`.
+    pub planning_timeout: Option<Duration>,
+}
+
+/// The context of one request. The default is a local caller without a deadline.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RequestContext {
+    /// Who asks.
+    pub principal: Principal,
+    /// The request's own settings.
+    pub settings: Settings,
+    /// When the caller stops waiting.
+    pub deadline: Option<Instant>,
+}
+
+impl RequestContext {
+    /// The context of a client's call.
+    #[must_use]
+    pub fn of_client(deadline: Option<Instant>) -> Self {
+        Self { principal: Principal::Anonymous, settings: Settings::default(), deadline }
+    }
+
+    /// The outcome of `work`, which is dropped at the deadline.
+    ///
+    /// # Errors
+    /// `Deadline`, or those of `work`.
+    pub async fn before_deadline<T, E: From<Error>>(&self, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+        let Some(deadline) = self.deadline else { return work.await };
+        timeout_at(deadline, work).await.unwrap_or_else(|_| Err(deadline_passed().into()))
+    }
+}
+
+pub(crate) fn deadline_passed() -> Error {
+    Error::new(ErrorKind::Deadline, "the call's deadline passed; give it more time, or ask for less")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_ends_at_the_deadline() {
+        let context = RequestContext::of_client(Some(Instant::now() + Duration::from_millis(10)));
+        assert_eq!(context.before_deadline(async { Ok::<_, Error>(1) }).await.unwrap(), 1);
+        let late = context.before_deadline(std::future::pending::<Result<()>>()).await;
+        assert_eq!(late.unwrap_err().kind, ErrorKind::Deadline);
+    }
+}

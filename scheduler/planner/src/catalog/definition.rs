@@ -1,0 +1,109 @@
+//! The schema and partitions of a new table.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    error::Result,
+    partition::{PartitionSpec, Partitioner},
+    schema::with_small_lists,
+    spec::settings::UnsupportedTypeAction,
+    storable,
+};
+use ancho_control::state::{Dataset, NewPartition, NewTable, Schema, TableName};
+use arrow::{
+    compute::can_cast_types,
+    datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef},
+};
+
+/// A table with the partitions that are known beforehand.
+///
+/// # Errors
+/// The partition expressions or a column's type are not usable; names them.
+pub fn new_table(
+    name: TableName,
+    schema: SchemaRef,
+    partition_by: Vec<String>,
+    primary_key: Vec<String>,
+    params: BTreeMap<String, String>,
+) -> Result<NewTable> {
+    storable::check(&schema)?;
+    let partition_spec = PartitionSpec::new(partition_by);
+    partition_spec.expressions.iter().try_for_each(|sql| ancho_sql::limits::admit_partitioning(sql))?;
+    let partitioner = Partitioner::try_new(Arc::clone(&schema), &partition_spec)?;
+    let keys = partitioner.enumerated_keys().unwrap_or_default();
+    let table = NewTable {
+        name,
+        if_not_exists: false,
+        or_replace: false,
+        schema: Schema(schema),
+        partition_spec,
+        primary_key,
+        params,
+        dataset: None::<Dataset>,
+        loading: false,
+        partitions: keys.into_iter().map(|key| NewPartition { key, owners: Vec::new() }).collect(),
+    };
+    table.validate()?;
+    Ok(table)
+}
+
+/// The schema after what is to become of columns that cannot be stored.
+///
+/// # Errors
+/// `Invalid`, naming a column that cannot be stored, nor its values as text where that is asked for.
+pub fn with_storable_types(schema: &ArrowSchema, action: UnsupportedTypeAction) -> Result<SchemaRef> {
+    let mut fields: Vec<Arc<Field>> = Vec::new();
+    for field in schema.fields() {
+        let Err(refused) = storable::check_column(field) else {
+            fields.push(Arc::clone(field));
+            continue;
+        };
+        match action {
+            UnsupportedTypeAction::Error => return Err(refused),
+            UnsupportedTypeAction::String if can_cast_types(field.data_type(), &DataType::Utf8) => {
+                fields.push(Arc::new(Field::new(field.name(), DataType::Utf8, field.is_nullable())));
+            }
+            UnsupportedTypeAction::String => return Err(refused.context("its values have no text either")),
+            UnsupportedTypeAction::Warn => tracing::warn!(column = field.name(), %refused, "a column is left out"),
+            UnsupportedTypeAction::Ignore => {}
+        }
+    }
+    Ok(Arc::new(ArrowSchema::new(fields)))
+}
+
+/// The schema as stored. Dictionary keys are widened, since values of several partitions must fit one dictionary; a
+/// table made from a query takes NULLs in every column.
+pub fn stored_schema(declared: &ArrowSchema, nullable: bool) -> SchemaRef {
+    let fields: Vec<Field> = declared
+        .fields()
+        .iter()
+        .map(|f| Field::new(f.name(), stored_type(f.data_type()), nullable || f.is_nullable()))
+        .collect();
+    Arc::new(ArrowSchema::new(fields))
+}
+
+/// The type that values of a column are stored as.
+#[must_use]
+pub fn stored_type(data_type: &DataType) -> DataType {
+    match data_type {
+        DataType::Dictionary(_, value) => DataType::Dictionary(Box::new(DataType::Int32), value.clone()),
+        // UUIDs in Parquet and the like: the same bytes.
+        DataType::FixedSizeBinary(_) => DataType::Binary,
+        // The type of an untyped NULL: text can hold whatever comes later.
+        DataType::Null => DataType::Utf8View,
+        other => with_small_lists(other),
+    }
+}
+
+/// The schema of a table made from the files of a dataset, which say themselves where there is no NULL.
+///
+/// # Errors
+/// As [`with_storable_types`].
+pub fn dataset_schema(schema: &ArrowSchema, params: &BTreeMap<String, String>) -> Result<SchemaRef> {
+    with_storable_types(&stored_schema(schema, false), UnsupportedTypeAction::of(params))
+}
+
+/// The schema of a table made for rows that a client sends.
+#[must_use]
+pub fn source_schema(schema: &ArrowSchema) -> SchemaRef {
+    stored_schema(schema, true)
+}

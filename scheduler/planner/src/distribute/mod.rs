@@ -1,0 +1,12 @@
+//! Cuts a plan into stages and routes each task to the owner of its partitions.
+//!
+//! [`topology`] is the view of the cluster that a query is planned on. [`guard`] rejects a plan that would not read each
+//! partition exactly once.
+mod demand;
+pub mod gather;
+pub mod guard;
+pub mod handlers;
+pub mod partitioners;
+pub mod slots;
+pub mod suspects;
+pub mod topology;

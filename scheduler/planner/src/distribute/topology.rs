@@ -1,0 +1,95 @@
+//! The one view of the cluster that a query plans on: committed versions and owners, taken once.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::{PartitionId, WriteId},
+    plan::{
+        channels::Channels,
+        host::ScanPartition,
+        scan::{PlacedPartition, Slot},
+        session::plan_key,
+    },
+};
+use ancho_control::{
+    placement::readers::{ReadPreference, readers},
+    sessions::unserved,
+    state::{ClusterState, Executor, Partition, Table},
+};
+
+use super::{demand::demand, partitioners::Partitioners};
+
+/// In every query's session; all scans of the query see exactly these versions.
+#[derive(Debug, Clone)]
+pub struct Topology {
+    /// The state the query sees.
+    pub state: Arc<ClusterState>,
+    /// Streams per task.
+    pub streams: usize,
+    /// Checked partition expressions.
+    pub partitioners: Partitioners,
+    /// Everything above the scans runs in the scheduler, on one stream.
+    pub gather: bool,
+    /// Scans tell the planner the bounds of columns.
+    pub bounds: bool,
+    /// Which replicas are read.
+    pub preference: ReadPreference,
+    /// What the transaction that plans has staged, by partition; nothing outside of one.
+    pub staged: Arc<StagedWrites>,
+    /// To the executors.
+    pub channels: Channels,
+}
+
+/// The staged write in each partition that a transaction has changed.
+pub type StagedWrites = BTreeMap<PartitionId, WriteId>;
+
+impl Topology {
+    /// What to read of partitions of a table, and where. Rows that are to be `named` are read where they will be deleted, at the
+    /// primary, which also is the only one to have what a transaction has staged.
+    ///
+    /// # Errors
+    /// `Unavailable`, naming table and partition, where no owner can serve it now.
+    pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
+        let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
+        let readers = chooses.then(|| readers(&self.state, table, &self.preference));
+        let place = |partition: &&Partition| {
+            let owner = match &readers {
+                Some(readers) if !self.staged.contains_key(&partition.id) => readers.get(&partition.id).copied(),
+                _ => self.state.serving_primary(partition),
+            };
+            self.place_at(table, partition, owner.ok_or_else(|| unserved(&self.state, table, partition))?)
+        };
+        // An empty partition needs no owner: it has no rows to read.
+        let placed: Result<_> =
+            partitions.iter().filter(|p| p.version > 0 || self.staged.contains_key(&p.id)).map(place).collect();
+        placed.inspect_err(|_| demand(&self.channels, &self.state, partitions))
+    }
+
+    fn place_at(&self, table: &Table, partition: &Partition, owner: &Executor) -> Result<PlacedPartition> {
+        if owner.plan_key != plan_key() {
+            return Err(Error::unavailable(format!(
+                "table {}: executor {} runs {}, this scheduler runs {}; bring both to one release",
+                table.name,
+                owner.url,
+                owner.plan_key,
+                plan_key()
+            )));
+        }
+        let write_id = partition.commits.iter().rev().find(|c| c.version == partition.version).map(|c| c.write_id);
+        let bucket = match partition.key.0.as_slice() {
+            [Some(text)] => text.parse().ok(),
+            _ => None,
+        };
+        Ok(PlacedPartition {
+            scan: ScanPartition {
+                partition: partition.id,
+                epoch: partition.epoch,
+                version: partition.version,
+                write_id,
+                staged: self.staged.get(&partition.id).copied(),
+            },
+            owner: Slot { executor: owner.id.0.clone(), url: owner.url.clone() },
+            bucket,
+        })
+    }
+}

@@ -1,0 +1,23 @@
+//! From a logical plan to a distributed one whose every leaf runs on the owner of its data.
+//!
+//! * [`attempt`] – one try at planning and running a query; [`explain`] shows its plan
+//! * [`session`] – the DataFusion session that it runs in
+//! * [`subqueries`], [`recursion`] – what has to run before the rest is planned
+//! * [`catalog`] – the tables of the cluster state, system tables and snapshots
+//! * [`optimizer`] – physical optimizer rules
+//! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
+//! * [`write`] – the logical and physical ends of a write
+//! * [`refusal`], [`options`] – planning errors that say how to plan instead
+pub mod attempt;
+pub mod catalog;
+pub mod distribute;
+pub mod explain;
+pub mod optimizer;
+pub mod options;
+pub mod recursion;
+pub mod refusal;
+pub mod session;
+pub mod subqueries;
+#[cfg(test)]
+mod tests;
+pub mod write;

@@ -1,0 +1,121 @@
+//! `/*+ disable_rules(name, …) */` before a statement plans it without some optimizer rules, or without `all` optional ones.
+use std::collections::BTreeSet;
+
+use ancho_common::error::{Error, Result};
+use datafusion::execution::{SessionState, SessionStateBuilder};
+
+/// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
+const REQUIRED: [&str; 22] = [
+    "rewrite_set_comparison",
+    "simplify_expressions",
+    "replace_distinct_aggregate",
+    "ancho_compute_sort_keys",
+    "decorrelate_predicate_subquery",
+    "scalar_subquery_to_join",
+    "decorrelate_lateral_join",
+    "extract_equijoin_predicate",
+    "group_conjuncts",
+    "check_size",
+    "check_constants",
+    "check_sketches",
+    "check_unnest",
+    "ancho_insert_barriers",
+    "OutputRequirements",
+    "join_selection",
+    "ancho_spread_joins",
+    "EnsureRequirements",
+    "EnsureCooperative",
+    "ancho_replace_faulty_operators",
+    "SanityCheckPlan",
+    "ancho_stamp_slots",
+];
+
+/// The rules that a statement switches off.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DisabledRules(BTreeSet<String>);
+
+impl DisabledRules {
+    /// Reads the hint at the start of a statement. Any other comment is only a comment.
+    ///
+    /// # Errors
+    /// `Invalid` if the hint is malformed.
+    pub fn of(sql: &str) -> Result<Self> {
+        let comment = sql.trim_start().strip_prefix("/*+").and_then(|rest| rest.split_once("*/"));
+        let Some(list) = comment.and_then(|(hint, _)| hint.trim().strip_prefix("disable_rules")) else {
+            return Ok(Self::default());
+        };
+        let names = list.trim_start().strip_prefix('(').and_then(|list| list.strip_suffix(')'));
+        let names = names.ok_or_else(|| Error::invalid("write the hint as /*+ disable_rules(name, …) */"))?;
+        Ok(Self(names.split(',').map(|name| name.trim().to_lowercase()).collect()))
+    }
+
+    /// The session without these rules.
+    ///
+    /// # Errors
+    /// `Invalid` for a name that is no optional rule.
+    pub fn apply(&self, session: SessionState) -> Result<SessionState> {
+        if self.0.is_empty() {
+            return Ok(session);
+        }
+        let (mut logical, mut physical) = (session.optimizers().to_vec(), session.physical_optimizers().to_vec());
+        let names = logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name()));
+        let optional: BTreeSet<String> = names.filter(|name| !REQUIRED.contains(name)).map(str::to_lowercase).collect();
+        if let Some(unknown) = self.0.iter().find(|name| *name != "all" && !optional.contains(*name)) {
+            let known = optional.into_iter().collect::<Vec<_>>().join(", ");
+            return Err(Error::invalid(format!(
+                "disable_rules: {unknown:?} is not an optional rule; use all, or {known}"
+            )));
+        }
+        let stays =
+            |name: &str| REQUIRED.contains(&name) || !(self.0.contains("all") || self.0.contains(&name.to_lowercase()));
+        logical.retain(|rule| stays(rule.name()));
+        physical.retain(|rule| stays(rule.name()));
+        // The builder would start the statement's clock anew.
+        let properties = session.execution_props().clone();
+        let builder = SessionStateBuilder::new_from_existing(session);
+        let mut session = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
+        *session.execution_props_mut() = properties;
+        Ok(session)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::workarounds::logical;
+    use ancho_sql::limits::guarded;
+
+    use super::*;
+    use crate::optimizer::rules::rules;
+
+    fn rules_under(sql: &str) -> Result<BTreeSet<String>> {
+        let session = SessionStateBuilder::new()
+            .with_optimizer_rules(logical::rules())
+            .with_physical_optimizer_rules(rules(true))
+            .build();
+        let session = DisabledRules::of(sql)?.apply(guarded(session)?)?;
+        let logical = session.optimizers().iter().map(|rule| rule.name());
+        Ok(logical.chain(session.physical_optimizers().iter().map(|rule| rule.name())).map(str::to_owned).collect())
+    }
+
+    #[test]
+    fn all_leaves_exactly_the_required_rules() {
+        assert_eq!(rules_under(" /*+ disable_rules(all) */ SELECT 1").unwrap(), REQUIRED.map(str::to_owned).into());
+    }
+
+    #[test]
+    fn named_rules_are_removed_and_other_comments_change_nothing() {
+        let all = rules_under("SELECT 1").unwrap();
+        let fewer = rules_under("/*+ disable_rules( push_down_filter, limitpushdown ) */ SELECT 1").unwrap();
+        assert_eq!(all.difference(&fewer).collect::<Vec<_>>(), ["LimitPushdown", "push_down_filter"]);
+        assert_eq!(rules_under("/*+ use_index(t) */ SELECT '/*+ disable_rules(all) */'").unwrap(), all);
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (hint, told) in [("(nonsense)", "\"nonsense\""), ("(join_selection)", "not an optional"), (" all", "write")]
+        {
+            let error = rules_under(&format!("/*+ disable_rules{hint} */ SELECT 1")).unwrap_err();
+            assert!(error.message.contains(told), "{error}");
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Clauses that the parser accepts and DataFusion's planner ignores: each is rewritten to what it means, or refused.
+//!
+//! Hints that cannot change an answer (`MATERIALIZED`, `WITH (NOLOCK)`, `DISTRIBUTE BY`) stay ignored.
+use std::{collections::HashSet, mem, ops::ControlFlow, sync::LazyLock};
+
+use ancho_common::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+    functions::functions,
+    partition,
+};
+use datafusion::{
+    execution::SessionStateDefaults,
+    logical_expr::sqlparser::ast::{
+        BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+        GroupByExpr, GroupByWithModifier, JoinOperator, ObjectName, PipeOperator, Query, Select, SelectFlavor,
+        SelectItem, SetExpr, TableAlias, TableFactor, VisitMut, VisitorMut, WildcardAdditionalOptions,
+        visit_expressions, visit_relations,
+    },
+};
+
+use super::sampling;
+use crate::parse::parse_query;
+
+/// Rewrites or refuses such clauses. Doing so twice changes nothing more.
+///
+/// # Errors
+/// `Unsupported` names the clause; `Invalid` for a clause of aggregates on another function.
+pub(crate) fn resolve(statement: &mut impl VisitMut) -> Result<()> {
+    statement.visit(&mut Resolve).break_value().map_or(Ok(()), Err)
+}
+
+struct Resolve;
+
+/// A result as the outcome of a visit.
+pub(super) fn flow(result: Result<()>) -> ControlFlow<Error> {
+    result.map_or_else(ControlFlow::Break, ControlFlow::Continue)
+}
+
+impl VisitorMut for Resolve {
+    type Break = Error;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        flow(of_query(query))
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        flow(of_select(select))
+    }
+
+    fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
+        flow(of_table(table).and_then(|()| sampling::rewrite(table)))
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        flow(match expr {
+            Expr::Function(call) => of_call(call),
+            Expr::Trim { trim_characters: Some(characters), .. } => {
+                refuse(&[(characters.len() > 1, "TRIM with more than two arguments")])
+            }
+            _ => Ok(()),
+        })
+    }
+}
+
+/// Refuses the first clause that is present.
+fn refuse(clauses: &[(bool, &str)]) -> Result<()> {
+    match clauses.iter().find(|(present, _)| *present) {
+        Some((_, clause)) => Err(Error::unsupported(format!("{clause} is not supported"))),
+        None => Ok(()),
+    }
+}
+
+fn of_query(query: &mut Query) -> Result<()> {
+    let is_ordered = |operator: &PipeOperator| {
+        let PipeOperator::Aggregate { full_table_exprs, group_by_expr } = operator else { return false };
+        full_table_exprs.iter().chain(group_by_expr).any(|e| e.order_by.asc.or(e.order_by.nulls_first).is_some())
+    };
+    refuse(&[
+        (query.for_clause.is_some(), "FOR JSON, FOR XML or FOR BROWSE"),
+        (query.settings.is_some(), "SETTINGS"),
+        (query.format_clause.is_some(), "FORMAT"),
+        (query.pipe_operators.iter().any(is_ordered), "ASC or DESC in |> AGGREGATE"),
+    ])?;
+    let Some(with) = &mut query.with else { return Ok(()) };
+    for cte in &mut with.cte_tables {
+        of_alias(Some(&cte.alias))?;
+        refuse(&[(cte.from.is_some(), "FROM after a common table expression")])?;
+        if with.recursive {
+            of_recursive(cte)?;
+        }
+    }
+    Ok(())
+}
+
+/// Of a set operation under `WITH RECURSIVE` the planner keeps the operands only.
+fn of_recursive(cte: &mut Cte) -> Result<()> {
+    let Query { with, body, order_by, limit_clause, fetch, pipe_operators, .. } = cte.query.as_ref();
+    let has_clauses =
+        with.is_some() || order_by.is_some() || limit_clause.is_some() || fetch.is_some() || !pipe_operators.is_empty();
+    if !has_clauses || !matches!(body.as_ref(), SetExpr::SetOperation { .. }) {
+        return Ok(());
+    }
+    let name = folded(&cte.alias.name);
+    let is_itself = |table: &ObjectName| match table.0.as_slice() {
+        [only] if only.as_ident().is_some_and(|table| folded(table) == name) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    let is_recursive = visit_relations(body, is_itself).is_break();
+    refuse(&[(is_recursive, "WITH, ORDER BY, LIMIT or OFFSET on the UNION of a recursive query")])?;
+    let inner = mem::replace(&mut cte.query, parse_query("SELECT 1")?);
+    *cte.query.body = SetExpr::Query(inner);
+    Ok(())
+}
+
+fn of_select(select: &mut Select) -> Result<()> {
+    let has_pattern = |item: &SelectItem| match item {
+        SelectItem::Wildcard(options) | SelectItem::QualifiedWildcard(_, options) => options.opt_ilike.is_some(),
+        _ => false,
+    };
+    refuse(&[
+        (select.into.is_some(), "SELECT INTO (write CREATE TABLE … AS)"),
+        (!select.connect_by.is_empty(), "CONNECT BY (write WITH RECURSIVE)"),
+        (select.projection.iter().any(has_pattern), "* ILIKE"),
+        (counts_outer_rows(select), "count(table.*) over an outer join (count one of its columns)"),
+        (select.exclude.is_some(), "EXCLUDE after the select list"),
+        (select.value_table_mode.is_some(), "SELECT AS STRUCT or AS VALUE"),
+    ])?;
+    if select.flavor == SelectFlavor::FromFirstNoSelect {
+        select.flavor = SelectFlavor::Standard;
+        select.projection = vec![SelectItem::Wildcard(WildcardAdditionalOptions::default())];
+    }
+    if let Some(first) = select.prewhere.take() {
+        let nested = |condition: Expr| Box::new(Expr::Nested(Box::new(condition)));
+        select.selection = Some(match select.selection.take() {
+            Some(second) => Expr::BinaryOp { left: nested(first), op: BinaryOperator::And, right: nested(second) },
+            None => first,
+        });
+    }
+    of_groups(&mut select.group_by)
+}
+
+/// The planner takes `count(t.*)` for `count(*)`, which also counts the rows that an outer join found no `t` for.
+fn counts_outer_rows(select: &Select) -> bool {
+    use JoinOperator::{FullOuter, Left, LeftOuter, Right, RightOuter};
+    let mut joins = select.from.iter().flat_map(|table| &table.joins).map(|join| &join.join_operator);
+    let is_qualified = |a: &FunctionArg| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_)));
+    let find = |expr: &Expr| match expr {
+        Expr::Function(Function { args: FunctionArguments::List(list), .. }) if list.args.iter().any(is_qualified) => {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    };
+    joins.any(|join| matches!(join, Left(_) | LeftOuter(_) | Right(_) | RightOuter(_) | FullOuter(_)))
+        && (visit_expressions(&select.projection, find).is_break()
+            || visit_expressions(&select.having, find).is_break())
+}
+
+/// `GROUP BY a, b WITH ROLLUP` is `GROUP BY ROLLUP (a, b)`.
+fn of_groups(group_by: &mut GroupByExpr) -> Result<()> {
+    let (keys, modifiers) = match group_by {
+        GroupByExpr::All(modifiers) => return refuse(&[(!modifiers.is_empty(), "GROUP BY ALL with a modifier")]),
+        GroupByExpr::Expressions(keys, modifiers) => (keys, mem::take(modifiers)),
+    };
+    let sets = match modifiers.as_slice() {
+        [] => return Ok(()),
+        [GroupByWithModifier::Rollup] => Expr::Rollup,
+        [GroupByWithModifier::Cube] => Expr::Cube,
+        [.., last] => return refuse(&[(true, &format!("GROUP BY … {last}"))]),
+    };
+    *keys = vec![sets(mem::take(keys).into_iter().map(|key| vec![key]).collect())];
+    Ok(())
+}
+
+fn of_table(table: &TableFactor) -> Result<()> {
+    match table {
+        TableFactor::Table { alias, args, version, with_ordinality, partitions, json_path, .. } => {
+            refuse(&[
+                (*with_ordinality, "WITH ORDINALITY"),
+                (!partitions.is_empty(), "PARTITION after a table (write a WHERE condition)"),
+                (version.is_some(), "this form of a table's version"),
+                (json_path.is_some(), "a JSON path after a table"),
+                (args.as_ref().is_some_and(|args| args.settings.is_some()), "SETTINGS"),
+            ])?;
+            of_alias(alias.as_ref())
+        }
+        TableFactor::Function { alias, args, with_ordinality, .. } => {
+            let is_named = args.iter().any(|argument| !matches!(argument, FunctionArg::Unnamed(_)));
+            refuse(&[(*with_ordinality, "WITH ORDINALITY"), (is_named, "a named argument of a table function")])?;
+            of_alias(alias.as_ref())
+        }
+        TableFactor::Derived { alias, .. }
+        | TableFactor::NestedJoin { alias, .. }
+        | TableFactor::UNNEST { alias, .. } => of_alias(alias.as_ref()),
+        _ => Ok(()),
+    }
+}
+
+fn of_alias(alias: Option<&TableAlias>) -> Result<()> {
+    let Some(TableAlias { columns, at, .. }) = alias else { return Ok(()) };
+    refuse(&[
+        (columns.iter().any(|column| column.data_type.is_some()), "a type in a list of column aliases (write CAST)"),
+        (at.is_some(), "AT after an alias"),
+    ])
+}
+
+fn names<'a>(name: &'a str, aliases: &'a [String]) -> impl Iterator<Item = String> + 'a {
+    aliases.iter().cloned().chain([name.to_owned()])
+}
+
+/// The planner looks a name up among these first.
+static SCALAR_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
+    let all = [SessionStateDefaults::default_scalar_functions(), functions(), partition::functions::all()].concat();
+    all.iter().flat_map(|function| names(function.name(), function.aliases())).chain(["unnest".to_owned()]).collect()
+});
+
+/// With `OVER`, these are not aggregates.
+static WINDOW_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
+    let all = SessionStateDefaults::default_window_functions();
+    all.iter().flat_map(|function| names(function.name(), function.aliases())).collect()
+});
+
+fn of_call(call: &Function) -> Result<()> {
+    refuse(&[
+        (call.parameters != FunctionArguments::None, "a call with two lists of arguments"),
+        (matches!(call.args, FunctionArguments::Subquery(_)), "a query as the list of arguments"),
+    ])?;
+    let Some(name) = call.name.0.last().and_then(|part| part.as_ident()).map(folded) else { return Ok(()) };
+    let (is_distinct, inner_clause) = match &call.args {
+        FunctionArguments::List(list) => {
+            (list.duplicate_treatment == Some(DuplicateTreatment::Distinct), !list.clauses.is_empty())
+        }
+        _ => (false, false),
+    };
+    let of_aggregates = [(is_distinct, "DISTINCT"), (call.filter.is_some(), "FILTER")];
+    let of_others = [
+        (call.over.is_some(), "OVER"),
+        (!call.within_group.is_empty(), "WITHIN GROUP"),
+        (call.null_treatment.is_some(), "IGNORE NULLS or RESPECT NULLS"),
+        (inner_clause, "clause among its arguments"),
+    ];
+    let present = |clauses: &[(bool, &'static str)]| clauses.iter().find(|(present, _)| *present).map(|(_, c)| *c);
+    let misplaced = match (present(&of_aggregates), present(&of_others)) {
+        (Some(clause), _) if call.over.is_some() && WINDOW_FUNCTIONS.contains(&name) => clause,
+        (Some(clause), _) | (_, Some(clause)) if SCALAR_FUNCTIONS.contains(&name) => clause,
+        _ => return Ok(()),
+    };
+    Err(Error::invalid(format!("{name} is not an aggregate function, and takes no {misplaced}"))
+        .with(Condition::Syntax))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clauses_become_what_they_mean() {
+        for (sql, expected) in [
+            ("FROM t", "SELECT * FROM t"),
+            ("SELECT a FROM t PREWHERE a OR b WHERE c", "SELECT a FROM t WHERE (a OR b) AND (c)"),
+            ("SELECT a FROM t GROUP BY a, b WITH CUBE", "SELECT a FROM t GROUP BY CUBE (a, b)"),
+            (
+                "WITH RECURSIVE c AS (SELECT 1 UNION SELECT 2 LIMIT 1) SELECT * FROM c",
+                "WITH RECURSIVE c AS ((SELECT 1 UNION SELECT 2 LIMIT 1)) SELECT * FROM c",
+            ),
+            (
+                "SELECT a FROM s.t TABLESAMPLE SYSTEM (2.5)",
+                "SELECT a FROM (SELECT * FROM s.t WHERE random() * 100 < 2.5) AS t",
+            ),
+        ] {
+            let mut query = parse_query(sql).unwrap();
+            for _ in 0..2 {
+                resolve(&mut query).unwrap();
+                assert_eq!(query.to_string(), expected);
+            }
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Rewrites of syntax trees into forms that DataFusion plans correctly.
+pub mod calls;
+pub mod casts;
+pub mod clauses;
+pub mod duplicate_columns;
+pub mod forms;
+pub mod inner_values;
+pub mod join_using;
+pub mod named_windows;
+pub mod row_values;
+pub mod sampling;
+pub mod time_forms;

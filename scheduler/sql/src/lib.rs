@@ -1,0 +1,16 @@
+//! SQL text to logical plans that DataFusion answers correctly. Nothing here knows of a cluster.
+//!
+//! [`passes`] lists every rewrite in the order in which it runs. The rewrites are in:
+//!
+//! * [`parse`] – text to syntax trees
+//! * [`ast`] – syntax trees
+//! * [`logical`] – logical plans
+//! * [`decorrelate`] – correlated subqueries
+//! * [`limits`] – bounds on a statement's size, depth and planning time
+pub mod ast;
+pub mod decorrelate;
+pub mod limits;
+pub mod logical;
+pub mod parse;
+pub mod passes;
+mod syntax;

@@ -1,0 +1,203 @@
+//! Makes long chains shallow. The parser builds them as deep as they are long.
+//!
+//! Operands keep their order, and no parentheses are added, so names of result columns stay as they were.
+use std::{mem, ops::ControlFlow};
+
+use ancho_common::{
+    functions::marker::Marker,
+    limits::chain_sql::{self, Link},
+};
+use datafusion::logical_expr::sqlparser::ast::{
+    BinaryOperator, CaseWhen, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitMut, VisitorMut,
+};
+
+use super::{aliases, measure::MAX_EXPRESSION_DEPTH};
+use crate::syntax::function;
+
+/// Chains of up to this many operators stay as they are.
+const SHORT: usize = 32;
+/// Most operands that one call takes. It holds a batch of each at once.
+const OPERANDS_PER_CALL: usize = 4096;
+/// From this many levels of CASE on, [`shield`] applies.
+const NESTED_CASES: usize = 6;
+/// From this many levels of calls by an alias on, where the name would take kilobytes, the functions' own names are used.
+const NESTED_ALIASES: usize = 9;
+
+/// Flattens the chains in a part of a statement. It gives up where that is too deep anyway.
+pub(super) fn flatten(node: &mut impl VisitMut) {
+    let _: ControlFlow<()> = node.visit(&mut Flatten::default());
+}
+
+/// Joins items in their order, as a tree of logarithmic depth.
+pub(crate) fn balanced<T>(mut items: Vec<T>, join: impl Fn(T, T) -> T) -> Option<T> {
+    while items.len() > 1 {
+        let mut rest = mem::take(&mut items).into_iter();
+        while let Some(left) = rest.next() {
+            items.push(match rest.next() {
+                Some(right) => join(left, right),
+                None => left,
+            });
+        }
+    }
+    items.pop()
+}
+
+#[derive(Default)]
+struct Flatten {
+    /// One for each expression that is being visited.
+    open: Vec<Levels>,
+}
+
+/// The most levels of CASE, and of calls by an alias, found in an expression so far.
+#[derive(Clone, Copy, Default)]
+struct Levels {
+    cases: usize,
+    aliases: usize,
+}
+
+impl VisitorMut for Flatten {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        let mut open = vec![query.body.as_mut()];
+        while let Some(body) = open.pop() {
+            balance_set_operations(body);
+            if let SetExpr::SetOperation { left, right, .. } = body {
+                open.extend([left.as_mut(), right.as_mut()]);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if self.open.len() > MAX_EXPRESSION_DEPTH {
+            return ControlFlow::Break(());
+        }
+        self.open.push(Levels::default());
+        match expr {
+            Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
+                let op = op.clone();
+                if let Some((_, terms)) = take_chain(expr, |other| (*other == op).then_some(())) {
+                    let join =
+                        |left, right| Expr::BinaryOp { left: Box::new(left), op: op.clone(), right: Box::new(right) };
+                    *expr = balanced(terms, join).unwrap_or_else(null);
+                }
+            }
+            Expr::BinaryOp { .. } => {
+                if let Some((links, operands)) = take_chain(expr, Link::of) {
+                    *expr = chain_call(&links, operands);
+                }
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        let is_alias = aliases::own_name(expr).is_some();
+        let mut levels = self.open.pop().unwrap_or_default();
+        levels.cases += usize::from(matches!(expr, Expr::Case { .. }));
+        levels.aliases += usize::from(is_alias);
+        if let Some(outer) = self.open.last_mut() {
+            *outer = Levels { cases: outer.cases.max(levels.cases), aliases: outer.aliases.max(levels.aliases) };
+        }
+        if is_alias && levels.aliases >= NESTED_ALIASES {
+            aliases::resolve(expr);
+        }
+        if levels.cases >= NESTED_CASES {
+            shield(expr);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn null() -> Expr {
+    Expr::value(Value::Null)
+}
+
+/// Takes a long chain of the operators that `link` knows out of `expr`: these and the operands, from left to right.
+fn take_chain<L>(expr: &mut Expr, link: impl Fn(&BinaryOperator) -> Option<L>) -> Option<(Vec<L>, Vec<Expr>)> {
+    let mut links = Vec::new();
+    let mut at = &*expr;
+    while let Expr::BinaryOp { left, op, .. } = at
+        && let Some(link) = link(op)
+    {
+        links.push(link);
+        at = left;
+    }
+    if links.len() <= SHORT {
+        return None;
+    }
+    let mut operands = Vec::with_capacity(links.len() + 1);
+    let mut rest = mem::replace(expr, null());
+    for _ in &links {
+        if let Expr::BinaryOp { left, right, .. } = rest {
+            operands.push(*right);
+            rest = *left;
+        }
+    }
+    operands.push(rest);
+    operands.reverse();
+    links.reverse();
+    Some((links, operands))
+}
+
+fn chain_call(links: &[Link], operands: Vec<Expr>) -> Expr {
+    let mut operands = operands.into_iter();
+    let first = operands.next().unwrap_or_else(null);
+    links.chunks(OPERANDS_PER_CALL).fold(first, |left, links| {
+        let letters = Expr::value(Value::SingleQuotedString(links.iter().map(|link| link.letter()).collect()));
+        function(chain_sql::NAME, [letters, left].into_iter().chain(operands.by_ref().take(links.len())).collect())
+    })
+}
+
+/// DataFusion derives the type and the nullability of a CASE in two walks, each of which does both for a CASE in a
+/// function below. A first branch that is never taken and yields NULL settles the nullability without a walk.
+fn shield(expr: &mut Expr) {
+    let Expr::Case { operand, conditions, .. } = expr else { return };
+    let condition = if operand.is_some() { null() } else { function(Marker::Never.name(), Vec::new()) };
+    // The text of a MERGE is parsed twice.
+    if conditions.first().is_some_and(|first| first.result == null() && first.condition == condition) {
+        return;
+    }
+    conditions.insert(0, CaseWhen { condition, result: null() });
+    *expr = function(Marker::Case.name(), vec![mem::replace(expr, null())]);
+}
+
+/// Balances a long run of unions or intersections. The last operation stays on top, where a recursive query has its
+/// recursive term.
+fn balance_set_operations(body: &mut SetExpr) {
+    use SetQuantifier::{All, Distinct, None as Plain};
+    let SetExpr::SetOperation { left, op, set_quantifier: last, .. } = body else { return };
+    let (op, last) = (*op, *last);
+    // Below a UNION that removes duplicates, the others need not.
+    let deduplicates = op == SetOperator::Union && matches!(last, Plain | Distinct);
+    let belongs = |other: &SetOperator, quantifier: &SetQuantifier| {
+        *other == op && (*quantifier == last || (deduplicates && matches!(quantifier, Plain | Distinct | All)))
+    };
+    let mut length = 0;
+    let mut at = left.as_ref();
+    while let SetExpr::SetOperation { left, op, set_quantifier, .. } = at
+        && belongs(op, set_quantifier)
+    {
+        length += 1;
+        at = left;
+    }
+    if length <= SHORT || !matches!(op, SetOperator::Union | SetOperator::Intersect) {
+        return;
+    }
+    let nothing = || SetExpr::Values(Values { explicit_row: false, value_keyword: false, rows: Vec::new() });
+    let mut branches = Vec::with_capacity(length + 1);
+    let mut rest = mem::replace(left.as_mut(), nothing());
+    for _ in 0..length {
+        if let SetExpr::SetOperation { left, right, .. } = rest {
+            branches.push(*right);
+            rest = *left;
+        }
+    }
+    branches.push(rest);
+    branches.reverse();
+    let set_quantifier = if deduplicates { All } else { last };
+    let join = |left, right| SetExpr::SetOperation { left: Box::new(left), op, set_quantifier, right: Box::new(right) };
+    **left = balanced(branches, join).unwrap_or_else(nothing);
+}

@@ -1,0 +1,204 @@
+//! Checks time, cancellation and size between the steps of DataFusion's planner and optimizers.
+use std::{cell::Cell, sync::Arc};
+
+use ancho_common::{
+    functions::{broadcast, weight::Weight},
+    limits::{sketches, unnest, watch::checkpoint},
+};
+use datafusion::{
+    common::tree_node::Transformed,
+    config::ConfigOptions,
+    error::Result,
+    execution::{SessionState, SessionStateBuilder},
+    logical_expr::{
+        LogicalPlan,
+        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
+        sqlparser::ast::TableFactor,
+    },
+    optimizer::{AnalyzerRule, ApplyOrder, OptimizerConfig, OptimizerRule},
+    physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizerRule},
+    physical_plan::ExecutionPlan,
+};
+
+use super::{conjuncts, fence::FenceProjections, size};
+
+type Analyzing = Arc<dyn AnalyzerRule + Send + Sync>;
+type Logical = Arc<dyn OptimizerRule + Send + Sync>;
+type Physical = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
+
+const SIMPLIFY: &str = "simplify_expressions";
+const PUSH_FILTERS: &str = "push_down_filter";
+
+/// Most expressions that pushing one filter into the branches of a union may make.
+const MAX_PUSHED: u64 = 100_000;
+
+/// The session with the checks around its rules.
+///
+/// # Errors
+/// Never; the library's signature allows it.
+pub fn guarded(session: SessionState) -> Result<SessionState> {
+    let analyzer = session.analyzer().rules.iter().cloned().chain([Arc::new(FenceProjections) as Analyzing]);
+    let analyzer = analyzer.map(|rule| Arc::new(Checked(rule)) as Analyzing).collect();
+    let mut logical: Vec<Logical> = Vec::new();
+    for rule in session.optimizers() {
+        logical.push(Arc::new(Checked(Arc::clone(rule))));
+        if rule.name() == SIMPLIFY {
+            // It turns a negated OR into an AND.
+            logical.push(Arc::new(EachNode("group_conjuncts", conjuncts::group)));
+        }
+        if matches!(rule.name(), SIMPLIFY | PUSH_FILTERS) {
+            logical.push(Arc::new(CheckSize));
+        }
+    }
+    logical.push(Arc::new(EachNode("check_constants", broadcast::check_constants)));
+    logical.push(Arc::new(EachNode("check_sketches", sketches::check)));
+    logical.push(Arc::new(EachNode("check_unnest", unnest::guard)));
+    let physical =
+        session.physical_optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Physical).collect();
+    let mut session = SessionStateBuilder::new_from_existing(session)
+        .with_analyzer_rules(analyzer)
+        .with_optimizer_rules(logical)
+        .with_physical_optimizer_rules(physical)
+        .build();
+    session.register_relation_planner(Arc::new(Checked(())))?;
+    Ok(session)
+}
+
+/// A step of planning that begins with a [`checkpoint`].
+#[derive(Debug)]
+struct Checked<T>(T);
+
+thread_local! {
+    /// Set while a relation is handed back to the planner, which asks every extension again.
+    static HANDED_BACK: Cell<bool> = const { Cell::new(false) };
+}
+
+impl RelationPlanner for Checked<()> {
+    /// Checks each relation before the next one builds on it: a struct of two copies of a column doubles its type.
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if HANDED_BACK.take() {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        checkpoint()?;
+        HANDED_BACK.set(true);
+        let plan = context.plan(relation);
+        HANDED_BACK.set(false);
+        let plan = plan?;
+        size::check_columns(&plan)?;
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+    }
+}
+
+impl AnalyzerRule for Checked<Analyzing> {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+        checkpoint()?;
+        self.0.analyze(plan, config)
+    }
+}
+
+impl OptimizerRule for Checked<Logical> {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.0.apply_order()
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        checkpoint()?;
+        if self.0.name() == PUSH_FILTERS && is_too_large_to_push(&plan) {
+            return Ok(Transformed::no(plan));
+        }
+        self.0.rewrite(plan, config)
+    }
+}
+
+/// Whether it is a filter that would be copied too often.
+fn is_too_large_to_push(mut plan: &LogicalPlan) -> bool {
+    let mut conditions = Vec::new();
+    while let LogicalPlan::Filter(filter) = plan {
+        conditions.push(&filter.predicate);
+        plan = &filter.input;
+    }
+    let LogicalPlan::Union(union) = plan else { return false };
+    let size: u64 = conditions.into_iter().map(|condition| Weight::of(condition, &|_| Weight::LEAF).size).sum();
+    size * union.inputs.len() as u64 > MAX_PUSHED
+}
+
+impl PhysicalOptimizerRule for Checked<Physical> {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
+        checkpoint()?;
+        self.0.optimize(plan, config)
+    }
+
+    fn optimize_with_context(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        context: &dyn PhysicalOptimizerContext,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        checkpoint()?;
+        self.0.optimize_with_context(plan, context)
+    }
+
+    fn schema_check(&self) -> bool {
+        self.0.schema_check()
+    }
+}
+
+/// A named rewrite of single nodes.
+#[derive(Debug)]
+struct EachNode(&'static str, fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>);
+
+impl OptimizerRule for EachNode {
+    fn name(&self) -> &str {
+        self.0
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        (self.1)(plan)
+    }
+}
+
+#[derive(Debug)]
+struct CheckSize;
+
+impl OptimizerRule for CheckSize {
+    fn name(&self) -> &str {
+        "check_size"
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        size::check(&plan)?;
+        Ok(Transformed::no(plan))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The rules that others follow are found by their names, which another release may change.
+    #[test]
+    fn the_checks_find_their_places() {
+        let session = guarded(SessionStateBuilder::new().with_default_features().build()).unwrap();
+        let count = |name: &str| session.optimizers().iter().filter(|rule| rule.name() == name).count();
+        assert_eq!((count("group_conjuncts"), count("check_size")), (1, 2));
+    }
+}

@@ -1,0 +1,6 @@
+//! Rewrites and checks of logical plans.
+pub mod intervals;
+pub mod misplaced;
+pub mod parameters;
+pub mod set_ops;
+pub mod unsupported;

@@ -1,0 +1,153 @@
+//! Every SQL rewrite, by name, in the order in which it runs.
+use ancho_common::{
+    error::Result,
+    exact::{literals::mark_doubles, unify_numbers},
+    workarounds::{
+        any_of_list, array_literal, group_by, sort_keys, subquery_order, time::widening::widen, volatile_ctes,
+    },
+};
+use datafusion::{
+    execution::SessionState,
+    logical_expr::{
+        LogicalPlan,
+        sqlparser::ast::{Query, Statement as Sql},
+    },
+    sql::parser::Statement,
+};
+
+use crate::{
+    ast::{
+        calls, casts, clauses, duplicate_columns, forms, inner_values, join_using, named_windows, row_values,
+        time_forms,
+    },
+    decorrelate::{
+        self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
+    },
+    limits,
+    logical::{intervals, misplaced, parameters, set_ops, unsupported},
+    parse::{positions, precedence},
+};
+
+/// A rewrite or a check, by what it works on.
+#[derive(Debug, Clone, Copy)]
+pub enum Pass {
+    /// A statement that was just parsed.
+    Statement(fn(&mut Sql) -> Result<()>),
+    /// The query of a statement, or the one that DML is turned into.
+    Query(fn(&mut Box<Query>) -> Result<()>),
+    /// A statement, with the tables and functions that it can refer to.
+    Bound(fn(&mut Sql, &SessionState) -> Result<()>),
+    /// A logical plan, before its parameters have values.
+    Plan(fn(LogicalPlan) -> Result<LogicalPlan>),
+}
+
+const DUPLICATE_COLUMNS: &str = "duplicate_columns";
+
+/// All passes, in order.
+pub const PASSES: &[(&str, Pass)] = &[
+    // First: the others recurse over the tree.
+    ("limit_statement", Pass::Statement(limits::admit)),
+    ("precedence", Pass::Statement(|sql| done(|| precedence::restore(sql)))),
+    ("positions", Pass::Statement(positions::resolve)),
+    ("statement_clauses", Pass::Statement(clauses::resolve)),
+    ("volatile_ctes", Pass::Statement(|sql| volatile_ctes::check(sql))),
+    ("query_clauses", Pass::Query(clauses::resolve)),
+    ("forms", Pass::Query(forms::simplify)),
+    ("calls", Pass::Query(calls::rewrite)),
+    ("named_windows", Pass::Query(named_windows::resolve)),
+    ("row_values", Pass::Query(row_values::take_apart)),
+    // Before casts are named: clients see the text that they wrote.
+    (DUPLICATE_COLUMNS, Pass::Query(|query| done(|| duplicate_columns::mark_duplicates(query)))),
+    ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
+    ("name_casts", Pass::Query(|query| done(|| casts::name_casts(query)))),
+    ("double_literals", Pass::Query(|query| done(|| mark_doubles(query)))),
+    ("join_using", Pass::Bound(join_using::separate)),
+    ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
+    ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
+    ("sort_keys", Pass::Bound(separate_sort_keys)),
+    ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    ("limit_plan", Pass::Plan(limits::admit_plan)),
+    ("misplaced_aggregates", Pass::Plan(|plan| Ok(misplaced::check(&plan).map(|()| plan)?))),
+    ("subquery_order", Pass::Plan(|plan| Ok(subquery_order::drop_unobserved(plan)?))),
+    ("time_parameters", Pass::Plan(|plan| Ok(parameters::points_in_time(plan)?))),
+    ("widen_timestamps", Pass::Plan(|plan| Ok(widen(plan)?))),
+    // Before decorrelation, which relies on types.
+    ("unify_numbers", Pass::Plan(|plan| Ok(unify_numbers(plan)?))),
+    ("prepare_dependent_joins", Pass::Plan(|plan| Ok(dependent_join::prepare(plan)?))),
+    ("sort_subqueries", Pass::Plan(|plan| Ok(sort_subqueries::rewrite(plan)?))),
+    ("set_ops", Pass::Plan(|plan| Ok(set_ops::number(plan)?))),
+    ("intervals", Pass::Plan(|plan| Ok(intervals::measure(plan)?))),
+    ("exists_in", Pass::Plan(|plan| Ok(exists_in::rewrite(plan)?))),
+    ("correlated_limits", Pass::Plan(|plan| Ok(decorrelate::limits::rewrite(plan)?))),
+    ("unsupported", Pass::Plan(|plan| Ok(unsupported::check(&plan).map(|()| plan)?))),
+    ("on_subqueries", Pass::Plan(|plan| Ok(on_subqueries::rewrite(plan)?))),
+    ("subquery_values", Pass::Plan(|plan| Ok(values::rewrite(plan)?))),
+    ("single_row", Pass::Plan(|plan| Ok(single_row::rewrite(plan)?))),
+    ("grouped_subqueries", Pass::Plan(|plan| Ok(grouped_subqueries::rewrite(plan)?))),
+    // Last: it takes every correlated subquery that the others left.
+    ("dependent_joins", Pass::Plan(|plan| Ok(dependent_join::rewrite(plan)?))),
+];
+
+fn done(infallible: impl FnOnce()) -> Result<()> {
+    infallible();
+    Ok(())
+}
+
+fn separate_sort_keys(sql: &mut Sql, session: &SessionState) -> Result<()> {
+    done(|| sort_keys::separate(sql, &|name| session.aggregate_functions().contains_key(name)))
+}
+
+/// Runs the passes over a statement that was just parsed.
+///
+/// # Errors
+/// It is beyond a limit, or has a clause that is not supported.
+pub fn run_on_statement(sql: &mut Sql) -> Result<()> {
+    PASSES.iter().try_for_each(|(_, pass)| if let Pass::Statement(run) = pass { run(sql) } else { Ok(()) })
+}
+
+/// Runs the passes over a query.
+///
+/// # Errors
+/// It has a form that is not supported.
+pub fn run_on_query(query: &mut Box<Query>) -> Result<()> {
+    PASSES.iter().try_for_each(|(_, pass)| if let Pass::Query(run) = pass { run(query) } else { Ok(()) })
+}
+
+/// The same for the query of `CREATE TABLE … AS`, whose columns must have different names.
+///
+/// # Errors
+/// As [`run_on_query`].
+pub fn run_on_table_query(query: &mut Box<Query>) -> Result<()> {
+    PASSES.iter().try_for_each(|(name, pass)| match pass {
+        Pass::Query(run) if *name != DUPLICATE_COLUMNS => run(query),
+        _ => Ok(()),
+    })
+}
+
+/// A query as the statement that [`plan`] takes.
+///
+/// # Errors
+/// As [`run_on_query`].
+pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
+    run_on_query(&mut query)?;
+    Ok(Statement::Statement(Box::new(Sql::Query(query))))
+}
+
+/// Runs the passes that need a session, then DataFusion's SQL planner.
+///
+/// # Errors
+/// The statement is wrong.
+pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    if let Statement::Statement(sql) = &mut statement {
+        PASSES.iter().try_for_each(|(_, pass)| if let Pass::Bound(run) = pass { run(sql, session) } else { Ok(()) })?;
+    }
+    inner_values::plan(session, statement).await
+}
+
+/// Runs the passes over a logical plan.
+///
+/// # Errors
+/// It is beyond a limit, or has a form that is not supported.
+pub fn run_on_plan(plan: LogicalPlan) -> Result<LogicalPlan> {
+    PASSES.iter().try_fold(plan, |plan, (_, pass)| if let Pass::Plan(run) = pass { run(plan) } else { Ok(plan) })
+}

@@ -1,0 +1,45 @@
+//! Admin actions. Each takes a JSON request, apart from `ancho.apply`, and returns a JSON answer.
+pub mod datasets;
+pub mod members;
+pub mod recover;
+pub mod snapshots;
+pub mod status;
+pub mod verify;
+
+use ancho_common::error::{Error, Result};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use crate::{context::QueryEngine, datasets::apply::Applier};
+
+pub(crate) fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> {
+    let body = if body.is_empty() { b"{}" } else { body };
+    serde_json::from_slice(body).map_err(|e| Error::invalid(format!("{action}: what is asked for cannot be read: {e}")))
+}
+
+impl QueryEngine {
+    pub(crate) async fn run_action(&self, name: &str, body: Bytes) -> Result<Bytes> {
+        let json = match name {
+            "ancho.apply" => {
+                let text = std::str::from_utf8(&body).map_err(|_| Error::invalid("the spec is not UTF-8 text"))?;
+                Box::pin(Applier::new(self).apply(text)).await?
+            }
+            "ancho.cluster_status" => status::cluster_status(self.node()).await,
+            "ancho.datasets" => datasets::list(&*self.node().linearizable().await?),
+            "ancho.refresh" => Box::pin(datasets::refresh(self, &body)).await?,
+            "ancho.verify" => Box::pin(verify::verify(self, &body)).await?,
+            "ancho.snapshots" => Box::pin(snapshots::snapshots(self, &body)).await?,
+            "ancho.drain" => members::drain(self, &body, true).await?,
+            "ancho.undrain" => members::drain(self, &body, false).await?,
+            "ancho.remove_executor" => members::remove(self, &body).await?,
+            "ancho.rebalance" => members::rebalance(self, &body).await?,
+            "ancho.recover" => self::recover::recover(self, &body).await?,
+            other => {
+                return Err(Error::not_found(format!(
+                    "action {other} does not exist; ListActions of Flight tells those that do"
+                )));
+            }
+        };
+        Ok(Bytes::from(json.to_string()))
+    }
+}

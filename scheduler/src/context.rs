@@ -1,0 +1,249 @@
+//! What statements, datasets and admin actions run on: the state, sessions, retries and the current transaction.
+use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
+
+use ancho_common::{
+    error::{Error, Result},
+    plan::channels::Channels,
+};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, NewTable, Table},
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{
+    attempt::Attempt, optimizer::hints::DisabledRules, options::PlanOptions, refusal::PlanResult, session::Sessions,
+};
+use datafusion::logical_expr::LogicalPlan;
+
+use super::{
+    retry::{until_alone, until_served},
+    write::{WriteKind, Writer, asked_by},
+};
+use crate::{
+    plan_cache::RecentPlans,
+    snapshot::Publisher,
+    write::{
+        load::{Begun, TableLoad},
+        transaction::{Transaction, Transactions},
+    },
+};
+
+/// Runs statements on one scheduler.
+#[derive(Debug, Clone)]
+pub struct QueryEngine {
+    node: RaftNode,
+    sessions: Sessions,
+    writer: Writer,
+    publisher: Publisher,
+    pub(crate) recent: RecentPlans,
+    patience: Patience,
+    pub(crate) transactions: Transactions,
+    /// The transaction whose statements it runs; otherwise each commits by itself.
+    within: Option<Arc<Transaction>>,
+    /// Optimizer rules that the statement at hand switches off.
+    disabled_rules: DisabledRules,
+    /// Folders with local files that statements may read and write.
+    local_files: Arc<[PathBuf]>,
+    /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
+    pub(crate) balance_tolerance: u8,
+}
+
+/// How long statements wait, and how often they say that they go on.
+#[derive(Debug, Clone, Copy)]
+pub struct Patience {
+    /// Longest wait for a partition without a serving owner.
+    pub partition_wait: Duration,
+    /// Time between two renewals of a load: a small part of the time after which the leader gives one up.
+    pub load_renewal: Duration,
+    /// Longest time without a statement of an open transaction.
+    pub transaction_idle: Duration,
+}
+
+impl QueryEngine {
+    /// Over this scheduler's part of the group.
+    #[must_use]
+    pub fn new(
+        node: RaftNode,
+        sessions: Sessions,
+        channels: Channels,
+        patience: Patience,
+        local_files: Arc<[PathBuf]>,
+        balance_tolerance: u8,
+    ) -> Self {
+        let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
+        let writer = Writer::new(node.clone(), channels);
+        let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
+        let recent = RecentPlans::default();
+        Self {
+            node,
+            sessions,
+            writer,
+            publisher,
+            recent,
+            patience,
+            transactions,
+            within: None,
+            disabled_rules: DisabledRules::default(),
+            local_files,
+            balance_tolerance,
+        }
+    }
+
+    /// The same, inside a transaction.
+    pub(crate) fn inside(&self, transaction: &Arc<Transaction>) -> Self {
+        Self { within: Some(Arc::clone(transaction)), recent: RecentPlans::default(), ..self.clone() }
+    }
+
+    /// The same, for a statement that may begin with a hint.
+    pub(crate) fn hinted(&self, sql: &str) -> Result<Cow<'_, Self>> {
+        let disabled_rules = DisabledRules::of(sql)?;
+        Ok(match disabled_rules == self.disabled_rules {
+            true => Cow::Borrowed(self),
+            false => Cow::Owned(Self { disabled_rules, ..self.clone() }),
+        })
+    }
+
+    /// What statements read, the newest state being this.
+    fn seen(&self, newest: Arc<ClusterState>) -> Arc<ClusterState> {
+        self.within.as_ref().map_or_else(|| Arc::clone(&newest), |transaction| transaction.sees(&newest))
+    }
+
+    pub(crate) fn attempt(&self, state: &Arc<ClusterState>, options: PlanOptions) -> Result<Attempt> {
+        let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
+        let (session, running) = self.sessions.open_within(state, options, staged)?;
+        Ok(Attempt::new(self.disabled_rules.apply(session)?, running))
+    }
+
+    /// Runs what takes effect at once. Inside a transaction that is fine as long as this has changed nothing; it reads the newest
+    /// state afterwards.
+    pub(crate) async fn at_once<T, F, Fut>(&self, what: &str, work: F) -> Result<T>
+    where
+        F: FnOnce(Self) -> Fut,
+        Fut: Future<Output = Result<T>>,
+    {
+        let Some(transaction) = &self.within else { return work(self.clone()).await };
+        transaction.check_unchanged(what)?;
+        let outcome = work(Self { within: None, ..self.clone() }).await;
+        transaction.renew();
+        outcome
+    }
+
+    /// Writes rows as a statement's own write or as a part of the transaction; how many rows of the table it concerned.
+    pub(crate) async fn write_rows(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        input: LogicalPlan,
+        kind: WriteKind<'_>,
+        caller: &Caller,
+    ) -> PlanResult<u64> {
+        let Some(transaction) = &self.within else {
+            return self.writer.write(attempt, state, table, input, kind, caller).await;
+        };
+        let staged = transaction.staged();
+        let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await?;
+        Ok(write.map_or(0, |write| transaction.staged_more(write)))
+    }
+
+    /// Runs `work` on the newest state until it does not fail for a reason that passes.
+    pub(crate) async fn attempts<T, F, Fut>(&self, work: F) -> Result<T>
+    where
+        F: Fn(Arc<ClusterState>, Attempt) -> Fut,
+        Fut: Future<Output = PlanResult<T>>,
+    {
+        until_served(&self.node, self.patience.partition_wait, |state, options| {
+            let state = self.seen(state);
+            let attempt = self.attempt(&state, options);
+            let work = &work;
+            // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
+            async move { Box::pin(work(state, attempt?)).await }
+        })
+        .await
+    }
+
+    /// As [`attempts`](Self::attempts), for work that other writes may come between: then it starts again.
+    pub(crate) async fn write_attempts<T, F, Fut>(&self, work: F) -> Result<T>
+    where
+        F: Fn(Arc<ClusterState>, Attempt) -> Fut,
+        Fut: Future<Output = PlanResult<T>>,
+    {
+        match self.within {
+            None => until_alone(self.patience.partition_wait, || self.attempts(&work)).await,
+            // Its snapshot stays the same, so the same would come of it.
+            Some(_) => self.attempts(&work).await,
+        }
+    }
+
+    /// The replicated state behind this engine.
+    pub(crate) fn node(&self) -> &RaftNode {
+        &self.node
+    }
+
+    /// Folders with local files that statements may read and write.
+    pub(crate) fn local_files(&self) -> &[PathBuf] {
+        &self.local_files
+    }
+
+    /// What statements read now.
+    pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
+        Ok(self.seen(self.node.linearizable().await?))
+    }
+
+    /// The transaction that statements are part of.
+    pub(crate) fn transaction(&self) -> Option<&Arc<Transaction>> {
+        self.within.as_ref()
+    }
+
+    /// Creates a table and begins its load.
+    pub(crate) async fn begin_load(&self, table: NewTable) -> Result<TableLoad> {
+        match TableLoad::begin(&self.node, table, self.patience.load_renewal).await? {
+            Begun::Load(load) => Ok(load),
+            Begun::Exists(_) => Err(Error::internal("a table that was to be made anew was kept")),
+        }
+    }
+
+    /// How often a load is renewed.
+    pub(crate) fn load_renewal(&self) -> Duration {
+        self.patience.load_renewal
+    }
+
+    /// What makes snapshots of tables.
+    #[must_use]
+    pub fn publisher(&self) -> &Publisher {
+        &self.publisher
+    }
+
+    pub(crate) fn writer(&self) -> &Writer {
+        &self.writer
+    }
+
+    /// Makes, drops or alters a table, once if the client named its request.
+    ///
+    /// # Errors
+    /// Those of the command, and of the log.
+    pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
+        ancho_control::state::locations::check_place(&self.node.state(), &command)?;
+        let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
+        let command = match caller.may_repeat() {
+            true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },
+            false => command,
+        };
+        propose(&self.node, command).await?;
+        if let Some(table) = adjusted {
+            Box::pin(self.begin_journals(table)).await?;
+        }
+        Ok(0)
+    }
+
+    /// What a table promises from now on also holds for the rows that it has.
+    pub(crate) async fn begin_journals(&self, table: ancho_common::ids::TableId) -> Result<()> {
+        let begun = self.write_attempts(|state, _| async move {
+            if let Some(table) = state.tables.get(&table) {
+                self.writer().begin_journals(&state, table).await?;
+            }
+            Ok(0)
+        });
+        let told = "the options are set, but the table's rows are not in the object store yet; set them again";
+        begun.await.map(drop).map_err(|e| e.context(told))
+    }
+}

@@ -1,0 +1,69 @@
+//! Datasets: tables that are declared in a cluster spec and loaded from a source.
+//!
+//! * [`apply`] – creates, refreshes or replaces them
+//! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
+//! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
+//! * `pinning` – datasets that show an older snapshot
+//! * [`reloading`] – datasets that lost a partition
+mod append;
+pub mod apply;
+mod cdc;
+pub mod mirror;
+pub mod mirroring;
+mod mirrors;
+pub mod pinning;
+pub mod reloading;
+pub mod retention;
+
+use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    sessions::unserved,
+    state::{ClusterState, Command, Table, TableName},
+};
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+
+use self::apply::Applier;
+use crate::context::QueryEngine;
+
+pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
+    let shown = state.pinned_copy(table).map_or(table, AsRef::as_ref);
+    let lacking = shown.partitions.values().find(|p| p.version > 0 && state.serving_owner(p).is_none());
+    let error = lacking.map(|partition| format!("Not served: {}", unserved(state, shown, partition).message));
+    let error = error.or_else(|| state.troubles.get(&table.name.to_string()).cloned());
+    let status = match (&error, table.load) {
+        (Some(_), _) => "Error",
+        (None, Some(_)) => "Initializing",
+        (None, None) => "Ready",
+    };
+    let dataset = table.dataset.as_ref();
+    let refreshed = dataset.and_then(|dataset| timestamp_ms_to_datetime(dataset.refreshed_at_ms?.try_into().ok()?));
+    json!({
+        "name": table.name.to_string(),
+        "from": dataset.map(|dataset| &dataset.from),
+        "ready": lacking.is_none() && table.load.is_none(),
+        "status": status,
+        "error_message": error,
+        "last_refresh": refreshed.map(|at| at.and_utc().to_rfc3339()),
+    })
+}
+
+/// Makes a dataset anew that has lost a partition.
+pub(crate) fn reloaded<'a>(engine: &'a QueryEngine, lost: &'a Table) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move { Applier::new(engine).reload(lost).await })
+}
+
+/// Lets all schedulers know how the latest load of a dataset ended. That another load came between says nothing.
+pub(crate) async fn note(node: &RaftNode, dataset: &str, failure: Option<&Error>) {
+    let (state, name, trouble) =
+        (node.state(), TableName::of_dataset(dataset), failure.map(|error| error.message.clone()));
+    let news = state.is_dataset(&name) && state.troubles.get(dataset) != trouble.as_ref();
+    if news
+        && failure.is_none_or(|error| error.kind != ErrorKind::Conflict)
+        && let Err(error) = propose(node, Command::NoteTrouble { name, trouble }).await
+    {
+        tracing::debug!(dataset, %error, "how a load ended could not be noted");
+    }
+}

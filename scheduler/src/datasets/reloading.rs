@@ -1,0 +1,69 @@
+//! The last resort of a dataset: when neither an executor nor the store has one of its partitions, the leader loads it from its
+//! source again. Queries wait meanwhile.
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use ancho_common::{compute::Compute, ids::TableId};
+use ancho_control::{
+    placement::is_lost,
+    sessions::absence::Absence,
+    state::{Executor, Table},
+};
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{context::QueryEngine, datasets};
+
+/// How often it is looked what is lost.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The first pause after a failure, and where it stops to double.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+
+/// Reloads for as long as it is polled; rows are planned and moved on `compute`.
+pub async fn run(engine: Arc<QueryEngine>, compute: Compute, mut absence: Absence) {
+    let mut running: BTreeMap<TableId, (String, AbortOnDropHandle<()>)> = BTreeMap::new();
+    // One at a time, so that a loss of many disks does not overrun the sources.
+    let turn = Arc::new(tokio::sync::Mutex::new(()));
+    loop {
+        sleep(LOOK_EVERY).await;
+        let state = engine.node().state();
+        if !engine.node().leadership().borrow().is_leader || !state.executors.values().any(Executor::may_take) {
+            running.clear();
+            absence.clear();
+            continue;
+        }
+        let (given_up, _) = absence.look(&state, Instant::now());
+        let has_lost = |table: &Table| table.partitions.values().any(|p| is_lost(&state, table, p, &given_up));
+        let lost: BTreeMap<TableId, &Arc<Table>> = state
+            .listed()
+            .filter(|table| table.is_reloadable() && has_lost(table))
+            .map(|table| (table.id, table))
+            .collect();
+        // It is loaded, or its owner is back: then the load is broken off.
+        let over: Vec<String> =
+            running.extract_if(.., |id, _| !lost.contains_key(id)).map(|(_, (name, _))| name).collect();
+        for name in over {
+            datasets::note(engine.node(), &name, None).await;
+        }
+        for (id, table) in lost {
+            running.entry(id).or_insert_with(|| {
+                let work = reload(Arc::clone(&engine), compute.clone(), Arc::clone(table), Arc::clone(&turn));
+                (table.name.to_string(), AbortOnDropHandle::new(tokio::spawn(work)))
+            });
+        }
+    }
+}
+
+async fn reload(engine: Arc<QueryEngine>, compute: Compute, table: Arc<Table>, turn: Arc<tokio::sync::Mutex<()>>) {
+    tracing::warn!(dataset = %table.name, "a partition is lost; the dataset is loaded from its source again");
+    let mut pause = PAUSES.0;
+    // As it is declared by now.
+    while let Some(lost) = engine.node().state().tables.get(&table.id).filter(|table| table.is_reloadable()).cloned() {
+        let (loader, one) = (Arc::clone(&engine), turn.lock().await);
+        let Err(error) = compute.run(async move { datasets::reloaded(&loader, &lost).await }).await else { return };
+        drop(one);
+        tracing::warn!(dataset = %table.name, %error, ?pause, "a dataset could not be loaded again yet");
+        datasets::note(engine.node(), &table.name.to_string(), Some(&error)).await;
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSES.1);
+    }
+}

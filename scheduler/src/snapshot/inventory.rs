@@ -1,0 +1,122 @@
+//! Whether what a snapshot names is in the store: people and expiry rules remove objects, too.
+use std::collections::{BTreeMap, HashMap};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::PartitionId,
+    snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, store::Listed},
+};
+use ancho_control::state::PublishedSnapshot;
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::Deserialize;
+use uuid::Uuid;
+
+/// Documents that are read at a time.
+pub(super) const AT_ONCE: usize = 16;
+
+/// The objects below a folder at one moment, by key.
+pub(super) struct Inventory(pub(super) BTreeMap<String, Listed>);
+
+/// A data file or the run of an index, as manifests of versions and of writes both name it.
+#[derive(Deserialize)]
+pub(super) struct File {
+    pub(super) id: Uuid,
+    bytes: u64,
+    sha256: String,
+}
+
+impl File {
+    /// What it must be in a table's folder.
+    pub(super) fn object(&self, folder: &str) -> StoredObject {
+        StoredObject { key: names::file(folder, self.id), bytes: self.bytes, sha256: self.sha256.clone() }
+    }
+}
+
+impl Inventory {
+    pub(super) async fn of(store: &SnapshotStore, folder: &str) -> Result<Self> {
+        Ok(Self(store.list(folder).await?.into_iter().map(|object| (object.key.clone(), object)).collect()))
+    }
+
+    /// The keys of a snapshot's objects; of one whose set is gone only that one's is known.
+    pub(super) async fn named_by(
+        &self,
+        store: &SnapshotStore,
+        folder: &str,
+        set: &StoredObject,
+    ) -> Result<Vec<String>> {
+        let mut named = vec![set.key.clone()];
+        // It may have been published after the listing.
+        if self.0.contains_key(&set.key) || store.look(&set.key).await?.is_some() {
+            for partition in SnapshotSet::decode(&store.read_checked(set).await?)?.partitions {
+                named.push(partition.manifest.key);
+                named.extend(partition.files.into_iter().map(|id| names::file(folder, id)));
+            }
+        }
+        Ok(named)
+    }
+
+    /// The first object of a snapshot that is gone, or its set if that is damaged.
+    pub(super) async fn lacks(
+        &self,
+        store: &SnapshotStore,
+        folder: &str,
+        set: &StoredObject,
+    ) -> Result<Option<String>> {
+        Ok(match unless_damaged(self.named_by(store, folder, set).await)? {
+            Some(named) => named.into_iter().find(|key| !self.0.contains_key(key)),
+            None => Some(set.key.clone()),
+        })
+    }
+}
+
+/// The files that a manifest names.
+pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> Result<Vec<File>> {
+    #[derive(Deserialize)]
+    struct Manifest {
+        files: Vec<File>,
+        #[serde(default)]
+        runs: Vec<File>,
+    }
+    let read = serde_json::from_slice::<Manifest>(&store.read_checked(manifest).await?);
+    let Manifest { files, runs } = read.map_err(|e| Error::corrupt(format!("{} is no manifest: {e}", manifest.key)))?;
+    // Short runs are in the manifest itself.
+    Ok(files.into_iter().chain(runs).filter(|file| !file.id.is_nil()).collect())
+}
+
+/// The partitions of a snapshot that the next one can build on: their manifests are sound, and their files are there at full length
+/// and were not written to since.
+pub(super) async fn sound_parts(
+    store: &SnapshotStore,
+    snapshot: &PublishedSnapshot,
+) -> Result<HashMap<PartitionId, SetPartition>> {
+    let set = store.read_checked(&snapshot.set).await.and_then(|bytes| SnapshotSet::decode(&bytes));
+    let Some(set) = unless_damaged(set)? else { return Ok(HashMap::new()) };
+    let there = &Inventory::of(store, &names::files(&snapshot.folder)).await?;
+    // From a listing too: stores tell times in other ways less exactly.
+    let sets = Inventory::of(store, &names::sets(&snapshot.folder)).await?;
+    let published_ms = sets.0.get(&snapshot.set.key).map_or(0, |set| set.modified_ms);
+    let checked = |part: SetPartition| async move {
+        let files = unless_damaged(files_of(store, &part.manifest).await)?;
+        let is_there = |file: &File| {
+            there
+                .0
+                .get(&names::file(&snapshot.folder, file.id))
+                .is_some_and(|found| found.bytes == file.bytes && found.modified_ms <= published_ms)
+        };
+        let sound =
+            snapshot.partitions.contains_key(&part.partition) && files.is_some_and(|files| files.iter().all(is_there));
+        if !sound {
+            tracing::warn!(snapshot = %snapshot.id, manifest = part.manifest.key, "the next snapshot takes nothing over from a damaged partition");
+        }
+        Ok::<_, Error>(sound.then_some((part.partition, part)))
+    };
+    let parts: Vec<_> = stream::iter(set.partitions).map(checked).buffer_unordered(AT_ONCE).try_collect().await?;
+    Ok(parts.into_iter().flatten().collect())
+}
+
+pub(super) fn unless_damaged<T>(read: Result<T>) -> Result<Option<T>> {
+    match read {
+        Err(error) if error.kind == ErrorKind::Corrupt => Ok(None),
+        read => read.map(Some),
+    }
+}

@@ -1,0 +1,186 @@
+//! `CREATE TABLE`, and the names that it, `DROP TABLE` and `ALTER TABLE` use.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    error::{Condition, Error, Result},
+    spec::settings::{self, UnsupportedTypeAction},
+};
+use ancho_control::state::NewTable;
+use ancho_planner::catalog::{
+    definition::{new_table, stored_schema, with_storable_types},
+    table_name,
+};
+use ancho_sql::{ast::duplicate_columns, logical::parameters::bind, passes};
+use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
+use datafusion::{
+    common::Constraint,
+    execution::SessionState,
+    logical_expr::{
+        DdlStatement, LogicalPlan,
+        sqlparser::ast::{
+            CreateTable, CreateTableOptions, Expr as SqlExpr, SqlOption, Statement as Sql, WrappedCollection,
+        },
+    },
+    sql::parser::Statement as DfStatement,
+};
+
+/// A `CREATE TABLE` as the cluster understands it.
+#[derive(Debug)]
+pub struct CreateRequest {
+    /// What to propose.
+    pub table: NewTable,
+    /// The query to fill it with.
+    pub query: Option<LogicalPlan>,
+}
+
+/// Understands a `CREATE TABLE`, whose query may have parameters: their types decide those of the columns.
+///
+/// # Errors
+/// `Invalid` or `Unsupported`, naming the clause, column or expression at fault.
+pub async fn create_request(
+    session: &SessionState,
+    mut create: CreateTable,
+    parameters: Option<&RecordBatch>,
+) -> Result<CreateRequest> {
+    refuse_unsupported(&create)?;
+    let partition_by = create.partition_by.take().map(|e| expressions(*e)).unwrap_or_default();
+    let mut params = table_params(std::mem::replace(&mut create.table_options, CreateTableOptions::None))?;
+    if let Some(WrappedCollection::NoWrapping(list) | WrappedCollection::Parentheses(list)) = create.cluster_by.take() {
+        take_cluster_by(list, &mut params)?;
+    }
+    let of_snapshots = settings::snapshot_problem(&params, false);
+    if let Some((option, problem)) = settings::contradictions(&params).into_iter().chain(of_snapshots).next() {
+        return Err(Error::invalid(format!("table option {option}: {problem}")));
+    }
+    let has_query = create.query.is_some();
+    let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
+    let plan = passes::plan(session, statement).await?;
+    let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
+        return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
+    };
+    if let Some((column, _)) = create.column_defaults.first() {
+        return Err(Error::unsupported(format!("column {column}: DEFAULT is not offered; give the value in INSERT")));
+    }
+    let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
+    let declared = input.schema().as_arrow().clone();
+    if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
+    {
+        let text = format!("column {name} is there more than once; name the columns that the table is to have");
+        return Err(Error::invalid(text).with(Condition::DuplicateColumn));
+    }
+    let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
+    let primary_key = primary_key(&create.constraints, &schema)?;
+    let name = table_name(&create.name)?;
+    let table = new_table(name, schema, partition_by, primary_key, params)?;
+    let table =
+        NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
+    Ok(CreateRequest { table, query: has_query.then_some(input) })
+}
+
+fn refuse_unsupported(create: &CreateTable) -> Result<()> {
+    let refused = [
+        (create.external, "EXTERNAL"),
+        (create.temporary, "TEMPORARY"),
+        (create.transient, "TRANSIENT"),
+        (create.like.is_some(), "LIKE"),
+        (create.clone.is_some(), "CLONE"),
+        (create.inherits.is_some(), "INHERITS"),
+    ];
+    match refused.iter().find(|(given, _)| *given) {
+        Some((_, clause)) => Err(Error::unsupported(format!("CREATE TABLE … {clause} is not offered"))),
+        None => Ok(()),
+    }
+}
+
+/// `PARTITION BY (a, b)` parses as a tuple, `PARTITION BY (a)` and `PARTITION BY a` as expressions.
+fn expressions(expr: SqlExpr) -> Vec<String> {
+    match expr {
+        SqlExpr::Tuple(items) => items.iter().map(ToString::to_string).collect(),
+        SqlExpr::Nested(inner) => expressions(*inner),
+        other => vec![other.to_string()],
+    }
+}
+
+fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
+    let list = match given {
+        CreateTableOptions::None => return Ok(BTreeMap::new()),
+        CreateTableOptions::With(list) | CreateTableOptions::Options(list) | CreateTableOptions::Plain(list) => list,
+        CreateTableOptions::TableProperties(list) => list,
+    };
+    let params = options(list)?;
+    for (key, value) in &params {
+        settings::check_table_option(key, value)
+            .map_err(|problem| Error::invalid(format!("table option {key}: {problem}")))?;
+    }
+    Ok(params)
+}
+
+/// Options as names and values, which are still to be checked.
+///
+/// # Errors
+/// One has another form than `name = value`, or stands there twice.
+pub(super) fn options(list: Vec<SqlOption>) -> Result<BTreeMap<String, String>> {
+    let mut params = BTreeMap::new();
+    for option in list {
+        let SqlOption::KeyValue { key, value } = option else {
+            return Err(Error::unsupported(format!("table option {option} is not offered; write key = value")));
+        };
+        let key = key.value.to_lowercase();
+        if params.insert(key.clone(), value.to_string().trim_matches('\'').to_owned()).is_some() {
+            return Err(Error::invalid(format!("table option {key} is given twice; give it once")));
+        }
+    }
+    Ok(params)
+}
+
+/// `CLUSTER BY (a, b)` and `CLUSTER BY a, b`, as the option that says the same.
+fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, String>) -> Result<()> {
+    let mut columns: Vec<String> = Vec::new();
+    for expr in list.into_iter().flat_map(members) {
+        let SqlExpr::Identifier(name) = &expr else {
+            return Err(Error::invalid(format!("CLUSTER BY takes names of columns, and {expr} is none")));
+        };
+        let name = if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() };
+        if name.contains(',') {
+            return Err(Error::unsupported(format!("CLUSTER BY: the name {name:?} has a comma; rename the column")));
+        }
+        columns.push(name);
+    }
+    match params.insert("cayenne_cluster_by".to_owned(), columns.join(",")) {
+        None => Ok(()),
+        Some(_) => Err(Error::invalid("CLUSTER BY and the option cayenne_cluster_by say the same; write one of them")),
+    }
+}
+
+fn members(expr: SqlExpr) -> Vec<SqlExpr> {
+    match expr {
+        SqlExpr::Tuple(items) => items,
+        SqlExpr::Nested(inner) => members(*inner),
+        other => vec![other],
+    }
+}
+
+/// What SQL asks for of columns that cannot be stored. Nobody declares a column to have it left out.
+fn sql_type_action(params: &BTreeMap<String, String>) -> Result<UnsupportedTypeAction> {
+    match UnsupportedTypeAction::of(params) {
+        action @ (UnsupportedTypeAction::Error | UnsupportedTypeAction::String) => Ok(action),
+        UnsupportedTypeAction::Warn | UnsupportedTypeAction::Ignore => Err(Error::invalid(
+            "table option unsupported_type_action: in CREATE TABLE only error and string are possible; leave the column out",
+        )),
+    }
+}
+
+fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef) -> Result<Vec<String>> {
+    let mut key = Vec::new();
+    for constraint in constraints.iter() {
+        match constraint {
+            Constraint::PrimaryKey(columns) => {
+                key = columns.iter().map(|i| schema.field(*i).name().clone()).collect();
+            }
+            Constraint::Unique(_) => {
+                return Err(Error::unsupported("UNIQUE is not offered; declare a PRIMARY KEY"));
+            }
+        }
+    }
+    Ok(key)
+}

@@ -1,0 +1,91 @@
+//! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
+use std::collections::BTreeMap;
+
+use ancho_common::error::{Error, Result};
+use ancho_control::state::{NewTable, TableName, lookup::existing};
+use ancho_frontend::{
+    caller::Caller,
+    service::{Ingest, WhereMissing, WhereThere},
+};
+use ancho_planner::catalog::definition::{new_table, source_schema};
+use datafusion::common::TableReference;
+
+use crate::{
+    context::QueryEngine,
+    write::{
+        WriteKind,
+        load::{Begun, TableLoad},
+    },
+};
+use ancho_planner::catalog::table_name;
+
+impl QueryEngine {
+    /// Writes the rows as one write. They come once, so a write that other writes come between is not run again.
+    pub(crate) async fn ingest_rows(&self, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        let state = self.state().await?;
+        // Inside a transaction the id is that of the commit.
+        let unnamed = self.transaction().map(|_| caller.unnamed());
+        let caller = unnamed.as_ref().unwrap_or(caller);
+        if caller.may_repeat()
+            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
+        {
+            return Ok(written.rows);
+        }
+        let name = target_of(&ingest)?;
+        match (state.table(&name).is_some(), ingest.there, ingest.missing) {
+            (true, WhereThere::Append, _) => self.append_rows(&name, ingest, caller).await,
+            (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
+                self.at_once("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
+                    .await
+            }
+            (true, WhereThere::Fail, _) => Err(Error::already_exists(format!("table {name} already exists"))),
+            (false, _, WhereMissing::Fail) => Err(Error::not_found(format!("table {name} does not exist"))),
+        }
+    }
+
+    async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        // The rows are asked for when all owners are there to take them.
+        let ready = self.attempts(|state, _| async move {
+            let table = existing(&state, name)?;
+            self.writer().check_owners(&state, &table)?;
+            Ok((state, table))
+        });
+        let (state, table) = ready.await?;
+        let Some(transaction) = self.transaction() else {
+            return self.writer().ingest(&state, &table, ingest.rows, WriteKind::Append, caller).await;
+        };
+        let staged = transaction.staged();
+        let write = self.writer().ingest_within((&state, &table), ingest.rows, caller, &staged).await?;
+        Ok(write.map_or(0, |write| transaction.staged_more(write)))
+    }
+
+    /// A table made for the rows, in place of the former one if there is one.
+    async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        let schema = source_schema(&ingest.rows.schema());
+        let table = new_table(name.clone(), schema, Vec::new(), Vec::new(), BTreeMap::new())?;
+        let table = NewTable { or_replace: ingest.there == WhereThere::Replace, ..table };
+        let Begun::Load(load) = TableLoad::begin(self.node(), table, self.load_renewal()).await? else {
+            return Err(Error::already_exists(format!("table {name} already exists")));
+        };
+        let id = load.id();
+        let filled = async {
+            let ready = self.attempts(|state, _| async move {
+                let table = state.tables.get(&id).cloned().ok_or_else(|| crate::write::load::given_up(id))?;
+                self.writer().check_owners(&state, &table)?;
+                Ok((state, table))
+            });
+            let (state, table) = ready.await?;
+            self.writer().ingest(&state, &table, ingest.rows, WriteKind::Fill, caller).await
+        };
+        load.run(filled).await
+    }
+}
+
+fn target_of(ingest: &Ingest) -> Result<TableName> {
+    let table = ingest.table.clone();
+    table_name(&match (&ingest.catalog, &ingest.schema) {
+        (Some(catalog), Some(schema)) => TableReference::full(catalog.clone(), schema.clone(), table),
+        (None, Some(schema)) => TableReference::partial(schema.clone(), table),
+        _ => TableReference::bare(table),
+    })
+}

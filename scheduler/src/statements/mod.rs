@@ -1,0 +1,14 @@
+//! Runs one SQL statement.
+//!
+//! [`statement`] parses and classifies it. `query`, `update` and `prepare` dispatch to the module of its kind.
+pub mod alter;
+pub mod copy;
+pub mod ddl;
+pub mod dml;
+pub(crate) mod explain;
+pub(crate) mod ingest;
+mod prepare;
+mod query;
+pub mod snapshot_sql;
+pub mod statement;
+mod update;

@@ -1,0 +1,87 @@
+//! Plans a statement for its columns and parameters, without running it.
+use std::sync::Arc;
+
+use ancho_common::error::Result;
+use ancho_control::state::lookup::existing;
+use ancho_frontend::service::PreparedStatement;
+use ancho_planner::{explain, options::PlanOptions};
+use ancho_sql::{logical::parameters::bind, passes::of_query};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Field, Schema, SchemaRef},
+};
+use datafusion::logical_expr::LogicalPlan;
+
+use super::{
+    ddl,
+    dml::{self, with_typed_parameters},
+    statement::Statement,
+};
+use crate::{context::QueryEngine, plan_cache::Planned};
+
+impl QueryEngine {
+    pub(crate) async fn plan_statement(
+        &self,
+        sql: &str,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<PreparedStatement> {
+        let statement = Statement::parse(sql)?;
+        let kind = statement.kind();
+        let state = self.state().await?;
+        let attempt = self.attempt(&state, PlanOptions::default())?;
+        let none: SchemaRef = Arc::new(Schema::empty());
+        let (schema, parameters) = match &statement {
+            Statement::Query(statement) => {
+                let unbound = attempt.logical(statement.clone(), None).await?;
+                let wanted = parameter_schema(&unbound)?;
+                let plan = bind(unbound, parameters)?;
+                let schema = attempt.announced(&plan)?;
+                let planned = Planned { state: Arc::clone(&state), plan, schema: Arc::clone(&schema) };
+                self.recent.put(sql, parameters, planned);
+                (schema, wanted)
+            }
+            Statement::Explain { inner, .. } => {
+                let plan = super::explain::logical(&attempt, &state, inner, None).await?;
+                (explain::schema(), plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
+            }
+            Statement::Insert(statement) => {
+                let plan = attempt.logical(statement.clone(), None).await?;
+                (none, parameter_schema(&plan)?)
+            }
+            Statement::CreateTable(create) => {
+                let request = ddl::create_request(attempt.session(), create.as_ref().clone(), None).await?;
+                let wanted = request.query.as_ref().map(parameter_schema).transpose()?;
+                (Arc::clone(&none), wanted.unwrap_or(none))
+            }
+            Statement::Change(change) => {
+                let table = existing(&state, &change.table()?)?;
+                let parameters = match change.plan(&table)? {
+                    dml::Planned::Clear => Arc::clone(&none),
+                    dml::Planned::Changes(_, query) => {
+                        let plan = attempt.logical(of_query(query)?, None).await?;
+                        parameter_schema(&with_typed_parameters(plan, &table)?)?
+                    }
+                };
+                (none, parameters)
+            }
+            Statement::Copy(_)
+            | Statement::DropTable { .. }
+            | Statement::Optimize { .. }
+            | Statement::Snapshot(_)
+            | Statement::AlterTable(_) => (Arc::clone(&none), none),
+        };
+        Ok(PreparedStatement { schema, parameters, kind })
+    }
+}
+
+fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
+    let mut types: Vec<(usize, String, Option<DataType>)> = plan
+        .get_parameter_types()?
+        .into_iter()
+        .map(|(name, data_type)| (name.trim_start_matches('$').parse().unwrap_or(0), name, data_type))
+        .collect();
+    types.sort();
+    let fields: Vec<Field> =
+        types.into_iter().map(|(_, name, t)| Field::new(name, t.unwrap_or(DataType::Null), true)).collect();
+    Ok(Arc::new(Schema::new(fields)))
+}

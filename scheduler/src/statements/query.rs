@@ -1,0 +1,107 @@
+//! Runs statements that return rows.
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::error::{Error, Result};
+use ancho_frontend::service::{QueryStream, StatementKind};
+use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use arrow::array::RecordBatch;
+use datafusion::{
+    execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
+    prelude::SessionContext, sql::parser::Statement as DfStatement,
+};
+use futures::{StreamExt, stream};
+
+use super::statement::Statement;
+use crate::{context::QueryEngine, plan_cache::Planned, retry::surface};
+
+impl QueryEngine {
+    pub(crate) async fn run_query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
+        match Statement::parse(sql)? {
+            Statement::Query(statement) => {
+                let announced = self.recent.take(sql, parameters.as_ref());
+                self.hinted(sql)?.rows(&statement, parameters.as_ref(), announced).await
+            }
+            Statement::Explain { inner, analyze, verbose, tree } => {
+                self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await
+            }
+            other => match other.kind() {
+                StatementKind::Update => Err(Error::invalid("this statement yields no rows; run it as an update")),
+                StatementKind::Query => Err(Error::internal("a query of unknown form")),
+            },
+        }
+    }
+
+    /// `announced` is the plan that the client was told the columns of, if it is at hand.
+    async fn rows(
+        &self,
+        statement: &DfStatement,
+        parameters: Option<&RecordBatch>,
+        announced: Option<Planned>,
+    ) -> Result<QueryStream> {
+        let announced = announced.as_ref();
+        self.attempts(|state, attempt| async move {
+            let announced = announced.filter(|planned| planned.holds_on(&state));
+            let plan = match announced {
+                Some(planned) => planned.plan.clone(),
+                None => attempt.logical(statement.clone(), parameters).await?,
+            };
+            if let Some(batch) = local_answer(&attempt, &plan).await? {
+                return Ok(single(batch));
+            }
+            let schema = match announced {
+                Some(planned) => Arc::clone(&planned.schema),
+                None => attempt.announced(&plan)?,
+            };
+            let stream = match attempt.stream(plan).await {
+                Ok(stream) => started(stream).await,
+                Err(error) => Err(error),
+            };
+            match stream {
+                Ok(stream) => Ok(QueryStream { schema, stream }),
+                Err(error) => Err(attempt.blame(error).await),
+            }
+        })
+        .await
+    }
+}
+
+/// Statements that the library answers without a physical plan.
+async fn local_answer(attempt: &Attempt, plan: &LogicalPlan) -> Result<Option<RecordBatch>> {
+    if !matches!(plan, LogicalPlan::DescribeTable(_) | LogicalPlan::Statement(_)) {
+        return Ok(None);
+    }
+    let context = SessionContext::new_with_state(attempt.session().clone());
+    let frame = context.execute_logical_plan(plan.clone()).await?;
+    let schema = Arc::new(frame.schema().as_arrow().clone());
+    let batches = frame.collect().await?;
+    let batch = arrow::compute::concat_batches(&schema, &batches).map_err(|e| Error::internal(e.to_string()))?;
+    Ok(Some(batch))
+}
+
+pub(super) fn single(batch: RecordBatch) -> QueryStream {
+    let schema = batch.schema();
+    let rows = stream::once(async move { Ok(batch) });
+    QueryStream { schema: Arc::clone(&schema), stream: Box::pin(RecordBatchStreamAdapter::new(schema, rows)) }
+}
+
+/// After the first batch, rows are held back for so long and up to so many bytes: a short answer goes out whole or not at all.
+const HOLD_BACK: (Duration, usize) = (Duration::from_millis(200), 1 << 20);
+
+/// Waits for the first rows: until they go out, a failed query can be planned again.
+async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
+    let schema = rows.schema();
+    let mut rows = rows.fuse();
+    let mut first = Vec::from_iter(rows.next().await.transpose()?);
+    let until = tokio::time::Instant::now() + HOLD_BACK.0;
+    let mut bytes: usize = first.iter().map(RecordBatch::get_array_memory_size).sum();
+    while bytes < HOLD_BACK.1
+        && tokio::time::Instant::now() < until
+        && let Ok(Some(batch)) = tokio::time::timeout_at(until, rows.next()).await
+    {
+        let batch = batch?;
+        bytes += batch.get_array_memory_size();
+        first.push(batch);
+    }
+    let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
+}

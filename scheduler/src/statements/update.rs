@@ -1,0 +1,190 @@
+//! Runs statements that change data or definitions.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    plan::changes::WriteForm,
+};
+use ancho_control::state::{
+    ClusterState, Command, Table,
+    lookup::{existing, still_loading},
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{
+    catalog::{object_name, table_name},
+    options::PlanOptions,
+};
+use ancho_sql::passes::of_query;
+use arrow::array::RecordBatch;
+use datafusion::{
+    logical_expr::{LogicalPlan, WriteOp, dml::InsertOp},
+    sql::parser::Statement as DfStatement,
+};
+
+use super::{
+    ddl,
+    dml::{self, Change},
+    statement::Statement,
+};
+use crate::{
+    context::QueryEngine,
+    retry::surface,
+    write::{
+        WriteKind,
+        load::{Begun, TableLoad, given_up},
+        optimize,
+    },
+};
+
+impl QueryEngine {
+    pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+        let rows = Box::pin(self.hinted(sql)?.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
+        Ok(i64::try_from(rows).unwrap_or(i64::MAX))
+    }
+
+    async fn changed(&self, sql: &str, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+        let statement = Statement::parse(sql)?;
+        // Inside a transaction the id is that of the commit.
+        let unnamed = self.transaction().is_some().then(|| caller.unnamed());
+        let caller = unnamed.as_ref().unwrap_or(caller);
+        // Of several tables some may have been dropped; the log knows which.
+        let one_step = !matches!(statement, Statement::DropTable { .. });
+        if caller.may_repeat()
+            && let state = self.node().linearizable().await?
+            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
+            && one_step
+        {
+            if let (Statement::AlterTable(_), Some(table)) = (&statement, written.table) {
+                // The first time its options may have been set, and the upload that they ask for have failed.
+                Box::pin(self.begin_journals(table)).await?;
+            }
+            return Ok(written.rows);
+        }
+        match statement {
+            Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
+            Statement::CreateTable(create) => {
+                let create = async |engine: Self| engine.create(&create, parameters, caller).await;
+                self.at_once("CREATE TABLE", create).await
+            }
+            Statement::Change(change) => self.change(&change, parameters, caller).await,
+            Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
+            Statement::Optimize { name } => {
+                let name = &object_name(&name)?;
+                let rewrite = async |engine: Self| {
+                    let writer = engine.writer();
+                    let optimized = engine.attempts(|state, _| async move {
+                        let table = existing(&state, name)?;
+                        Ok(optimize::optimize(writer, &state, &table).await?)
+                    });
+                    optimized.await.map(|()| 0)
+                };
+                self.at_once("OPTIMIZE TABLE", rewrite).await
+            }
+            Statement::DropTable { names, if_exists } => {
+                let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
+                let drop = async |engine: Self| {
+                    for (number, name) in names.into_iter().enumerate() {
+                        engine.define(Command::DropTable { name, if_exists }, &caller.with_part(number)).await?;
+                    }
+                    Ok(0)
+                };
+                self.at_once("DROP TABLE", drop).await
+            }
+            Statement::Snapshot(statement) => {
+                let run = async |engine: Self| statement.run(&engine, caller).await;
+                self.at_once(statement.name(), run).await
+            }
+            Statement::AlterTable(alter) => {
+                let change = async |engine: Self| alter.run(&engine, caller).await;
+                self.at_once("ALTER TABLE", change).await
+            }
+            Statement::Query(_) | Statement::Explain { .. } => {
+                Err(Error::invalid("this statement yields rows; run it as a query"))
+            }
+        }
+    }
+
+    async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+        self.write_attempts(|state, attempt| async move {
+            let (table, input, kind) = inserted(&state, attempt.logical(statement.clone(), parameters).await?)?;
+            self.write_rows(&attempt, (&state, &table), input, kind, caller).await
+        })
+        .await
+    }
+
+    async fn change(&self, change: &Change, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+        self.write_attempts(|state, attempt| async move {
+            let table = existing(&state, &change.table()?)?;
+            let planned = match change.plan(&table)? {
+                // Others may add rows meanwhile, and those stay.
+                dml::Planned::Clear if self.transaction().is_some() => {
+                    dml::Planned::Changes(WriteForm::Deletes, dml::every_row(&table)?)
+                }
+                planned => planned,
+            };
+            match planned {
+                dml::Planned::Clear => Ok(self.writer().clear(&state, &table, caller).await?),
+                dml::Planned::Changes(form, query) => {
+                    let plan = attempt.logical(of_query(query)?, parameters).await?;
+                    self.write_rows(&attempt, (&state, &table), plan, WriteKind::Change(form), caller).await
+                }
+            }
+        })
+        .await
+    }
+
+    async fn create(
+        &self,
+        create: &datafusion::logical_expr::sqlparser::ast::CreateTable,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Result<u64> {
+        let state = self.node().linearizable().await?;
+        let attempt = self.attempt(&state, PlanOptions::default())?;
+        let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        if request.query.is_none() {
+            return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
+        }
+        let load = match TableLoad::begin(self.node(), request.table, self.load_renewal()).await? {
+            Begun::Load(load) => load,
+            Begun::Exists(id) => {
+                // What exists may be the rest of an earlier statement that was broken off.
+                let state = self.node().state();
+                let existing = state.tables.get(&id).ok_or_else(|| given_up(id))?;
+                if existing.load.is_some() {
+                    return Err(still_loading(existing));
+                }
+                return self.writer().nothing(existing, caller).await;
+            }
+        };
+        let id = load.id();
+        let filled = self.attempts(|state, attempt| async move {
+            // Planned again: what the query reads may have changed or moved since.
+            let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+            let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
+            let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
+            self.writer().write(&attempt, &state, table, query, WriteKind::Fill, caller).await
+        });
+        load.run(filled).await
+    }
+}
+
+/// What an `INSERT` writes: the table, the rows, and how.
+///
+/// # Errors
+/// `NotFound`; `Unsupported` for other forms than `INTO` and `OVERWRITE`.
+pub(super) fn inserted(
+    state: &ClusterState,
+    plan: LogicalPlan,
+) -> Result<(Arc<Table>, LogicalPlan, WriteKind<'static>)> {
+    let LogicalPlan::Dml(dml) = plan else {
+        return Err(Error::internal("an INSERT was planned as something else"));
+    };
+    let kind = match dml.op {
+        WriteOp::Insert(InsertOp::Append) => WriteKind::Append,
+        WriteOp::Insert(InsertOp::Overwrite) => WriteKind::Overwrite,
+        _ => return Err(Error::unsupported("this form of INSERT is not offered")),
+    };
+    let table = existing(state, &table_name(&dml.table_name)?)?;
+    Ok((table, dml.input.as_ref().clone(), kind))
+}

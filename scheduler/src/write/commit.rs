@@ -1,0 +1,187 @@
+//! The one entry of the log that makes sealed parts visible, tried again on newer versions while other writes come between.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::PartitionId,
+    plan::{router::SentRows, write::WriteTarget},
+};
+use ancho_control::{
+    raft::submit::propose,
+    sessions::wait_until,
+    state::{ClusterState, Command, CommittedPart, Outcome, StagedPart, WriteRequest},
+};
+use ancho_frontend::caller::REQUEST_ID_HEADER;
+use futures::future::{join_all, try_join_all};
+use tokio::time::Instant;
+
+use super::{
+    Commit, Staged, WriteKind, Writer,
+    transaction::{OwnWrite, OwnWrites},
+};
+
+/// How often a commit is tried on a newer version before the statement starts again.
+const MOST_REBASES: usize = 16;
+
+/// Longest time to wait in one go for a partition to change hands.
+const HAND_OVER_PATIENCE: Duration = Duration::from_secs(10);
+
+impl Writer {
+    /// Makes sealed parts visible, all at once. Parts that delete rows and that other writes came before are checked
+    /// against these first. Answers how many rows the request concerned, now or when it was applied before.
+    pub(super) async fn commit(
+        &self,
+        target: &WriteTarget,
+        sent: &BTreeMap<PartitionId, SentRows>,
+        mut parts: Vec<StagedPart>,
+        commit: &Commit<'_>,
+        staged: &mut Staged,
+    ) -> Result<u64> {
+        staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
+        self.protect(target, &mut parts).await?;
+        for _ in 0..MOST_REBASES {
+            let command = Command::CommitWrite {
+                table: target.table_id,
+                write_id: target.write_id,
+                overwrite: commit.kind.overwrites(),
+                parts: parts.clone(),
+                refreshed: match commit.kind {
+                    WriteKind::Refresh(dataset)
+                    | WriteKind::Reload(dataset, _)
+                    | WriteKind::Extend(dataset)
+                    | WriteKind::Expire(dataset)
+                    | WriteKind::Follow(dataset) => Some(dataset.clone()),
+                    _ => None,
+                },
+                based_on: commit.based_on,
+                request: Some(commit.request.clone()),
+                schema_version: target.schema_version,
+            };
+            // From here on a caller that goes away must not take back what may be committed.
+            staged.settle();
+            let outdated = match propose(&self.node, command).await {
+                Ok(Outcome::Committed { parts }) => {
+                    self.publish(target, sent, &parts).await;
+                    return Ok(commit.request.rows);
+                }
+                Ok(Outcome::Repeated { rows }) => {
+                    staged.reopen();
+                    return Ok(rows);
+                }
+                Ok(Outcome::Outdated { parts }) => parts,
+                Ok(Outcome::Closing { partitions }) => {
+                    staged.reopen();
+                    self.wait_for_hand_over(&partitions).await;
+                    continue;
+                }
+                Ok(other) => {
+                    return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
+                }
+                Err(error) => {
+                    // What may have been committed must stay staged: the owners learn the outcome from the state.
+                    if error.kind == ErrorKind::Unknown {
+                        return Err(unknown(&commit.request, &error));
+                    }
+                    staged.reopen();
+                    return Err(error);
+                }
+            };
+            staged.reopen();
+            if commit.kind.overwrites() {
+                break;
+            }
+            self.rebase(target, sent, &mut parts, &outdated).await?;
+        }
+        Err(Error::conflict(format!(
+            "table {}: other writes came between; nothing was changed, run the statement again",
+            target.table
+        )))
+    }
+
+    /// Commits all that a transaction has staged. `rows` is what the request is remembered with.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write). What was not committed is discarded.
+    pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: WriteRequest) -> Result<()> {
+        let protecting: Vec<_> = own.iter_mut().map(|write| self.protect(&write.target, &mut write.parts)).collect();
+        if let Err(error) = try_join_all(protecting).await {
+            self.discard_transaction(own).await;
+            return Err(super::transaction::given_up(error));
+        }
+        for _ in 0..MOST_REBASES {
+            let command = Command::CommitTransaction { parts: own.parts(), request: Some(request.clone()) };
+            let outdated = match propose(&self.node, command).await {
+                Ok(Outcome::Committed { parts }) => {
+                    join_all(own.iter().map(|write| self.publish(&write.target, &write.sent, &parts))).await;
+                    return Ok(());
+                }
+                Ok(Outcome::Repeated { .. }) => {
+                    self.discard_transaction(own).await;
+                    return Ok(());
+                }
+                Ok(Outcome::Outdated { parts }) => parts,
+                Ok(Outcome::Closing { partitions }) => {
+                    self.wait_for_hand_over(&partitions).await;
+                    continue;
+                }
+                Ok(other) => {
+                    return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
+                }
+                // What may have been committed must stay staged: the owners learn the outcome from the state.
+                Err(error) if error.kind == ErrorKind::Unknown => return Err(unknown(&request, &error)),
+                Err(error) => {
+                    self.discard_transaction(own).await;
+                    return Err(super::transaction::given_up(error));
+                }
+            };
+            if let Err(error) = self.rebase_transaction(own, &outdated).await {
+                self.discard_transaction(own).await;
+                return Err(super::transaction::given_up(error));
+            }
+        }
+        self.discard_transaction(own).await;
+        Err(Error::conflict("other writes came between; the transaction changed nothing, run it again"))
+    }
+
+    async fn rebase_transaction(&self, own: &mut OwnWrites, outdated: &[CommittedPart]) -> Result<()> {
+        for OwnWrite { target, sent, parts, .. } in own.iter_mut() {
+            let mine: Vec<CommittedPart> =
+                outdated.iter().filter(|part| sent.contains_key(&part.partition)).copied().collect();
+            if !mine.is_empty() {
+                self.rebase(target, sent, parts, &mine).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops what a transaction has staged. An owner that is gone drops it when it starts again.
+    pub(crate) async fn discard_transaction(&self, own: &mut OwnWrites) {
+        let calls = own.drain().into_iter().flat_map(|write| {
+            let urls: BTreeSet<String> =
+                write.sent.values().flat_map(|sent| self.holders(&write.target, &sent.route)).collect();
+            urls.into_iter().map(move |url| (write.target.write_id, url))
+        });
+        join_all(calls.map(|(write_id, url)| async move { self.discard(write_id, &url).await })).await;
+    }
+
+    /// Waits while partitions are about to change hands. When they have, the commit is refused and the statement runs again;
+    /// when they stay, it goes through.
+    async fn wait_for_hand_over(&self, partitions: &[PartitionId]) {
+        let open = |state: &ClusterState| !partitions.iter().any(|id| state.is_closing(*id));
+        // Whatever comes of it, the log has the last word.
+        let _ = wait_until(self.node.watch(), open, Instant::now() + HAND_OVER_PATIENCE).await;
+    }
+}
+
+/// What a client is told who is to find out by itself.
+fn unknown(request: &WriteRequest, error: &Error) -> Error {
+    let id = &request.id;
+    Error::unknown(format!(
+        "it is not known whether the write was applied; SELECT * FROM system.writes WHERE request_id = '{id}' tells, and \
+         the same statement sent again with the header {REQUEST_ID_HEADER}: {id} is applied once ({})",
+        error.message
+    ))
+}

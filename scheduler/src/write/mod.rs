@@ -1,0 +1,474 @@
+//! The path of a write: rows are staged on the owners of their partitions, one Raft entry makes them visible in all
+//! partitions at once, and the owners are told. A failure before the entry leaves nothing behind.
+//!
+//! ```text
+//!   target ─► rows to the primaries ─► seal ─► protect: followers, object store ─► commit ─► publish
+//! ```
+pub mod assigner;
+mod commit;
+mod fitting;
+mod literal;
+pub mod load;
+pub mod optimize;
+mod owners;
+mod protect;
+mod staged;
+mod target;
+pub mod transaction;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    error::{Condition, Error, Result},
+    ids::{PartitionId, TableId},
+    plan::{
+        changes::{KeyRule, WriteForm},
+        channels::Channels,
+        router::{RowRouter, SentRows},
+        write::{WriteTarget, decode_sent},
+    },
+};
+use ancho_control::{
+    raft::RaftNode,
+    state::{ClusterState, Dataset, Table, WriteRequest, lookup::still_loading},
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult};
+use ancho_proto::v1::TransactionPart;
+use datafusion::{
+    execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
+};
+use futures::TryStreamExt;
+
+use self::{
+    assigner::RaftAssigner,
+    fitting::Fitting,
+    protect::check_followers,
+    staged::Staged,
+    target::{based_on, staging, target, target_with},
+    transaction::OwnWrite,
+};
+
+pub(super) use self::target::planned;
+pub(crate) use self::target::routes;
+
+/// What kind of write it is.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum WriteKind<'a> {
+    /// Adds rows.
+    Append,
+    /// Adds the first rows of a new table, which cannot be read before.
+    Fill,
+    /// The rows replace all rows of the table.
+    Overwrite,
+    /// As `Overwrite`, and ends a load of a dataset under this definition.
+    Refresh(&'a Dataset),
+    /// As `Refresh`, unasked, in the place of this table, which has lost a partition.
+    Reload(&'a Dataset, &'a Table),
+    /// Adds what is new in the source of a dataset, which was found by comparing it with the table.
+    Extend(&'a Dataset),
+    /// Applies the changes that are new in the source of a dataset, and notes how far it has come.
+    Follow(&'a Dataset),
+    /// Deletes rows of a dataset that are too old. It counts as being what its source gives, as it did before.
+    Expire(&'a Dataset),
+    /// Rows go, and others may take their place.
+    Change(WriteForm),
+}
+
+impl WriteKind<'_> {
+    fn overwrites(self) -> bool {
+        matches!(self, Self::Overwrite | Self::Refresh(_) | Self::Reload(..))
+    }
+
+    fn form(self) -> WriteForm {
+        match self {
+            Self::Change(form) => form,
+            Self::Expire(_) => WriteForm::Deletes,
+            Self::Follow(_) => WriteForm::Changes,
+            _ => WriteForm::Rows,
+        }
+    }
+
+    /// SQL keeps the last arrival; what mirrors a source keeps the newest row of a key; a row that is changed takes no
+    /// other one's place.
+    fn key_rule(self) -> KeyRule {
+        match self {
+            Self::Append | Self::Fill | Self::Overwrite => KeyRule::LastArrival,
+            Self::Refresh(_) | Self::Reload(..) | Self::Extend(_) => KeyRule::Newest,
+            Self::Expire(_) | Self::Follow(_) | Self::Change(_) => KeyRule::Unique,
+        }
+    }
+
+    /// It may be the first write of a table.
+    fn fills(self) -> bool {
+        matches!(self, Self::Fill | Self::Refresh(_) | Self::Reload(..))
+    }
+}
+
+/// What goes with sealed parts into their commit.
+struct Commit<'a> {
+    kind: WriteKind<'a>,
+    /// The table, and its version, that the rows were made from and that they put an end to.
+    based_on: Option<(TableId, u64)>,
+    request: WriteRequest,
+}
+
+/// Carries writes out.
+#[derive(Debug, Clone)]
+pub struct Writer {
+    node: RaftNode,
+    channels: Channels,
+}
+
+impl Writer {
+    /// Through this node and these connections.
+    #[must_use]
+    pub fn new(node: RaftNode, channels: Channels) -> Self {
+        Self { node, channels }
+    }
+
+    /// Writes the rows of `input`, whose columns are the table's in order, or those of the kind's form, and says how many
+    /// rows of the table it concerned.
+    ///
+    /// # Errors
+    /// `Cancelled` if the caller went away before the commit. Nothing was changed, except for kind `Unknown`: then the request id in the text tells what became of it.
+    pub async fn write(
+        &self,
+        attempt: &Attempt,
+        state: &ClusterState,
+        table: &Table,
+        input: LogicalPlan,
+        kind: WriteKind<'_>,
+        caller: &Caller,
+    ) -> PlanResult<u64> {
+        if table.load.is_some() && !kind.fills() {
+            return Err(still_loading(table).into());
+        }
+        let based_on = based_on(state, table, &input, kind)?;
+        let target = target(state, table, kind)?;
+        let staged = Staged::new(self, &target);
+        let sent = self.send(attempt, input, &target, caller).await?;
+        let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
+        let touched: Vec<PartitionId> = sent.keys().copied().collect();
+        match self.end(&target, sent, commit, caller, staged).await {
+            // A key that it did not find may have been added since; run again, it finds it.
+            Err(error)
+                if kind.form() == WriteForm::Changes
+                    && error.condition == Some(Condition::DuplicateKey)
+                    && self.written_since(table, &touched).await? =>
+            {
+                Err(Error::conflict(format!("{}; other writes came between, run it again", error.message)).into())
+            }
+            ended => Ok(ended?),
+        }
+    }
+
+    /// Whether any of these partitions has a newer version than in this state of its table.
+    async fn written_since(&self, table: &Table, partitions: &[PartitionId]) -> Result<bool> {
+        let version = |table: &Table, id: &PartitionId| table.partitions.get(id).map_or(0, |p| p.version);
+        let state = self.node.linearizable().await?;
+        Ok(state
+            .tables
+            .get(&table.id)
+            .is_some_and(|now| partitions.iter().any(|id| version(now, id) != version(table, id))))
+    }
+
+    /// As [`write`](Self::write), inside a transaction that has staged `own` so far: the rows are staged on top of it, and
+    /// that becomes a part of what is answered. `None` if there were no rows.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write). Once rows were sealed, only such as end the transaction.
+    pub(super) async fn write_within(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        input: LogicalPlan,
+        kind: WriteKind<'_>,
+        caller: &Caller,
+        own: &StagedWrites,
+    ) -> PlanResult<Option<OwnWrite>> {
+        let target = self.target_within(state, table, kind)?;
+        let staged = Staged::new(self, &target);
+        let sent = self.send(attempt, input, &target, caller).await?;
+        Ok(self.end_within(target, sent, (table, own), caller, staged).await?)
+    }
+
+    /// A new write of a table inside a transaction, as its snapshot has it.
+    fn target_within(&self, state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Result<Arc<WriteTarget>> {
+        if table.load.is_some() {
+            return Err(still_loading(table));
+        }
+        if kind.overwrites() || kind.fills() {
+            return Err(Error::unsupported(
+                "INSERT OVERWRITE is not offered inside a transaction; DELETE and INSERT are",
+            ));
+        }
+        // Rows of the snapshot's columns could not be committed any more, and their owners would refuse them.
+        let since = match self.node.state().tables.get(&table.id) {
+            Some(now) if now.schema_version == table.schema_version => return target(state, table, kind),
+            Some(_) => "its columns were changed",
+            None => "it was dropped",
+        };
+        Err(Error::conflict(format!(
+            "table {}: {since} after the transaction began; nothing of the transaction can be applied, begin a new one",
+            table.name
+        )))
+    }
+
+    /// Stages the rows of a plan; what was sent where.
+    async fn send(
+        &self,
+        attempt: &Attempt,
+        input: LogicalPlan,
+        target: &Arc<WriteTarget>,
+        caller: &Caller,
+    ) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
+        if let Some(rows) = literal::rows(attempt.session(), &input, target) {
+            let rows = RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)]));
+            return Ok(self.route(Box::pin(rows), target, caller).await?);
+        }
+        let plan = staging(input, target)?;
+        let results = caller.unless_gone(attempt.collect(plan)).await?;
+        Ok(merge(results.iter().map(decode_sent).collect::<Result<Vec<_>>>()?)?)
+    }
+
+    /// Whether every partition of a table has an owner that takes rows now.
+    ///
+    /// # Errors
+    /// `Unavailable`, naming the partition.
+    pub fn check_owners(&self, state: &ClusterState, table: &Table) -> Result<()> {
+        routes(state, table)?;
+        check_followers(state, table)
+    }
+
+    /// Writes rows that come to this scheduler, and says how many they were.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write), and those of the stream.
+    pub async fn ingest(
+        &self,
+        state: &ClusterState,
+        table: &Table,
+        rows: SendableRecordBatchStream,
+        kind: WriteKind<'_>,
+        caller: &Caller,
+    ) -> Result<u64> {
+        if table.load.is_some() && !kind.fills() {
+            return Err(still_loading(table));
+        }
+        let target = target(state, table, kind)?;
+        let staged = Staged::new(self, &target);
+        let sent = self.route(rows, &target, caller).await?;
+        let commit = |rows| Commit { kind, based_on: None, request: asked_by(caller, rows) };
+        self.end(&target, sent, commit, caller, staged).await
+    }
+
+    /// As [`ingest`](Self::ingest), inside a transaction; see [`write_within`](Self::write_within).
+    ///
+    /// # Errors
+    /// As these.
+    pub(super) async fn ingest_within(
+        &self,
+        (state, table): (&ClusterState, &Table),
+        rows: SendableRecordBatchStream,
+        caller: &Caller,
+        own: &StagedWrites,
+    ) -> Result<Option<OwnWrite>> {
+        let target = self.target_within(state, table, WriteKind::Append)?;
+        let staged = Staged::new(self, &target);
+        let sent = self.route(rows, &target, caller).await?;
+        self.end_within(target, sent, (table, own), caller, staged).await
+    }
+
+    /// Stages rows that come to this scheduler; what was sent where.
+    async fn route(
+        &self,
+        mut rows: SendableRecordBatchStream,
+        target: &Arc<WriteTarget>,
+        caller: &Caller,
+    ) -> Result<BTreeMap<PartitionId, SentRows>> {
+        let fitting = Fitting::new(&target.table, &rows.schema(), &target.schema)?;
+        let assigner = Arc::new(RaftAssigner::new(self.node.clone()));
+        let mut router = RowRouter::try_new(Arc::clone(target), assigner, self.channels.clone())?;
+        let routed = async {
+            while let Some(batch) = rows.try_next().await? {
+                router.push(&fitting.fit(&batch)?).await?;
+            }
+            router.finish().await
+        };
+        merge(vec![caller.unless_gone(routed).await?])
+    }
+
+    /// From rows that were sent to a part of a transaction.
+    async fn end_within(
+        &self,
+        target: Arc<WriteTarget>,
+        sent: BTreeMap<PartitionId, SentRows>,
+        (table, own): (&Table, &StagedWrites),
+        caller: &Caller,
+        mut staged: Staged,
+    ) -> Result<Option<OwnWrite>> {
+        staged.touch(sent.values().map(|s| s.route.url.clone()));
+        if sent.is_empty() {
+            staged.settle();
+            return Ok(None);
+        }
+        let within = |partition: PartitionId| TransactionPart {
+            // A partition that came after the snapshot was taken had no rows in it.
+            snapshot: table.partitions.get(&partition).map_or(0, |p| p.version),
+            over: own.get(&partition).map(ToString::to_string).unwrap_or_default(),
+        };
+        let parts = caller.unless_gone(self.seal(&target, &sent, Some(&within))).await;
+        // Some owners may have sealed: what the transaction had staged there cannot be had back.
+        let parts = parts.map_err(self::transaction::given_up)?;
+        staged.settle();
+        Ok(Some(OwnWrite { target, sent, parts }))
+    }
+
+    /// From rows that were sent to the commit of the write.
+    async fn end<'a>(
+        &self,
+        target: &WriteTarget,
+        mut sent: BTreeMap<PartitionId, SentRows>,
+        commit: impl FnOnce(u64) -> Commit<'a>,
+        caller: &Caller,
+        mut staged: Staged,
+    ) -> Result<u64> {
+        let rows = sent.values().map(|s| s.rows + s.removed).sum();
+        let commit = commit(rows);
+        if commit.kind.overwrites() {
+            // Partitions without new rows become empty with the same commit.
+            for route in &target.routes {
+                sent.entry(route.partition).or_insert_with(|| SentRows::none(route.clone()));
+            }
+        }
+        staged.touch(sent.values().map(|s| s.route.url.clone()));
+        if let WriteKind::Reload(_, lost) = commit.kind
+            && !lost.is_in_memory()
+            && !lost.snapshot_policy()?.allows(lost.rows(), rows)
+        {
+            return Err(Error::invalid(format!(
+                "the source has only {rows} of {} rows left; `ancho refresh {}` takes them",
+                lost.rows(),
+                lost.name
+            )));
+        }
+        // Changes that concern no row have been applied, too, and a source that has nothing to make up for a loss has been read.
+        let after_loss = matches!(commit.kind, WriteKind::Extend(_))
+            && self
+                .node
+                .state()
+                .tables
+                .get(&target.table_id)
+                .and_then(|table| table.dataset.as_ref())
+                .is_some_and(|dataset| dataset.refreshed_at_ms.is_none());
+        if sent.is_empty() && !commit.kind.fills() && !matches!(commit.kind, WriteKind::Follow(_)) && !after_loss {
+            staged.settle();
+            return self.found_nothing(target, &commit, caller).await;
+        }
+        let parts = caller.unless_gone(self.seal(target, &sent, None)).await?;
+        self.commit(target, &sent, parts, &commit, &mut staged).await
+    }
+
+    /// Empties a table, and says how many rows it had.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write); `Conflict` when another write came between.
+    pub async fn clear(&self, state: &ClusterState, table: &Table, caller: &Caller) -> Result<u64> {
+        if table.load.is_some() {
+            return Err(still_loading(table));
+        }
+        let target = target(state, table, WriteKind::Overwrite)?;
+        let full = |id: PartitionId| table.partitions.get(&id).filter(|p| p.rows > 0);
+        let sent: BTreeMap<PartitionId, SentRows> = target
+            .routes
+            .iter()
+            .filter(|route| full(route.partition).is_some())
+            .map(|route| (route.partition, SentRows::none(route.clone())))
+            .collect();
+        let request = asked_by(caller, table.rows());
+        let commit = Commit { kind: WriteKind::Overwrite, based_on: None, request };
+        if sent.is_empty() {
+            return self.found_nothing(&target, &commit, caller).await;
+        }
+        let mut staged = Staged::new(self, &target);
+        let mut parts = caller.unless_gone(self.seal(&target, &sent, None)).await?;
+        // The rows that are counted here are those that go.
+        for part in &mut parts {
+            part.base = full(part.partition).map(|p| p.version);
+        }
+        self.commit(&target, &sent, parts, &commit, &mut staged).await
+    }
+
+    /// Brings the rows that a table had before it promised to keep them in an object store there, by a write without rows.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub async fn begin_journals(&self, state: &ClusterState, table: &Table) -> Result<()> {
+        let Some(location) = state.journal_location(&table.params)? else { return Ok(()) };
+        let lacks = |id: &PartitionId| {
+            table.partitions.get(id).is_some_and(|p| p.version > 0 && p.journal_at(&location).is_none())
+        };
+        if !table.partitions.keys().any(lacks) {
+            return Ok(());
+        }
+        let (kind, caller) = (WriteKind::Append, Caller::default());
+        check_followers(state, table)?;
+        // It changes no row, so tables that are read-only take it, too.
+        let target = target_with(table, kind, routes(state, table)?);
+        let routes = target.routes.iter().filter(|route| lacks(&route.partition));
+        let sent = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
+        let commit = |rows| Commit { kind, based_on: None, request: asked_by(&caller, rows) };
+        self.end(&target, sent, commit, &caller, Staged::new(self, &target)).await.map(drop)
+    }
+
+    /// A statement that had nothing to do to a table.
+    ///
+    /// # Errors
+    /// Those of the log.
+    pub async fn nothing(&self, table: &Table, caller: &Caller) -> Result<u64> {
+        let request = asked_by(caller, 0);
+        let commit = Commit { kind: WriteKind::Append, based_on: None, request };
+        self.found_nothing(&target_with(table, commit.kind, Vec::new()), &commit, caller).await
+    }
+
+    /// The end of a write that has no part. A request that the client named is remembered all the same: sent again when
+    /// there are rows for it, it must not be applied then.
+    async fn found_nothing(&self, target: &WriteTarget, commit: &Commit<'_>, caller: &Caller) -> Result<u64> {
+        if !caller.may_repeat() {
+            return Ok(0);
+        }
+        let mut nothing = Staged::new(self, target);
+        nothing.settle();
+        self.commit(target, &BTreeMap::new(), Vec::new(), commit, &mut nothing).await
+    }
+}
+
+/// The request behind a write, and the rows that it is told.
+pub(crate) fn asked_by(caller: &Caller, rows: u64) -> WriteRequest {
+    WriteRequest { id: caller.request().to_owned(), rows, statement: caller.statement() }
+}
+
+/// Sums what all senders sent to each partition.
+fn merge(reports: Vec<Vec<SentRows>>) -> Result<BTreeMap<PartitionId, SentRows>> {
+    let mut total: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
+    for sent in reports.into_iter().flatten() {
+        match total.get_mut(&sent.route.partition) {
+            None => {
+                total.insert(sent.route.partition, sent);
+            }
+            Some(known) if known.route.epoch == sent.route.epoch && known.route.executor == sent.route.executor => {
+                known.rows += sent.rows;
+                known.deletes += sent.deletes;
+                known.removed += sent.removed;
+            }
+            Some(known) => {
+                return Err(Error::stale_route(format!(
+                    "partition {} moved from executor {} to {} during a write",
+                    known.route.partition, known.route.executor, sent.route.executor
+                )));
+            }
+        }
+    }
+    Ok(total)
+}

@@ -1,0 +1,121 @@
+//! Between seal and commit: the parts of a write go to the followers of their partitions, and into the object store if the
+//! table promises that. The commit is refused unless they are there.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::ExecutorId,
+    plan::{router::Route, write::WriteTarget},
+    snapshot::{SnapshotLocation, StoredObject, names},
+};
+use ancho_control::{
+    sessions::unserved,
+    state::{Checkpoint, ClusterState, Partition, Protection, StagedPart, Table, Uploaded},
+};
+use ancho_proto::v1::{self as proto, JournalRequest, ReplicateRequest};
+use futures::future::{try_join, try_join_all};
+
+use super::{Writer, owners::said_by};
+
+impl Writer {
+    /// Brings sealed parts everywhere that they must be, side by side, and notes in them where they are.
+    pub(super) async fn protect(&self, target: &WriteTarget, parts: &mut [StagedPart]) -> Result<()> {
+        let state = self.state_knowing(target, parts).await?;
+        // Of a table that is gone, as of a partition that changed hands, the commit says so.
+        let Some(table) = state.tables.get(&target.table_id) else { return Ok(()) };
+        let location = state.journal_location(&table.params)?;
+        let mut calls = Vec::new();
+        for part in parts {
+            if let Some(partition) = table.partitions.get(&part.partition).filter(|p| p.epoch == part.epoch) {
+                let uploading = self.upload(&state, target, partition, location.as_ref());
+                let both = try_join(self.replicate(&state, target, partition), uploading);
+                calls.push(async move {
+                    let (followers, uploaded) = both.await?;
+                    part.protection = Protection { followers, uploaded };
+                    Ok::<_, Error>(())
+                });
+            }
+        }
+        try_join_all(calls).await.map(drop)
+    }
+
+    /// URLs of the executors that a part was sent to, or may have been replicated to.
+    pub(super) fn holders(&self, target: &WriteTarget, route: &Route) -> Vec<String> {
+        let state = self.node.state();
+        let partition = state.tables.get(&target.table_id).and_then(|table| table.partitions.get(&route.partition));
+        let others = partition.into_iter().flat_map(|p| &p.owners).filter(|id| **id != route.executor);
+        others.filter_map(|id| state.executors.get(id)).map(|e| &e.url).chain([&route.url]).cloned().collect()
+    }
+
+    /// A partition that an executor asked the leader for during the write may not be known here yet.
+    async fn state_knowing(&self, target: &WriteTarget, parts: &[StagedPart]) -> Result<Arc<ClusterState>> {
+        let state = self.node.state();
+        let epoch =
+            |part: &StagedPart| Some(state.tables.get(&target.table_id)?.partitions.get(&part.partition)?.epoch);
+        if parts.iter().all(|part| epoch(part) >= Some(part.epoch)) {
+            Ok(state)
+        } else {
+            self.node.linearizable().await
+        }
+    }
+
+    async fn replicate(
+        &self,
+        state: &ClusterState,
+        target: &WriteTarget,
+        partition: &Partition,
+    ) -> Result<BTreeMap<ExecutorId, String>> {
+        let mut calls = Vec::new();
+        for follower in partition.owners.iter().skip(1).filter_map(|id| state.executors.get(id)) {
+            let request = ReplicateRequest {
+                write_id: target.write_id.to_string(),
+                partition_id: partition.id.0,
+                epoch: partition.epoch,
+                schema_version: target.schema_version,
+            };
+            let mut client = self.client(&follower.url)?;
+            calls.push(async move {
+                let reply = client.replicate(request).await.map_err(|e| said_by(&follower.url, e.into()))?;
+                Ok::<_, Error>((follower.id.clone(), reply.into_inner().incarnation))
+            });
+        }
+        Ok(try_join_all(calls).await?.into_iter().collect())
+    }
+
+    async fn upload(
+        &self,
+        state: &ClusterState,
+        target: &WriteTarget,
+        partition: &Partition,
+        location: Option<&SnapshotLocation>,
+    ) -> Result<Option<Uploaded>> {
+        let primary = partition.owners.first().and_then(|id| state.executors.get(id));
+        let (Some(location), Some(primary)) = (location, primary) else { return Ok(None) };
+        let request = JournalRequest {
+            write_id: target.write_id.to_string(),
+            partition_id: partition.id.0,
+            epoch: partition.epoch,
+            location: serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))?,
+            folder: names::journal(&state.cluster_id, partition.id),
+            least_version: if partition.journal_at(location).is_some() { 0 } else { partition.version },
+        };
+        let reply = self.client(&primary.url)?.journal(request).await.map_err(|e| said_by(&primary.url, e.into()))?;
+        let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
+        let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };
+        Ok(Some(Uploaded { location: location.clone(), checkpoint, write: object(write)? }))
+    }
+}
+
+fn object(message: Option<proto::StoredObject>) -> Result<StoredObject> {
+    message.as_ref().map(Into::into).ok_or_else(|| Error::internal("an executor does not say what it has uploaded"))
+}
+
+/// Whether a write that begins now could be committed, as far as replicas are concerned.
+pub(super) fn check_followers(state: &ClusterState, table: &Table) -> Result<()> {
+    table.partitions.values().try_for_each(|partition| {
+        if partition.owners.iter().any(|id| state.serving(id, partition).is_none()) {
+            return Err(unserved(state, table, partition));
+        }
+        table.check_copies(partition)
+    })
+}

@@ -1,0 +1,173 @@
+//! What a write is aimed at, and the plan that brings its rows there. Functions of the state.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::{TableId, WriteId},
+    plan::{router::Route, write::WriteTarget},
+};
+use ancho_control::state::{ClusterState, Table, read_only};
+use ancho_planner::{catalog::table::AnchoTable, write::WriteNode};
+use datafusion::{
+    common::{
+        DFSchema,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    },
+    datasource::source_as_provider,
+    logical_expr::{Expr, ExprSchemable, Extension, LogicalPlan, LogicalPlanBuilder},
+};
+
+use super::{WriteKind, protect::check_followers};
+
+/// A new write of a table.
+pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Result<Arc<WriteTarget>> {
+    if table.is_published_elsewhere() && !matches!(kind, WriteKind::Refresh(_)) {
+        return Err(read_only(table));
+    }
+    if state.pinned_copy(table).is_some()
+        && matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(_))
+    {
+        return Err(Error::unsupported(format!(
+            "dataset {0} shows a pinned snapshot, and would not show this write; UNPIN SNAPSHOT OF {0} first",
+            table.name
+        )));
+    }
+    let routes = routes(state, table)?;
+    check_followers(state, table)?;
+    Ok(Arc::new(target_with(table, kind, routes)))
+}
+
+pub(super) fn target_with(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>) -> WriteTarget {
+    WriteTarget {
+        write_id: WriteId::new(),
+        table_id: table.id,
+        table: table.name.to_string(),
+        schema: Arc::clone(&table.schema.0),
+        schema_version: table.schema_version,
+        form: kind.form(),
+        key_rule: kind.key_rule(),
+        partition_spec: table.partition_spec.clone(),
+        overwrite: kind.overwrites(),
+        routes,
+    }
+}
+
+/// Primaries of all partitions of a table; a write needs every one of them.
+pub(crate) fn routes(state: &ClusterState, table: &Table) -> Result<Vec<Route>> {
+    table
+        .partitions
+        .values()
+        .map(|p| {
+            let owner =
+                state.serving_primary(p).ok_or_else(|| ancho_control::sessions::wait::unserved(state, table, p))?;
+            Ok(Route {
+                key: p.key.clone(),
+                partition: p.id,
+                epoch: p.epoch,
+                executor: owner.id.clone(),
+                url: owner.url.clone(),
+            })
+        })
+        .collect()
+}
+
+/// The table whose rows this write puts an end to, at the version that the state shows, if its own rows are made from
+/// them: rows that others add to it meanwhile must not be lost.
+pub(super) fn based_on(
+    state: &ClusterState,
+    table: &Table,
+    input: &LogicalPlan,
+    kind: WriteKind<'_>,
+) -> Result<Option<(TableId, u64)>> {
+    if matches!(kind, WriteKind::Refresh(dataset) if dataset.served.is_some()) && table.load.is_none() {
+        // Of two who bring snapshots, the one that comes later must not put an older one in the place of a newer one.
+        return Ok(Some((table.id, table.version)));
+    }
+    if let WriteKind::Reload(_, lost) = kind {
+        // Its owner may be back, and have taken a write.
+        return Ok(Some((lost.id, lost.version)));
+    }
+    if matches!(kind, WriteKind::Extend(_) | WriteKind::Follow(_) | WriteKind::Expire(_)) {
+        // Of two who find the same new rows, one adds them; and a write in between must not pass for a part of the source.
+        return Ok(Some((table.id, table.version)));
+    }
+    let ended = match table.load {
+        Some(load) => load.replaces,
+        None => kind.overwrites().then_some(table.id),
+    };
+    let Some(ended) = ended.and_then(|id| state.tables.get(&id)) else { return Ok(None) };
+    let mut reads = false;
+    input.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node
+            && let Ok(provider) = source_as_provider(&scan.source)
+        {
+            reads |= provider.downcast_ref::<AnchoTable>().is_some_and(|t| t.table().id == ended.id);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(reads.then_some((ended.id, ended.version)))
+}
+
+/// The plan that stages the rows of a new write of a table, which need not be made.
+///
+/// # Errors
+/// The rows do not fit the table, or a partition has no serving owner.
+pub(crate) fn planned(
+    state: &ClusterState,
+    table: &Table,
+    input: LogicalPlan,
+    kind: WriteKind<'_>,
+) -> Result<LogicalPlan> {
+    staging(input, &target(state, table, kind)?)
+}
+
+pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>) -> Result<LogicalPlan> {
+    let node = WriteNode::try_new(fitted(input, target)?, Arc::clone(target))?;
+    Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+}
+
+/// The input with exactly the column types of the write's form, in its order.
+pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<LogicalPlan> {
+    let input = with_nullable_values(input)?;
+    let wanted = target.form.input(&target.schema);
+    let schema = Arc::clone(input.schema());
+    if schema.fields().len() != wanted.len() {
+        return Err(Error::invalid(format!(
+            "table {} has {} columns, but {} values are given",
+            target.table,
+            wanted.len(),
+            schema.fields().len()
+        )));
+    }
+    let mut changed = false;
+    let columns = schema
+        .columns()
+        .into_iter()
+        .zip(&wanted)
+        .map(|(column, field)| {
+            let expr = Expr::Column(column);
+            let cast = expr.clone().cast_to(field.data_type(), schema.as_ref())?;
+            changed |= cast != expr;
+            Ok(cast.alias(field.name().clone()))
+        })
+        .collect::<datafusion::error::Result<Vec<_>>>()?;
+    if !changed {
+        return Ok(input);
+    }
+    Ok(LogicalPlanBuilder::from(input).project(columns)?.build()?)
+}
+
+/// Lets lists of values hold NULL in any column. The planner gives them the nullability of the table's columns under
+/// names of their own, and would refuse a NULL in the name of `column1`.
+fn with_nullable_values(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let rewritten = plan.transform_up(|node| {
+        let LogicalPlan::Values(mut values) = node else { return node.recompute_schema().map(Transformed::yes) };
+        let schema = &values.schema;
+        let fields = schema
+            .iter()
+            .map(|(qualifier, field)| (qualifier.cloned(), Arc::new(field.as_ref().clone().with_nullable(true))));
+        values.schema = Arc::new(DFSchema::new_with_metadata(fields.collect(), schema.metadata().clone())?);
+        Ok(Transformed::yes(LogicalPlan::Values(values)))
+    });
+    Ok(rewritten.data()?)
+}
