@@ -26,7 +26,7 @@ use crate::{
     host::{Assignments, HostOptions, PartitionHost, PartitionInfo},
     identity::DataDir,
     ingest::Ingest,
-    metric, metrics_server,
+    measure, metrics_server,
     options::ExecutorOptions,
     resources::Resources,
     server,
@@ -166,7 +166,7 @@ impl Executor {
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(reconcile_loop(Arc::clone(&running.host), assignments_receiver)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
-            tokio::spawn(metric::follow(
+            tokio::spawn(measure::follow(
                 running.id.0.clone(),
                 running.host.loaded(),
                 running.host.hindered(),
@@ -264,11 +264,11 @@ async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<Dis
         running.ingest.reap().await;
         running.transfer.reap();
         running.host.sweep().await;
-        metric::measure_engine(&running.host, pool.reserved()).await;
+        measure::measure_engine(&running.host, pool.reserved()).await;
         if running.metrics_address.is_some() {
             let host = Arc::clone(&running.host);
             // A disk that cannot be measured shows elsewhere.
-            let _ = tokio::task::spawn_blocking(move || metric::measure_directories(&host)).await;
+            let _ = tokio::task::spawn_blocking(move || measure::measure_directories(&host)).await;
         }
     }
 }

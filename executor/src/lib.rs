@@ -12,12 +12,24 @@
 //!      <data_dir>/partitions/<id>/   one Cayenne partition each
 //! ```
 //!
-//! * [`executor`] – starts and stops the parts
-//! * [`identity`] – the data directory: who this is, which cluster it belongs to, one process at a time
-//! * [`session`] – the session with the leader, and the lease that it gives
-//! * [`host`] – the partitions: assigned, loaded, published, pinned, scanned
-//! * [`copy`] – partitions that come from other executors, or go to them
-//! * [`ingest`] – writes: stage, seal, publish, discard
+//! The modules are layers, top first. A module imports only from the layers below its own.
+//!
+//! | layer | module | job |
+//! |---|---|---|
+//! | process | [`executor`] | starts and stops the parts |
+//! | monitoring | `measure`, `metrics_server` | sample and serve metrics, health and readiness |
+//! | services | [`session`] | the session with the leader, which renews the lease |
+//! | | [`ingest`] | writes: stage, seal, publish, discard |
+//! | | [`copy`] | serves partitions to other executors |
+//! | | [`worker`] | runs tasks of distributed plans |
+//! | | `resources` | divides memory and disk between queries and partitions |
+//! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
+//! | object store | `snapshots` | uploads, journals, restores and snapshot reads |
+//! | peers | `fetch` | fetches partitions and files from other executors |
+//! | local resources | [`identity`] | the data directory: who this is, which cluster it belongs to, one process at a time |
+//! | | `disk`, `server`, `failpoint` | disk space, the gRPC listener, fault injection |
+//! | base | `storage` | translates between Ancho and Cayenne |
+//! | | [`error`], [`options`], `ids`, `lease`, `metric` | shared types and metric names |
 //!
 //! Nothing here knows of Raft: a set of assignments, each partition with epoch, version and latest commits, is all that
 //! an executor learns of the cluster.
@@ -34,11 +46,16 @@ pub mod worker;
 mod disk;
 #[cfg(debug_assertions)]
 mod failpoint;
+mod fetch;
+mod ids;
+mod lease;
+mod measure;
 mod metric;
 mod metrics_server;
 mod resources;
 mod server;
 mod snapshots;
+mod storage;
 #[cfg(test)]
 mod tests;
 

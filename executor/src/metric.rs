@@ -25,19 +25,10 @@
 //! | `cayenne_compaction_files_total` | counter | `side` | files: `in` were rewritten, `out` took their place |
 //! | `cayenne_compaction_bytes_total` | counter | `side` | their bytes |
 //! | `cayenne_compaction_rows_total` | counter | `kind` | rows: `written` again, `dropped` since they were deleted |
-use std::sync::Arc;
-
-use cayenne::CompactionStats;
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
-use tokio::sync::watch;
 
-use crate::{
-    host::{HinderedPartition, LoadedPartition, PartitionHost},
-    session::SessionStatus,
-};
-
-const PARTITIONS: &str = "ancho_executor_partitions";
-const SESSION_HELD: &str = "ancho_executor_session_held";
+pub(crate) const PARTITIONS: &str = "ancho_executor_partitions";
+pub(crate) const SESSION_HELD: &str = "ancho_executor_session_held";
 pub(crate) const STAGED_ROWS: &str = "ancho_executor_staged_rows_total";
 pub(crate) const STAGED_BYTES: &str = "ancho_executor_staged_bytes_total";
 pub(crate) const SCANS: &str = "ancho_executor_scans_total";
@@ -46,18 +37,18 @@ pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total
 pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
 pub(crate) const RESTORED_BYTES: &str = "ancho_executor_restored_bytes_total";
 pub(crate) const RESTORES: &str = "ancho_executor_restores_total";
-const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
+pub(crate) const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
 const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
-const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
-const MEMORY_BYTES: &str = "cayenne_memory_account_bytes";
-const CACHED_FOOTERS: &str = "cayenne_cached_footers";
-const COMPACTION_RUNS: &str = "cayenne_compaction_runs_total";
-const COMPACTION_FAILURES: &str = "cayenne_compaction_failures_total";
-const COMPACTION_CONFLICTS: &str = "cayenne_compaction_conflicts_total";
-const COMPACTION_PASSES: &str = "cayenne_compaction_passes_total";
-const COMPACTION_FILES: &str = "cayenne_compaction_files_total";
-const COMPACTION_BYTES: &str = "cayenne_compaction_bytes_total";
-const COMPACTION_ROWS: &str = "cayenne_compaction_rows_total";
+pub(crate) const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
+pub(crate) const MEMORY_BYTES: &str = "cayenne_memory_account_bytes";
+pub(crate) const CACHED_FOOTERS: &str = "cayenne_cached_footers";
+pub(crate) const COMPACTION_RUNS: &str = "cayenne_compaction_runs_total";
+pub(crate) const COMPACTION_FAILURES: &str = "cayenne_compaction_failures_total";
+pub(crate) const COMPACTION_CONFLICTS: &str = "cayenne_compaction_conflicts_total";
+pub(crate) const COMPACTION_PASSES: &str = "cayenne_compaction_passes_total";
+pub(crate) const COMPACTION_FILES: &str = "cayenne_compaction_files_total";
+pub(crate) const COMPACTION_BYTES: &str = "cayenne_compaction_bytes_total";
+pub(crate) const COMPACTION_ROWS: &str = "cayenne_compaction_rows_total";
 
 /// Texts for whoever reads the metrics.
 pub(crate) fn describe() {
@@ -99,73 +90,7 @@ pub(crate) fn write_buffer(bytes: usize) {
     gauge!(MEMORY_BYTES, "kind" => "write_buffer").set(number(bytes));
 }
 
-/// What the storage engine holds and has done.
-pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
-    let segments = host.partition_options().cache.segment_stats().await;
-    counter!(SEGMENT_READS, "outcome" => "hit").absolute(segments.hits);
-    counter!(SEGMENT_READS, "outcome" => "miss").absolute(segments.misses);
-    let (footers, footer_limit) = host.footers();
-    let accounts = [
-        ("pool", pool_bytes),
-        ("segment_cache", usize::try_from(segments.bytes).unwrap_or(usize::MAX)),
-        ("segment_cache_limit", usize::try_from(segments.limit_bytes).unwrap_or(usize::MAX)),
-        ("compaction", host.compaction_bytes()),
-        ("footer_cache_limit", footer_limit),
-        ("lookup_index", host.index_bytes()),
-        ("keys", host.key_bytes()),
-    ];
-    for (kind, bytes) in accounts {
-        gauge!(MEMORY_BYTES, "kind" => kind).set(number(bytes));
-    }
-    gauge!(CACHED_FOOTERS).set(number(footers));
-    let CompactionStats { runs, failures, done } = host.compaction_stats();
-    counter!(COMPACTION_RUNS).absolute(runs);
-    counter!(COMPACTION_FAILURES).absolute(failures);
-    counter!(COMPACTION_CONFLICTS).absolute(done.conflicts);
-    counter!(COMPACTION_PASSES).absolute(done.passes);
-    for (side, files, bytes) in [("in", done.files_in, done.bytes_in), ("out", done.files_out, done.bytes_out)] {
-        counter!(COMPACTION_FILES, "side" => side).absolute(files);
-        counter!(COMPACTION_BYTES, "side" => side).absolute(bytes);
-    }
-    for (kind, rows) in [("written", done.rows), ("dropped", done.rows_dropped)] {
-        counter!(COMPACTION_ROWS, "kind" => kind).absolute(rows);
-    }
-}
-
-/// Measures the directories. Blocks.
-pub(crate) fn measure_directories(host: &PartitionHost) {
-    let bytes = host.dir_bytes();
-    for (kind, bytes) in [("data", bytes.data), ("metastore", bytes.metastore), ("aside", bytes.aside)] {
-        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        gauge!(DATA_DIR_BYTES, "executor" => host.id().0.clone(), "kind" => kind).set(number(bytes));
-    }
-}
-
-/// Follows what can be served and how the session stands, for as long as the host lives.
-pub(crate) async fn follow(
-    executor: String,
-    mut loaded: watch::Receiver<Arc<Vec<LoadedPartition>>>,
-    mut hindered: watch::Receiver<Arc<Vec<HinderedPartition>>>,
-    mut session: watch::Receiver<SessionStatus>,
-) {
-    loop {
-        let partitions = |state: &'static str| gauge!(PARTITIONS, "executor" => executor.clone(), "state" => state);
-        partitions("loaded").set(number(loaded.borrow_and_update().len()));
-        partitions("hindered").set(number(hindered.borrow_and_update().len()));
-        let held = session.borrow_and_update().scheduler.is_some();
-        gauge!(SESSION_HELD, "executor" => executor.clone()).set(if held { 1.0 } else { 0.0 });
-        let changed = tokio::select! {
-            changed = loaded.changed() => changed,
-            changed = hindered.changed() => changed,
-            changed = session.changed() => changed,
-        };
-        if changed.is_err() {
-            return;
-        }
-    }
-}
-
 #[expect(clippy::cast_precision_loss, reason = "gauges are for people")]
-fn number(n: usize) -> f64 {
+pub(crate) fn number(n: usize) -> f64 {
     n as f64
 }

@@ -1,13 +1,13 @@
 //! What a process may touch while it handles one event.
 use std::time::{Duration, Instant};
 
-use ancho_common::ids::PartitionId;
+use ancho_common::{ids::PartitionId, snapshot::StoredObject};
 use rand::{Rng, rngs::StdRng};
 use uuid::Uuid;
 
 use crate::{
     clock::Time,
-    disk::ExecutorDisk,
+    disk::{ExecutorDisk, Version},
     message::{Answer, Call, Message, Node},
     oracle::Oracle,
     store::Store,
@@ -119,5 +119,20 @@ impl Context<'_> {
     /// A time between two bounds.
     pub fn between(&mut self, least: u64, most: u64) -> Duration {
         Duration::from_millis(self.rng.random_range(least..=most))
+    }
+
+    /// Whether a request to the store, or its answer, gets through this time.
+    pub fn store_answers(&mut self) -> bool {
+        let (share, until) = self.store.trouble;
+        self.time >= until || !self.rng.random_bool(share)
+    }
+
+    /// Writes a manifest, if the store lets it.
+    pub fn upload(&mut self, versions: Vec<Version>) -> Option<StoredObject> {
+        let key = format!("manifest-{}", self.number());
+        self.store_answers().then(|| {
+            self.store.put(key.clone(), versions);
+            StoredObject { key, bytes: 0, sha256: String::new() }
+        })
     }
 }

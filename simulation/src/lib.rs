@@ -18,7 +18,8 @@
 //! The log under it is a model ([`raft`]) with the rules of the library, as are the steps of a write and of a read between these
 //! decisions ([`scheduler`]) and the disk ([`disk`]).
 //!
-//! `tests/seeds.rs` runs 200 seeds, `ANCHO_SIM_RUNS` sets another number, `ANCHO_SIM_SEED` runs one with its trace.
+//! `tests/seeds.rs` runs 50 seeds in `make test` and 200 in `make test-full`. `ANCHO_SIM_RUNS` sets another number,
+//! `ANCHO_SIM_SEED` runs one with its trace.
 //!
 //! A new command of the state needs a place that proposes it ([`scheduler`]) and, where it promises something, a check in the
 //! [`oracle`]; everything it does to assignments and epochs is checked without being named.

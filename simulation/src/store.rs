@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     ids::TableId,
-    snapshot::{Head, SnapshotLocation, StoredObject},
+    snapshot::{Head, SnapshotLocation},
 };
 use ancho_proto::v1;
-use rand::Rng;
 
-use crate::{clock::Time, context::Context, disk::Version};
+use crate::{clock::Time, disk::Version};
 
 /// Where it is, for the options of tables.
 pub const URL: &str = "s3://simulated/state";
@@ -32,6 +31,11 @@ pub fn location() -> SnapshotLocation {
 }
 
 impl Store {
+    /// Stores a manifest.
+    pub(crate) fn put(&mut self, key: String, versions: Vec<Version>) {
+        self.manifests.insert(key, versions);
+    }
+
     /// What a manifest stands for.
     #[must_use]
     pub fn versions(&self, key: &str) -> Vec<Version> {
@@ -43,22 +47,5 @@ impl Store {
     pub fn replayed(&self, start: &v1::PartitionSnapshot) -> Vec<Version> {
         let objects = start.manifest.iter().chain(start.journal.iter().flat_map(|entry| &entry.manifest));
         objects.flat_map(|object| self.versions(&object.key)).collect()
-    }
-}
-
-impl Context<'_> {
-    /// Whether a request to the store, or its answer, gets through this time.
-    pub fn store_answers(&mut self) -> bool {
-        let (share, until) = self.store.trouble;
-        self.time >= until || !self.rng.random_bool(share)
-    }
-
-    /// Writes a manifest, if the store lets it.
-    pub fn upload(&mut self, versions: Vec<Version>) -> Option<StoredObject> {
-        let key = format!("manifest-{}", self.number());
-        self.store_answers().then(|| {
-            self.store.manifests.insert(key.clone(), versions);
-            StoredObject { key, bytes: 0, sha256: String::new() }
-        })
     }
 }

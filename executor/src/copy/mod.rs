@@ -9,19 +9,8 @@
 //! ```
 //!
 //! * [`service`] – what an owner gives
-//! * `peer` – how it is asked, and how fast
-//! * `shelf` – the directories of copies
-//! * [`copies`] – the work: which partitions, round after round
-pub mod copies;
-mod peer;
+//! * [`copies`] – the target's work, round after round; defined in `fetch`, since the host depends on it
 pub mod service;
-mod shelf;
 
-pub use self::{
-    copies::{Copies, CopyReport, CopyWanted},
-    service::TransferService,
-};
-pub(crate) use self::{
-    peer::{Peer, Throttle},
-    shelf::put_in_place,
-};
+pub use self::service::TransferService;
+pub use crate::fetch::{Copies, CopyReport, CopyWanted, copies};

@@ -22,10 +22,8 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-use crate::host::{PartitionHost, from_storage};
+use crate::{fetch::MAX_RANGE, host::PartitionHost, ids::write_id, storage::from_storage};
 
-/// Longest range that is given at a time.
-pub(super) const MAX_RANGE: u64 = 8 << 20;
 /// Largest piece of a manifest.
 const PIECE: usize = 1 << 20;
 /// A version that nobody has read from for so long is let go.
@@ -128,7 +126,7 @@ impl TransferService {
 }
 
 fn optional_id(text: &str) -> Result<Option<WriteId>> {
-    (!text.is_empty()).then(|| crate::ingest::write_id(text)).transpose()
+    (!text.is_empty()).then(|| write_id(text)).transpose()
 }
 
 #[tonic::async_trait]

@@ -10,7 +10,7 @@ use super::{
     Assignment, Assignments, Duty, PartitionHost, open, publish,
     slot::{Slot, Store},
 };
-use crate::copy::put_in_place;
+use crate::fetch::put_in_place;
 
 impl PartitionHost {
     /// Copies what is to be copied: partitions of other executors, and own ones that are not here yet.

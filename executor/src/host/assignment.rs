@@ -12,7 +12,7 @@ use arrow::datatypes::SchemaRef;
 use cayenne::{TableSettings, WriteOptions};
 
 use super::table_params::{self, TableTuning};
-use crate::copy::CopyWanted;
+use crate::fetch::CopyWanted;
 
 /// One partition to hold.
 #[derive(Debug, Clone, PartialEq)]

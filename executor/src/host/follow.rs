@@ -11,8 +11,8 @@ use cayenne::{Alignment, InstallOptions, Partition, PartitionManifest, StagedMan
 use futures::{StreamExt, stream};
 use tracing::{debug, warn};
 
-use super::{PartitionHost, from_storage, slot::Slot};
-use crate::copy::Peer;
+use super::{PartitionHost, slot::Slot};
+use crate::{fetch::Peer, storage::from_storage};
 
 /// How often the primary of a partition that is written to is asked for its files …
 const ALIGN_EVERY: Duration = Duration::from_secs(1);

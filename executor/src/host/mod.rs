@@ -17,12 +17,13 @@
 //! * `serve` – the checks before anything is read or written
 //! * `table_params` – what the parameters of a table mean here
 //! * `upkeep` – they are put in force; compaction
+//! * `upload` – snapshots and journal entries go to the object store
 //! * `verify` – what is stored is read again
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
 mod adopt;
 pub mod assignment;
-pub(crate) mod columns;
+mod columns;
 mod damage;
 mod follow;
 mod open;
@@ -33,11 +34,11 @@ mod row_names;
 mod scan;
 mod serve;
 mod slot;
-mod storage_error;
 mod sweep;
 mod table_params;
 pub mod tenure;
 mod upkeep;
+mod upload;
 mod usage;
 mod verify;
 
@@ -63,8 +64,7 @@ pub use self::{
     table_params::TableTuning,
     verify::verify_directory,
 };
-pub(crate) use self::{publish::alter, scan::failure, storage_error::from_storage};
-use crate::{copy::Copies, options::RestoreLimits, session::Lease, snapshots::Snapshots};
+use crate::{fetch::Copies, lease::Lease, options::RestoreLimits, snapshots::Snapshots};
 
 /// Hindrances that are reported. They travel with every beat; when there are more, one cause is behind them all.
 const MOST_HINDRANCES: usize = 200;
@@ -244,7 +244,7 @@ impl PartitionHost {
     }
 
     /// What is known of a partition's journal.
-    pub(crate) fn journal_of(&self, id: PartitionId) -> ancho_common::error::Result<Arc<crate::snapshots::Journal>> {
+    fn journal_of(&self, id: PartitionId) -> ancho_common::error::Result<Arc<crate::snapshots::Journal>> {
         Ok(self.slot(id).ok_or_else(|| self.unknown(id))?.journal())
     }
 

@@ -20,10 +20,10 @@ use super::{
     slot::{Slot, Store},
 };
 use crate::{
-    copy::Copies,
     error::{Error, Result},
+    fetch::Copies,
     identity::DataDir,
-    session::Lease,
+    lease::Lease,
     snapshots::Snapshots,
 };
 

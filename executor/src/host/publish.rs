@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    alter::ColumnChange,
     error::{Error, Result},
     ids::{PartitionId, WriteId},
 };
-use cayenne::{Partition, Published, RowOrder, Tuning};
+use cayenne::{Partition, Published};
 use tracing::{info, warn};
 
-use crate::ingest::effect::Effect;
-
-use super::{PartitionHost, columns::schema_change, from_storage, slot::Slot};
+use super::{PartitionHost, slot::Slot};
+use crate::storage::{Effect, alter, from_storage};
 
 impl PartitionHost {
     /// Makes a committed write visible at its version, and the known ones before it. Asking again is fine.
@@ -135,13 +133,6 @@ pub(super) async fn advance(
 /// Waits until a version that was made is durable, and all before it.
 pub(super) async fn durable(newest: Published) -> Result<()> {
     newest.durable().await.map_err(|e| from_storage("syncing a version", e))
-}
-
-/// Stages a change of columns.
-pub(crate) async fn alter(partition: &Partition, write: WriteId, change: &ColumnChange) -> cayenne::Result<()> {
-    // The order of rows comes with the parameters, after all changes. A former one must not stand in the way.
-    partition.tune(Tuning { row_order: RowOrder::Arrival, ..partition.tuning().as_ref().clone() })?;
-    partition.alter(write.0, schema_change(&partition.schema(), change)).await
 }
 
 /// Drops the staged writes that no commit can name any more. To be called with the slot's work lock held and only when

@@ -9,11 +9,12 @@ use tracing::{info, warn};
 use super::{
     Assignment, Assignments, Duty, PartitionHost, Wanted,
     columns::same_columns,
-    from_storage, open, publish,
+    open, publish,
     slot::{Slot, Store},
     tenure::Standing,
     upkeep::Shares,
 };
+use crate::storage::from_storage;
 
 /// Partitions worked on at the same time; creating one waits for the disk most of the time.
 const AT_ONCE: usize = 16;

@@ -15,10 +15,13 @@ use datafusion::{
 };
 
 use super::{
-    PartitionHost, from_storage,
+    PartitionHost,
     row_names::{WantedColumns, own_schema},
 };
-use crate::metric;
+use crate::{
+    metric,
+    storage::{failure_as, from_storage},
+};
 
 #[async_trait]
 impl ScanHost for PartitionHost {
@@ -60,26 +63,11 @@ impl ScanHost for PartitionHost {
     }
 
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        self.read_stored(request, context).await
+        self.snapshots.read_stored(request, self.partition_options(), context).await
     }
 
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError {
         failure_as(table, error, |error| self.excuse(error))
-    }
-}
-
-/// What went wrong while stored rows were read, in Ancho's kinds.
-pub(crate) fn failure(table: &str, error: DataFusionError) -> DataFusionError {
-    failure_as(table, error, |error| error)
-}
-
-fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(Error) -> Error) -> DataFusionError {
-    match error {
-        DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {
-            Ok(storage) => told(from_storage(&format!("reading table {table}"), *storage)).into(),
-            Err(source) => DataFusionError::External(source),
-        },
-        other => other,
     }
 }
 

@@ -9,7 +9,8 @@ use ancho_common::{
 };
 use cayenne::{Partition, PinnedVersion, StagedFiles, StagedManifest};
 
-use super::{Assignment, Duty, PartitionHost, columns::same_columns, from_storage, slot::Slot, tenure::Fit};
+use super::{Assignment, Duty, PartitionHost, columns::same_columns, slot::Slot, tenure::Fit};
+use crate::storage::from_storage;
 
 impl PartitionHost {
     /// Refuses everything while the session has lapsed.

@@ -9,7 +9,8 @@ use cayenne::{CompactionReport, CompactionStats, Partition};
 use futures::future::join_all;
 use tracing::warn;
 
-use super::{Assignment, PartitionHost, from_storage};
+use super::{Assignment, PartitionHost};
+use crate::storage::from_storage;
 
 /// How many partitions share what is given to a table, or to all.
 #[derive(Debug, Default)]

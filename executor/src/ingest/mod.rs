@@ -17,7 +17,6 @@
 //! that fault.
 mod columns;
 mod decode;
-pub(crate) mod effect;
 mod encoders;
 mod feed;
 mod open_write;
@@ -40,8 +39,8 @@ use futures::future::try_join_all;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::{info, warn};
 
-use self::{effect::Effect, encoders::Encoders, registry::Registry};
-use crate::host::PartitionHost;
+use self::{encoders::Encoders, registry::Registry};
+use crate::{host::PartitionHost, ids::write_id, storage::Effect};
 
 /// Largest message taken in: one batch, or several small ones.
 pub const MAX_MESSAGE: usize = 64 << 20;
@@ -245,8 +244,4 @@ impl ExecutorService for Ingest {
         info!(write = %id, "dropped a write");
         Ok(Response::new(proto::DiscardReply {}))
     }
-}
-
-pub(crate) fn write_id(text: &str) -> Result<WriteId> {
-    WriteId::parse(text).map_err(|e| Error::invalid(format!("write id {text:?}: {e}")))
 }

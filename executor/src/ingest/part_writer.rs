@@ -10,7 +10,7 @@ use super::{
     encoders::{Buffered, EncoderPermit, Encoders, OpenPart, leaf_columns},
     open_write::WriteForm,
 };
-use crate::host::from_storage;
+use crate::storage::from_storage;
 
 /// An open file is given to a waiting part at the latest when so many bytes went into it.
 const FAIR_FILE_BYTES: usize = 64 << 20;

@@ -12,12 +12,10 @@ use futures::future::join_all;
 
 use super::{
     Ingest, columns,
-    effect::Effect,
     open_write::{OpenWrite, Received, SealStep, WriteScope},
     part_writer::Staged,
-    write_id,
 };
-use crate::metric;
+use crate::{ids::write_id, metric, storage::Effect};
 
 impl Ingest {
     /// Seals the named partitions of a write, or drops the whole write on this executor.

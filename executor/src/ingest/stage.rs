@@ -16,8 +16,8 @@ use super::{
     Ingest, decode,
     feed::{Feed, FeedSender},
     open_write::{OpenWrite, Received, WriteScope},
-    write_id,
 };
+use crate::ids::write_id;
 
 /// Where rows of one partition go, found once per stream.
 struct Route {

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::Error as CommonError;
+use ancho_common::{error::Error as CommonError, rpc};
 use ancho_proto::v1::{
     self as proto, scheduler_client::SchedulerClient, session_down::Body as Down, session_up::Body as Up,
 };
@@ -15,11 +15,11 @@ use tokio::{
     time::{MissedTickBehavior, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Streaming, transport::Endpoint};
+use tonic::Streaming;
 use tracing::{debug, warn};
 
 use super::{Session, Unacknowledged};
-use crate::{copy::CopyReport, error::Error, host::HinderedPartition};
+use crate::{error::Error, fetch::CopyReport, host::HinderedPartition};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Registration is a Raft commit; a leader that cannot commit within this is no leader.
@@ -265,7 +265,7 @@ fn copied(report: CopyReport) -> proto::Copied {
 }
 
 async fn open(url: &str, outbound: mpsc::Receiver<proto::SessionUp>) -> Result<Streaming<proto::SessionDown>, Ended> {
-    let endpoint = Endpoint::from_shared(url.to_owned())
+    let endpoint = rpc::plain_endpoint(url)
         .map_err(|e| lost("the address is not a URL", e))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)

@@ -11,7 +11,6 @@
 //!      └── lost, silent, not the leader ◄─────────┘
 //! ```
 mod connection;
-mod lease;
 mod unacknowledged;
 mod urls;
 
@@ -24,12 +23,13 @@ use ancho_proto::v1 as proto;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-pub use self::{lease::Lease, unacknowledged::Unacknowledged};
+pub use self::unacknowledged::Unacknowledged;
+pub use crate::lease::Lease;
 
 use self::{connection::Ended, urls::SchedulerUrls};
 use crate::{
-    copy::Copies,
     error::{Error, Result},
+    fetch::Copies,
     host::{HinderedPartition, LoadedPartition},
     identity::DataDir,
 };

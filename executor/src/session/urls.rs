@@ -1,10 +1,15 @@
 //! Which scheduler to call next, and how long to wait before it.
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+
 /// Shortest pause between two attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// Longest pause between two attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+/// Without `backon`'s jitter, which lengthens a pause and so would exceed the longest.
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times();
 /// Hints followed in a row without a pause. Two deposed leaders may point at each other.
 const HINTS_IN_A_ROW: u32 = 3;
 
@@ -16,12 +21,12 @@ pub(super) struct SchedulerUrls {
     next: usize,
     hint: Option<String>,
     hints_followed: u32,
-    failures: u32,
+    pauses: ExponentialBackoff,
 }
 
 impl SchedulerUrls {
     pub(super) fn new(configured: Vec<String>) -> Self {
-        Self { known: configured.clone(), configured, next: 0, hint: None, hints_followed: 0, failures: 0 }
+        Self { known: configured.clone(), configured, next: 0, hint: None, hints_followed: 0, pauses: PAUSES.build() }
     }
 
     /// The URL to call now. Only the hint is out of turn.
@@ -62,15 +67,14 @@ impl SchedulerUrls {
 
     /// A session was opened.
     pub(super) fn welcomed(&mut self) {
-        self.failures = 0;
+        self.pauses = PAUSES.build();
         self.hints_followed = 0;
     }
 
     /// Pause before the next attempt: doubling, spread by `jitter` in 0..1 over the upper half, so that executors that
     /// lost one leader together do not all come back together.
     pub(super) fn pause(&mut self, jitter: f64) -> Duration {
-        let whole = FIRST_PAUSE.saturating_mul(1 << self.failures.min(10)).min(LONGEST_PAUSE);
-        self.failures = self.failures.saturating_add(1);
+        let whole = self.pauses.next().unwrap_or(LONGEST_PAUSE);
         whole.mul_f64(0.5 + 0.5 * jitter.clamp(0.0, 1.0))
     }
 }

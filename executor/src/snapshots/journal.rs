@@ -11,7 +11,7 @@ use std::{
 
 use ancho_common::{
     error::{Error, Result},
-    ids::PartitionId,
+    ids::WriteId,
     snapshot::{SnapshotStore, StoredObject, names},
 };
 use ancho_proto::v1 as proto;
@@ -21,11 +21,7 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::upload::{files_of, upload_files};
-use crate::{
-    host::{PartitionHost, from_storage},
-    ingest::write_id,
-    metric,
-};
+use crate::{metric, storage::from_storage};
 
 /// After so many versions the next checkpoint is made: a restore replays about as many.
 const CHECKPOINT_EVERY: u64 = 32;
@@ -70,44 +66,34 @@ impl Known {
 }
 
 /// A partition on its way into its journal.
-struct Uploader {
-    journal: Arc<Journal>,
-    partition: Partition,
-    store: SnapshotStore,
-    location: String,
-    folder: String,
+pub(crate) struct Uploader {
+    pub(crate) journal: Arc<Journal>,
+    pub(crate) partition: Partition,
+    pub(crate) store: SnapshotStore,
+    pub(crate) location: String,
+    pub(crate) folder: String,
     /// The checkpoint that the schedulers have: its files are there for good.
-    committed: Option<StoredObject>,
+    pub(crate) committed: Option<StoredObject>,
 }
 
-impl PartitionHost {
-    /// Brings a sealed write into the journal, and answers once it is there.
-    ///
-    /// # Errors
-    /// As [`export_staged`](Self::export_staged); `Unavailable` where the store does not answer.
-    pub(crate) async fn journal(&self, request: proto::JournalRequest) -> Result<proto::JournalReply> {
-        let proto::JournalRequest { epoch, location, folder, least_version, .. } = request;
-        let (id, write) = (PartitionId(request.partition_id), write_id(&request.write_id)?);
-        let (assignment, _) = self.writable(id, epoch, None).await?;
-        let committed = assignment.snapshot.filter(|stored| stored.location == location && stored.folder == folder);
-        let uploader = Uploader {
-            journal: self.journal_of(id)?,
-            partition: self.reached(id, epoch, least_version, None).await?,
-            store: self.snapshots().store(&location)?,
-            committed: committed.and_then(|stored| self.snapshots().trusted(stored.manifest.as_ref())),
-            location,
-            folder,
-        };
-        let (manifest, files) = self.export_staged(id, epoch, write).await?;
+impl Uploader {
+    /// Uploads a sealed write, and a checkpoint from which it can be replayed.
+    pub(crate) async fn append(
+        self,
+        write: WriteId,
+        manifest: &StagedManifest,
+        files: &dyn FileSource,
+        least_version: u64,
+    ) -> Result<proto::JournalReply> {
         let (checkpoint, object, ()) = try_join3(
-            uploader.checkpoint_for(&manifest, least_version),
-            uploader.put(names::journal_write(&uploader.folder, write), manifest.encode().map_err(not_exported)?),
-            uploader.put_files(&files, manifest.files.iter().collect()),
+            self.checkpoint_for(manifest, least_version),
+            self.put(names::journal_write(&self.folder, write), manifest.encode().map_err(not_exported)?),
+            self.put_files(files, manifest.files.iter().collect()),
         )
         .await?;
-        uploader.known(|known| known.written.extend(manifest.files.iter().map(|file| (file.id, Instant::now()))));
+        self.known(|known| known.written.extend(manifest.files.iter().map(|file| (file.id, Instant::now()))));
         if manifest.version >= checkpoint.version + CHECKPOINT_EVERY {
-            uploader.checkpoint_soon();
+            self.checkpoint_soon();
         }
         Ok(proto::JournalReply {
             checkpoint: Some((&checkpoint.manifest).into()),
@@ -116,9 +102,7 @@ impl PartitionHost {
             write: Some((&object).into()),
         })
     }
-}
 
-impl Uploader {
     fn known<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
         look(self.journal.known.lock().entry(self.location.clone()).or_default())
     }

@@ -31,11 +31,12 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 pub(crate) use self::{
-    journal::Journal,
+    journal::{Journal, Uploader},
     restore::{Restore, Wanted, newest_version},
+    upload::{arrived, files_of, objects_of, upload_files, upload_runs},
 };
 use self::{source::StoredFiles, turns::Turns};
-use crate::{copy::Throttle, options::RestoreLimits};
+use crate::{fetch::Throttle, options::RestoreLimits};
 
 /// Partitions that are uploaded at a time.
 const UPLOADS: usize = 2;
@@ -48,7 +49,7 @@ const READS: usize = 4;
 pub(crate) struct Snapshots {
     /// Opened stores, by what was said of them.
     stores: Mutex<HashMap<String, SnapshotStore>>,
-    uploads: Semaphore,
+    pub(crate) uploads: Semaphore,
     turns: Turns,
     throttle: Arc<Throttle>,
     /// Keys of manifests that could not be restored.
@@ -84,7 +85,7 @@ impl Snapshots {
     }
 
     /// A manifest whose files an upload may count on: not one that could not be restored.
-    fn trusted(&self, manifest: Option<&proto::StoredObject>) -> Option<StoredObject> {
+    pub(crate) fn trusted(&self, manifest: Option<&proto::StoredObject>) -> Option<StoredObject> {
         manifest.filter(|manifest| !self.damaged.lock().contains(&manifest.key)).map(Into::into)
     }
 
@@ -102,7 +103,7 @@ impl Snapshots {
     }
 
     /// The store that a JSON text names.
-    fn store(&self, location: &str) -> Result<SnapshotStore> {
+    pub(crate) fn store(&self, location: &str) -> Result<SnapshotStore> {
         if let Some(store) = self.stores.lock().get(location) {
             return Ok(store.clone());
         }

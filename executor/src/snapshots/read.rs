@@ -22,28 +22,26 @@ use futures::{Stream, StreamExt};
 use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
-use super::{source::from_store, stored::check_part};
-use crate::host::{PartitionHost, failure, from_storage};
+use super::{Snapshots, source::from_store, stored::check_part};
+use crate::storage::{failure, from_storage};
 
-impl PartitionHost {
+impl Snapshots {
     /// See [`ScanHost::read_snapshot`].
     pub(crate) async fn read_stored(
         &self,
         request: StoredScan,
+        options: &PartitionOptions,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
-        let snapshots = self.snapshots();
-        let permit = Arc::clone(&snapshots.reads).acquire_owned().await.map_err(|e| Error::internal(e.to_string()))?;
-        let source = snapshots.files(&request.location, &request.folder)?;
+        let permit = Arc::clone(&self.reads).acquire_owned().await.map_err(|e| Error::internal(e.to_string()))?;
+        let source = self.files(&request.location, &request.folder)?;
         let bytes = source.store.read_checked(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
         check_part(&request, &manifest)?;
-        let install = snapshots.install_options();
-        let mut copy =
-            Scratch { dir: snapshots.scratch.join(Uuid::new_v4().to_string()), partition: None, _permit: permit };
+        let install = self.install_options();
+        let mut copy = Scratch { dir: self.scratch.join(Uuid::new_v4().to_string()), partition: None, _permit: permit };
         let doing = format!("reading a snapshot of table {}", request.table);
-        let options: PartitionOptions = self.partition_options().clone();
-        let installed = Partition::install(&copy.dir, &manifest, source, options, &install).await;
+        let installed = Partition::install(&copy.dir, &manifest, source, options.clone(), &install).await;
         let partition = installed.map_err(|e| from_store(&doing, e))?;
         copy.partition = Some(partition.clone());
         let pin = partition.pin(None).map_err(|e| from_storage(&doing, e))?;

@@ -6,7 +6,7 @@ use ancho_proto::v1 as proto;
 use cayenne::{InstallOptions, Partition, StagedManifest};
 
 use super::source::{StoredFiles, from_store};
-use crate::{host::alter, ingest::write_id};
+use crate::{ids::write_id, storage::alter};
 
 pub(super) async fn replay(
     partition: &Partition,

@@ -15,6 +15,7 @@ use ancho_common::{
     snapshot::{StoredObject, policy::OnFailure},
 };
 use ancho_proto::v1 as proto;
+use backon::{BackoffBuilder, ExponentialBuilder};
 use cayenne::{InstallOptions, InstallProgress, Partition, PartitionManifest, PartitionOptions};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
@@ -27,6 +28,8 @@ use crate::metric;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times();
 /// How often it is told how far it is.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 
@@ -132,16 +135,15 @@ impl Job {
     }
 
     async fn run(&self, snapshots: &Snapshots) -> Partition {
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = PAUSES.build();
         loop {
             match self.attempt(snapshots).await {
                 Ok(partition) => return partition,
                 Err(error) => *self.failure.lock() = Some(error),
             }
             self.pausing.store(true, Ordering::SeqCst);
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(pauses.next().unwrap_or(LONGEST_PAUSE)).await;
             self.pausing.store(false, Ordering::SeqCst);
-            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 

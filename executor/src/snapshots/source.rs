@@ -10,7 +10,7 @@ use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, ManifestRun};
 use uuid::Uuid;
 
-use crate::{copy::Throttle, host::from_storage, metric};
+use crate::{fetch::Throttle, metric, storage::from_storage};
 
 /// The data files of a table's snapshots.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use ancho_common::{
 };
 use cayenne::PartitionManifest;
 
-use crate::host::from_storage;
+use crate::storage::from_storage;
 
 /// Whether it is the manifest of the partition that is to be read, with the snapshot's columns.
 pub(super) fn check_part(wanted: &StoredScan, manifest: &PartitionManifest) -> Result<()> {

@@ -5,7 +5,7 @@ use ancho_common::{alter::ColumnChange, error::ErrorKind, storable};
 use arrow::datatypes::{DataType, Field, IntervalUnit, TimeUnit};
 
 use super::*;
-use crate::host::columns::schema_change;
+use crate::storage::schema_change;
 
 /// Writes rows and publishes them as a version.
 async fn put(node: &Node, version: u64, keys: std::ops::Range<i64>) -> WriteId {

@@ -22,9 +22,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, transport::Channel};
 
-use super::{copies::CopyWanted, service::MAX_RANGE};
-use crate::{host::from_storage, metric};
+use super::copies::CopyWanted;
+use crate::{metric, storage::from_storage};
 
+/// Longest range that is given at a time.
+pub(crate) const MAX_RANGE: u64 = 8 << 20;
 /// How long a peer may take to answer with the next message.
 const PATIENCE: Duration = Duration::from_secs(30);
 

@@ -1,5 +1,6 @@
 //! The storage engine's errors in Ancho's kinds.
 use ancho_common::error::{Condition, Error, ErrorKind};
+use datafusion::error::DataFusionError;
 
 /// Kind and text of an engine error; `doing` says which request met it.
 pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
@@ -41,6 +42,21 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
         _ => ErrorKind::Internal,
     };
     Error::new(kind, format!("{doing}: {error}"))
+}
+
+/// What went wrong while stored rows were read, in Ancho's kinds.
+pub(crate) fn failure(table: &str, error: DataFusionError) -> DataFusionError {
+    failure_as(table, error, |error| error)
+}
+
+pub(crate) fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(Error) -> Error) -> DataFusionError {
+    match error {
+        DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {
+            Ok(storage) => told(from_storage(&format!("reading table {table}"), *storage)).into(),
+            Err(source) => DataFusionError::External(source),
+        },
+        other => other,
+    }
 }
 
 /// What the rows of a statement break, told without where they were to be stored.
@@ -95,7 +111,7 @@ mod tests {
         assert!(kind(broken).retryable());
         let io = cayenne::Error::Io { action: "write", path: "f".into(), source: full() };
         assert_eq!(kind(io), ErrorKind::Exhausted);
-        let deep = datafusion::error::DataFusionError::IoError(full());
+        let deep = DataFusionError::IoError(full());
         assert_eq!(kind(cayenne::Error::DataFusion(deep)), ErrorKind::Exhausted);
     }
 }

@@ -12,6 +12,7 @@ use ancho_common::{
     ids::{PartitionId, WriteId},
     plan::channels::Channels,
 };
+use backon::{BackoffBuilder, ExponentialBuilder};
 use cayenne::{InstallLimit, InstallOptions, InstallProgress, Partition, PartitionOptions};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
@@ -19,11 +20,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 use super::{
-    peer::{Peer, Throttle},
-    service::MAX_RANGE,
+    peer::{MAX_RANGE, Peer, Throttle},
     shelf::{Shelf, WholeCopy, is_whole},
 };
-use crate::host::from_storage;
+use crate::storage::from_storage;
 
 /// First copies that are fetched at the same time; those that only catch up do not wait for them.
 const AT_ONCE: usize = 4;
@@ -34,6 +34,8 @@ const IN_MEMORY: u64 = 64 << 20;
 /// The pause after a round that failed; it doubles up to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const PAUSES: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times();
 /// Longest text of a fault, in bytes.
 const MAX_FAULT: usize = 300;
 
@@ -287,7 +289,7 @@ async fn run(
     mut wanted: watch::Receiver<CopyWanted>,
     state: Arc<Mutex<Progress>>,
 ) {
-    let mut pause = FIRST_PAUSE;
+    let mut pauses = PAUSES.build();
     loop {
         let now = wanted.borrow_and_update().clone();
         let has = state.lock().whole.as_ref().map(|copy| copy.version);
@@ -304,7 +306,7 @@ async fn run(
             let mut state = state.lock();
             match outcome {
                 Ok(whole) => {
-                    pause = FIRST_PAUSE;
+                    pauses = PAUSES.build();
                     state.fault.clear();
                     state.whole = Some(whole);
                 }
@@ -320,10 +322,9 @@ async fn run(
         drop(inner);
         if failed {
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(pauses.next().unwrap_or(LONGEST_PAUSE)) => {}
                 changed = wanted.changed() => if changed.is_err() { return },
             }
-            pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 }

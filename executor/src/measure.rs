@@ -1,0 +1,82 @@
+//! Samples the state of the host and the session into metrics.
+use std::sync::Arc;
+
+use cayenne::CompactionStats;
+use metrics::{counter, gauge};
+use tokio::sync::watch;
+
+use crate::{
+    host::{HinderedPartition, LoadedPartition, PartitionHost},
+    metric::{
+        CACHED_FOOTERS, COMPACTION_BYTES, COMPACTION_CONFLICTS, COMPACTION_FAILURES, COMPACTION_FILES,
+        COMPACTION_PASSES, COMPACTION_ROWS, COMPACTION_RUNS, DATA_DIR_BYTES, MEMORY_BYTES, PARTITIONS, SEGMENT_READS,
+        SESSION_HELD, number,
+    },
+    session::SessionStatus,
+};
+
+/// What the storage engine holds and has done.
+pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
+    let segments = host.partition_options().cache.segment_stats().await;
+    counter!(SEGMENT_READS, "outcome" => "hit").absolute(segments.hits);
+    counter!(SEGMENT_READS, "outcome" => "miss").absolute(segments.misses);
+    let (footers, footer_limit) = host.footers();
+    let accounts = [
+        ("pool", pool_bytes),
+        ("segment_cache", usize::try_from(segments.bytes).unwrap_or(usize::MAX)),
+        ("segment_cache_limit", usize::try_from(segments.limit_bytes).unwrap_or(usize::MAX)),
+        ("compaction", host.compaction_bytes()),
+        ("footer_cache_limit", footer_limit),
+        ("lookup_index", host.index_bytes()),
+        ("keys", host.key_bytes()),
+    ];
+    for (kind, bytes) in accounts {
+        gauge!(MEMORY_BYTES, "kind" => kind).set(number(bytes));
+    }
+    gauge!(CACHED_FOOTERS).set(number(footers));
+    let CompactionStats { runs, failures, done } = host.compaction_stats();
+    counter!(COMPACTION_RUNS).absolute(runs);
+    counter!(COMPACTION_FAILURES).absolute(failures);
+    counter!(COMPACTION_CONFLICTS).absolute(done.conflicts);
+    counter!(COMPACTION_PASSES).absolute(done.passes);
+    for (side, files, bytes) in [("in", done.files_in, done.bytes_in), ("out", done.files_out, done.bytes_out)] {
+        counter!(COMPACTION_FILES, "side" => side).absolute(files);
+        counter!(COMPACTION_BYTES, "side" => side).absolute(bytes);
+    }
+    for (kind, rows) in [("written", done.rows), ("dropped", done.rows_dropped)] {
+        counter!(COMPACTION_ROWS, "kind" => kind).absolute(rows);
+    }
+}
+
+/// Measures the directories. Blocks.
+pub(crate) fn measure_directories(host: &PartitionHost) {
+    let bytes = host.dir_bytes();
+    for (kind, bytes) in [("data", bytes.data), ("metastore", bytes.metastore), ("aside", bytes.aside)] {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        gauge!(DATA_DIR_BYTES, "executor" => host.id().0.clone(), "kind" => kind).set(number(bytes));
+    }
+}
+
+/// Follows what can be served and how the session stands, for as long as the host lives.
+pub(crate) async fn follow(
+    executor: String,
+    mut loaded: watch::Receiver<Arc<Vec<LoadedPartition>>>,
+    mut hindered: watch::Receiver<Arc<Vec<HinderedPartition>>>,
+    mut session: watch::Receiver<SessionStatus>,
+) {
+    loop {
+        let partitions = |state: &'static str| gauge!(PARTITIONS, "executor" => executor.clone(), "state" => state);
+        partitions("loaded").set(number(loaded.borrow_and_update().len()));
+        partitions("hindered").set(number(hindered.borrow_and_update().len()));
+        let held = session.borrow_and_update().scheduler.is_some();
+        gauge!(SESSION_HELD, "executor" => executor.clone()).set(if held { 1.0 } else { 0.0 });
+        let changed = tokio::select! {
+            changed = loaded.changed() => changed,
+            changed = hindered.changed() => changed,
+            changed = session.changed() => changed,
+        };
+        if changed.is_err() {
+            return;
+        }
+    }
+}
