@@ -5,7 +5,7 @@ use ancho_common::error::{Error, Result};
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
 /// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
-const REQUIRED: [&str; 22] = [
+const REQUIRED: [&str; 23] = [
     "rewrite_set_comparison",
     "simplify_expressions",
     "replace_distinct_aggregate",
@@ -14,6 +14,7 @@ const REQUIRED: [&str; 22] = [
     "scalar_subquery_to_join",
     "decorrelate_lateral_join",
     "extract_equijoin_predicate",
+    "ancho_limit_below_projections",
     "group_conjuncts",
     "check_size",
     "check_constants",

@@ -1,17 +1,17 @@
-//! Computes sort keys that are conditions, remainders or volatile as columns below the operator that sorts by them. No report is known.
+//! Reduces sort keys to distinct columns and constants: an expression is computed below the operator that sorts by it.
 //!
-//! DataFusion never finds rows sorted by `abs(x) <= 2`, even right after sorting them: it fails to derive the range of the
-//! comparison, takes that for "not sorted", and rejects its own plan. It evaluates `random()` anew in each step of a sort,
-//! and fails to sort by it where no column is read.
+//! DataFusion never finds rows sorted by `abs(x) <= 2` or `ln(x)`, even right after sorting them: it fails to derive the
+//! range of a part, takes that for "not sorted", and rejects its own plan. It evaluates `random()` anew in each step of a
+//! sort, and fails to sort by it where no column is read. No report is known for these.
+//!
+//! An aggregate with a repeated key fails or panics (apache/datafusion#25400). Simplification and `DISTINCT ON` produce
+//! such keys, so this rule runs after both.
 use std::sync::Arc;
 
 use datafusion::{
-    common::{
-        Column,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{Column, tree_node::Transformed},
     error::Result,
-    logical_expr::{Expr, LogicalPlan, Operator, Projection, expr_rewriter::NamePreserver},
+    logical_expr::{Expr, LogicalPlan, Projection, SortExpr, expr_rewriter::NamePreserver},
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
@@ -43,6 +43,7 @@ impl OptimizerRule for ComputeSortKeys {
                 *key = Expr::Column(column);
             }
         };
+        let mut shortened = false;
         let input = match &mut node {
             LogicalPlan::Sort(sort) => {
                 sort.expr.iter_mut().for_each(|key| extract(&mut key.expr));
@@ -53,15 +54,18 @@ impl OptimizerRule for ComputeSortKeys {
                 &mut window.input
             }
             LogicalPlan::Aggregate(aggregate) => {
+                for call in &mut aggregate.aggr_expr {
+                    shortened |= drop_repeated_keys(call);
+                }
                 extract_from_calls(&mut aggregate.aggr_expr, &mut extract);
                 &mut aggregate.input
             }
             _ => return Ok(Transformed::no(node)),
         };
         if computed.is_empty() {
-            return Ok(Transformed::no(node));
+            return Ok(Transformed::new_transformed(node, shortened));
         }
-        let keys = computed.into_iter().map(|(value, column)| value.alias(column.name));
+        let keys = computed.into_iter().map(|(value, column)| value.unalias().alias(column.name));
         *input = Arc::new(project(input.schema().columns(), keys, Arc::clone(input))?);
         project(original.columns(), [], Arc::new(node.recompute_schema()?)).map(Transformed::yes)
     }
@@ -100,22 +104,67 @@ fn keys_of(call: &mut Expr) -> Vec<&mut Expr> {
 }
 
 fn needs_column(key: &Expr) -> bool {
-    use Operator::{And, Gt, GtEq, Lt, LtEq, Modulo, Or};
-    let is_condition = |part: &Expr| match part {
-        Expr::BinaryExpr(binary) => matches!(binary.op, And | Or | Gt | GtEq | Lt | LtEq | Modulo),
-        part => matches!(part, Expr::Not(_)),
-    };
-    key.is_volatile() || key.exists(|part| Ok(is_condition(part))).unwrap_or(false)
+    match key {
+        Expr::Alias(alias) => needs_column(&alias.expr),
+        Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) => false,
+        _ => true,
+    }
+}
+
+/// Keeps the first of equal keys, which leaves no tie for the others to break. Tells whether there were any.
+fn drop_repeated_keys(call: &mut Expr) -> bool {
+    let Some(keys) = order_of(call) else { return false };
+    let mut first: Vec<SortExpr> = Vec::new();
+    for key in keys.iter() {
+        if !first.iter().any(|earlier| earlier.expr == key.expr) {
+            first.push(key.clone());
+        }
+    }
+    if first.len() == keys.len() {
+        return false;
+    }
+    let name = NamePreserver::new_for_projection().save(call);
+    if let Some(keys) = order_of(call) {
+        *keys = first;
+    }
+    *call = name.restore(std::mem::take(call));
+    true
+}
+
+fn order_of(call: &mut Expr) -> Option<&mut Vec<SortExpr>> {
+    match call {
+        Expr::Alias(alias) => order_of(&mut alias.expr),
+        Expr::AggregateFunction(aggregate) => Some(&mut aggregate.params.order_by),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::workarounds::canary::still_wrong_on_tables;
+    use crate::workarounds::canary::{TABLES, context, rows, still_wrong_on_tables};
 
     #[tokio::test]
     async fn canary_rows_are_never_sorted_by_a_comparison() {
         let query = "SELECT id, row_number() OVER (PARTITION BY abs(k) <= 1 ORDER BY id) FROM u";
         still_wrong_on_tables(query, &["1|1", "2|1", "3|1", "4|2"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_rows_are_never_sorted_by_a_function_of_a_remainder() {
+        let query = "SELECT id, row_number() OVER (PARTITION BY abs(id % 2) ORDER BY id) FROM u";
+        still_wrong_on_tables(query, &["1|1", "2|1", "3|2", "4|2"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_keys_of_an_aggregate_become_equal() {
+        let query = "SELECT array_agg(id ORDER BY 1 + 1, 3 - 1, id) FROM u";
+        // Depending on the plan it fails or panics.
+        let outcome = tokio::spawn(async move {
+            let context = context();
+            rows(&context, TABLES[1]).await.unwrap();
+            rows(&context, query).await
+        });
+        assert!(!matches!(outcome.await, Ok(Ok(_))), "DataFusion answers this now; remove the workaround");
     }
 
     #[tokio::test]

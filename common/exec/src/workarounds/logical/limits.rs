@@ -1,27 +1,47 @@
-//! Puts an `OFFSET` without `LIMIT` directly on its sort.
+//! Puts a `LIMIT` or `OFFSET` directly on its sort.
 //!
-//! With a projection between the two that drops the sort key, DataFusion removes the sort (apache/datafusion#26763). It
-//! moves only limits with a count below projections itself.
+//! With a projection between the two that drops the first sort key, DataFusion removes the sort
+//! (apache/datafusion#26763). Its own `push_down_limit` is optional, and moves only limits with a count.
 use std::sync::Arc;
 
-use datafusion::{common::tree_node::Transformed, logical_expr::LogicalPlan};
+use datafusion::{
+    common::tree_node::Transformed,
+    logical_expr::{Limit, LogicalPlan},
+    optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
+};
 
-use super::{Apply, Rewritten};
+use super::Rewritten;
 
-pub(super) fn push_down_limit(node: LogicalPlan, push_down: Apply<'_>) -> Rewritten {
-    let LogicalPlan::Limit(mut limit) = node else { return push_down(node) };
-    if limit.fetch.is_some() {
-        return push_down(LogicalPlan::Limit(limit));
+#[derive(Debug)]
+pub(super) struct LimitBelowProjections;
+
+impl OptimizerRule for LimitBelowProjections {
+    fn name(&self) -> &'static str {
+        "ancho_limit_below_projections"
     }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(&self, node: LogicalPlan, _: &dyn OptimizerConfig) -> Rewritten {
+        Ok(match node {
+            LogicalPlan::Limit(limit) => push_down(limit),
+            node => Transformed::no(node),
+        })
+    }
+}
+
+fn push_down(mut limit: Limit) -> Transformed<LogicalPlan> {
     let mut above = limit.input.as_ref().clone();
     let input = match &mut above {
         LogicalPlan::Projection(projection) => &mut projection.input,
         LogicalPlan::SubqueryAlias(aliased) => &mut aliased.input,
-        _ => return push_down(LogicalPlan::Limit(limit)),
+        _ => return Transformed::no(LogicalPlan::Limit(limit)),
     };
     limit.input = Arc::clone(input);
-    *input = Arc::new(LogicalPlan::Limit(limit));
-    Ok(Transformed::yes(above))
+    *input = Arc::new(push_down(limit).data);
+    Transformed::yes(above)
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ type Apply<'a> = &'a dyn Fn(LogicalPlan) -> Rewritten;
 type Fence = fn(LogicalPlan, Apply<'_>) -> Rewritten;
 
 /// The fences, by the names of their rules.
-const FENCES: [(&str, Fence); 12] = [
+const FENCES: [(&str, Fence); 11] = [
     ("optimize_unions", unions::optimize_unions),
     ("simplify_expressions", simplify::simplify_expressions),
     ("replace_distinct_aggregate", dependencies::replace_distinct),
@@ -39,7 +39,6 @@ const FENCES: [(&str, Fence); 12] = [
     ("eliminate_duplicated_expr", dependencies::eliminate_duplicated_expr),
     ("eliminate_cross_join", join_nulls::eliminate_cross_join),
     ("propagate_empty_relation", unions::propagate_empty_relation),
-    ("push_down_limit", limits::push_down_limit),
     ("push_down_filter", filters::push_down_filter),
     ("single_distinct_aggregation_to_group_by", single_distinct::single_distinct),
     ("optimize_projections", projections::optimize_projections),
@@ -52,6 +51,7 @@ pub fn rules() -> Vec<Rule> {
     for rule in Optimizer::new().rules {
         let follower: Option<Rule> = match rule.name() {
             "replace_distinct_aggregate" => Some(Arc::new(computed_keys::ComputeSortKeys)),
+            "eliminate_outer_join" => Some(Arc::new(limits::LimitBelowProjections)),
             "push_down_filter" => Some(Arc::new(join_nulls::RestoreJoinKeys)),
             _ => None,
         };
