@@ -1,7 +1,10 @@
 //! The Flight SQL connection of the client commands.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    rpc,
+};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
     Action, Empty, FlightInfo,
@@ -12,10 +15,7 @@ use arrow_flight::{
 };
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
-use tonic::{
-    Code, Status,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Code, Status, transport::Channel};
 
 use crate::cluster_status::ClusterStatus;
 
@@ -264,7 +264,7 @@ impl Rows {
 /// # Errors
 /// The URL is none, or nobody answers.
 pub async fn channel(url: &str) -> Result<Channel> {
-    let endpoint = Endpoint::from_shared(http_form(url)?)
+    let endpoint = rpc::plain_endpoint(&http_form(url)?)
         .map_err(|e| Error::invalid(format!("`{url}` is not an address: {e}")))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)

@@ -10,6 +10,7 @@
 //! * [`output`] – tables, numbers and errors for people
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage.
+mod apply;
 pub mod cluster_status;
 pub mod commands;
 pub mod connection;

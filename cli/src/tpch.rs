@@ -12,7 +12,7 @@ use ancho_benchmarks::{
 use anyhow::{Context, ensure};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::{commands::apply, connection::Connection, output::grouped};
+use crate::{apply, connection::Connection, output::grouped};
 
 /// Files per large table: enough for two executors to read side by side.
 const FILES_PER_TABLE: u32 = 4;

@@ -6,20 +6,9 @@ use std::time::Duration;
 /// # Errors
 /// The text is no duration above zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("`{text}` is not a time: write for example 500ms, 30s or 2m");
-    let (number, unit) = split_number(text);
-    let number: f64 = number.parse().map_err(|_| wrong())?;
-    let seconds = match unit {
-        "ms" => number / 1000.0,
-        "" | "s" => number,
-        "m" | "min" => number * 60.0,
-        "h" => number * 3600.0,
-        _ => return Err(wrong()),
-    };
-    match Duration::try_from_secs_f64(seconds) {
-        Ok(duration) if !duration.is_zero() => Ok(duration),
-        _ => Err(wrong()),
-    }
+    ancho_common::duration::parse_with(text, &["", "ms", "s", "m", "min", "h"], true)
+        .filter(|duration| !duration.is_zero())
+        .ok_or_else(|| format!("`{text}` is not a time: write for example 500ms, 30s or 2m"))
 }
 
 /// `4GiB`, `512MiB`, `2GB`; a bare number counts bytes.

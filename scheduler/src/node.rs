@@ -7,12 +7,11 @@ use ancho_common::{
     limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
     object_stores::ObjectStores,
     plan::{
-        channels::{
-            CONNECTION_WINDOW, Channels, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MAX_HEADER_LIST, STREAM_WINDOW,
-        },
+        channels::Channels,
         running::RunningQueries,
         session::{WorkerParts, worker},
     },
+    rpc,
 };
 use ancho_control::{
     placement::{self, PlacementPolicy},
@@ -24,7 +23,7 @@ use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Server, server::TcpIncoming};
+use tonic::transport::server::TcpIncoming;
 use url::Url;
 
 use crate::{
@@ -179,12 +178,9 @@ impl Scheduler {
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
-        let server = Server::builder()
-            .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-            .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-            .http2_max_header_list_size(MAX_HEADER_LIST)
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
+        let server = rpc::server()
+            // Schedulers keep HTTP/2's default frame size.
+            .max_frame_size(None)
             .add_service(service)
             .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()))
             .serve_with_incoming_shutdown(

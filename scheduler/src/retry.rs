@@ -4,6 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
 use ancho_planner::{options::PlanOptions, refusal::PlanResult};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::Instant;
 
 /// Pause before the next try, unless the state changes first.
@@ -63,14 +64,15 @@ where
     Fut: Future<Output = Result<T>>,
 {
     let deadline = Instant::now() + wait;
-    let mut pause = FIRST_PAUSE;
+    let mut pauses =
+        ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times().build();
     loop {
         let outcome = statement().await;
         match outcome {
             Err(error) if error.kind == ErrorKind::Conflict && Instant::now() < deadline => {
                 tracing::debug!(%error, "running a statement again");
-                tokio::time::sleep(pause.mul_f64(random())).await;
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                // Full jitter: backon's own only lengthens a delay.
+                tokio::time::sleep(pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(random())).await;
             }
             other => return other,
         }

@@ -5,13 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ancho_common::{
-    error::{Error, ErrorKind},
-    spec::ClusterSpec,
-};
+use ancho_common::{error::Error, spec::ClusterSpec};
 use anyhow::Context;
-use serde::Deserialize;
 
+pub use crate::apply::{ApplyReply, Change, send};
 use crate::{
     connection::{Connection, Target},
     output::{Reported, counted, one_line},
@@ -25,51 +22,6 @@ pub struct Args {
     file: PathBuf,
     #[command(flatten)]
     target: Target,
-}
-
-/// The reply of the action `ancho.apply`.
-#[derive(Debug, Deserialize)]
-pub struct ApplyReply {
-    /// One entry per dataset.
-    pub changes: Vec<Change>,
-    /// What is better written otherwise.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-    /// Where snapshots go from now on, if that has changed.
-    pub location: Option<String>,
-}
-
-/// What happened to one table.
-#[derive(Debug, Deserialize)]
-pub struct Change {
-    /// The table.
-    pub table: String,
-    /// `created`, `restored`, `refreshed`, `appended`, `adjusted`, `replaced`, `blocked`, `unchanged` or `failed`.
-    pub action: String,
-    /// Where its rows come from, or why it failed; may be empty.
-    #[serde(default)]
-    pub detail: String,
-    /// The kind of the error, where it failed.
-    #[serde(default)]
-    pub error: Option<ErrorKind>,
-    /// Rows that the table has now, where rows were loaded.
-    #[serde(default)]
-    pub rows: Option<u64>,
-}
-
-impl Change {
-    /// Why it failed, if it did.
-    fn failure(&self) -> Option<Error> {
-        let error = Error::new(self.error?, self.detail.as_str());
-        Some(error.context(&format!("dataset {}", self.table)))
-    }
-}
-
-impl ApplyReply {
-    /// The failures, in the order of the datasets.
-    pub fn failures(&self) -> impl Iterator<Item = Error> {
-        self.changes.iter().filter_map(Change::failure)
-    }
 }
 
 /// Checks the spec here, sends it, and tells what changed and which datasets failed.
@@ -108,15 +60,6 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         eprintln!("error: {}", one_line(&failure.into()));
     }
     Err(Reported.into())
-}
-
-/// Sends a spec to the cluster.
-///
-/// # Errors
-/// What the cluster answers to the spec as a whole; datasets that failed are in the reply.
-pub async fn send(connection: &mut Connection, yaml: &str) -> anyhow::Result<ApplyReply> {
-    let reply = connection.act("ancho.apply", yaml).await?;
-    serde_json::from_slice(&reply).context("read the cluster's answer")
 }
 
 fn read(file: &Path) -> anyhow::Result<String> {

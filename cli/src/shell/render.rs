@@ -1,7 +1,7 @@
 //! Rows as a table for people, as CSV, or as JSON lines.
 use std::io::Write;
 
-use ancho_common::error::Error;
+use ancho_common::{csv::FieldWriter, error::Error};
 use arrow::{
     array::{Array, RecordBatch},
     datatypes::{DataType, Schema, SchemaRef},
@@ -68,8 +68,7 @@ impl<'w> Renderer<'w> {
         let renderer =
             Self { out, format, expanded, width, schema, waiting: Vec::new(), waiting_rows: 0, numbered: 0, tables: 0 };
         if format == Format::Csv {
-            let names: Vec<String> = renderer.schema.fields().iter().map(|f| csv_field(f.name())).collect();
-            writeln!(renderer.out, "{}", names.join(","))?;
+            renderer.out.write_all(&csv_header(&renderer.schema))?;
         }
         Ok(renderer)
     }
@@ -115,20 +114,19 @@ impl<'w> Renderer<'w> {
         let formatters = formatters(batch, &options)?;
         // Arrays of the type NULL keep no record of their NULLs, so it is asked for what each value means.
         let nulls: Vec<_> = batch.columns().iter().map(|column| column.logical_nulls()).collect();
-        let mut line = String::new();
+        let mut line = Vec::new();
         for row in 0..batch.num_rows() {
             line.clear();
             for (position, (formatter, nulls)) in formatters.iter().zip(&nulls).enumerate() {
                 if position > 0 {
-                    line.push(',');
+                    line.push(b',');
                 }
                 if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
-                    let text = text(formatter, row)?;
-                    // An empty text is not NULL.
-                    line.push_str(&if text.is_empty() { "\"\"".to_owned() } else { csv_field(&text) });
+                    csv_field(&text(formatter, row)?, &mut line);
                 }
             }
-            writeln!(self.out, "{line}")?;
+            line.push(b'\n');
+            self.out.write_all(&line)?;
         }
         Ok(())
     }
@@ -241,10 +239,24 @@ fn is_number(data_type: &DataType) -> bool {
     data_type.is_numeric()
 }
 
-/// A field as CSV needs it: in quotes where it holds a separator, quotes or line ends, or blanks at its ends.
-fn csv_field(text: &str) -> String {
-    let plain = !text.contains([',', '"', '\n', '\r']) && text.trim() == text;
-    if plain { text.to_owned() } else { format!("\"{}\"", text.replace('"', "\"\"")) }
+fn csv_header(schema: &Schema) -> Vec<u8> {
+    let mut line = Vec::new();
+    for (position, field) in schema.fields().iter().enumerate() {
+        if position > 0 {
+            line.push(b',');
+        }
+        // A name is never NULL, so an empty one needs no quotes.
+        if !field.name().is_empty() {
+            csv_field(field.name(), &mut line);
+        }
+    }
+    line.push(b'\n');
+    line
+}
+
+/// Blanks at the ends of a field are quoted, too.
+fn csv_field(text: &str, out: &mut Vec<u8>) {
+    FieldWriter::STANDARD.write(text.as_bytes(), text.trim() != text, out);
 }
 
 #[cfg(test)]

@@ -1,4 +1,8 @@
 //! Splits a text into statements at semicolons that stand outside of quotes and comments.
+use ancho_common::sql_text::{Kind, Scanner};
+
+const SCANNER: Scanner =
+    Scanner { is_word: |c| c.is_alphanumeric() || c == '_', escape_strings: false, ..Scanner::DEFAULT };
 
 /// A statement and where it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,86 +24,31 @@ pub struct Split {
     pub open: bool,
 }
 
-/// What the scanner is in.
-#[derive(Clone, PartialEq, Eq)]
-enum In {
-    Code,
-    /// Until this quote; twice in a row it stands for itself, so leaving and entering again gives the same.
-    Quotes(char),
-    LineComment,
-    /// How many are open: they nest.
-    BlockComment(usize),
-    /// Until this tag: `$$` or `$tag$`.
-    Dollar(String),
-}
-
 /// Splits a text.
 #[must_use]
 pub fn split(text: &str) -> Split {
     let mut split = Split::default();
-    let mut state = In::Code;
     let mut part = Part::default();
     let mut line = 1;
-    let mut at = 0;
-    while let Some(c) = text[at..].chars().next() {
-        let rest = &text[at..];
-        let mut width = c.len_utf8();
-        match &mut state {
-            In::Code => match c {
-                '\'' | '"' | '`' => state = In::Quotes(c),
-                '-' if rest.starts_with("--") => state = In::LineComment,
-                '/' if rest.starts_with("/*") => {
-                    // An optimizer hint belongs to the statement that follows it.
-                    part.add(at, 2, line, rest.starts_with("/*+"));
-                    state = In::BlockComment(1);
-                    width = 2;
+    for token in SCANNER.tokens(text) {
+        match token.kind {
+            Kind::LineComment => {}
+            Kind::BlockComment => {
+                // An optimizer hint belongs to the statement that follows it.
+                if token.text.starts_with("/*+") {
+                    part.add(token.start, 2, line);
                 }
-                '$' if !part.ends_in_word(text, at) => {
-                    if let Some(tag) = dollar_tag(rest) {
-                        width = tag.len();
-                        state = In::Dollar(tag.to_owned());
-                    }
-                }
-                _ => {}
-            },
-            In::Quotes(quote) if c == *quote => state = In::Code,
-            In::LineComment if c == '\n' => state = In::Code,
-            In::BlockComment(depth) => {
-                if rest.starts_with("/*") {
-                    *depth += 1;
-                    width = 2;
-                } else if rest.starts_with("*/") {
-                    *depth -= 1;
-                    width = 2;
-                    if *depth == 0 {
-                        state = In::Code;
-                        part.end = at + width;
-                        at += width;
-                        continue;
-                    }
+                if !token.unterminated {
+                    part.end = token.start + token.text.len();
                 }
             }
-            In::Dollar(tag) if rest.starts_with(tag.as_str()) => {
-                width = tag.len();
-                part.end = at + width;
-                state = In::Code;
-            }
-            _ => {}
+            _ if token.text == ";" => split.statements.extend(part.take(text)),
+            _ if token.text.starts_with(char::is_whitespace) => {}
+            _ => part.add(token.start, token.text.len(), line),
         }
-        if c == ';' && state == In::Code {
-            split.statements.extend(part.take(text));
-        } else {
-            let counts = match state {
-                In::Code => !c.is_whitespace(),
-                In::Quotes(_) | In::Dollar(_) => true,
-                In::LineComment | In::BlockComment(_) => false,
-            };
-            part.add(at, width, line, counts);
-        }
-        line += text[at..at + width].matches('\n').count();
-        at += width;
+        line += token.text.matches('\n').count();
+        split.open = token.unterminated;
     }
-    split.open = !matches!(state, In::Code | In::LineComment);
     split.rest = part.take(text);
     split
 }
@@ -112,31 +61,15 @@ struct Part {
 }
 
 impl Part {
-    fn add(&mut self, at: usize, width: usize, line: usize, counts: bool) {
-        if counts {
-            self.start.get_or_insert((at, line));
-            self.end = at + width;
-        }
+    fn add(&mut self, at: usize, width: usize, line: usize) {
+        self.start.get_or_insert((at, line));
+        self.end = at + width;
     }
 
     fn take(&mut self, text: &str) -> Option<Statement> {
         let Part { start, end } = std::mem::take(self);
         start.map(|(start, line)| Statement { sql: text[start..end].to_owned(), line })
     }
-
-    /// Whether a word reaches up to this place: then a dollar belongs to it.
-    fn ends_in_word(&self, text: &str, at: usize) -> bool {
-        self.end == at && text[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_')
-    }
-}
-
-/// `$$` or `$tag$` at the start of a text. `$1` is a parameter.
-fn dollar_tag(text: &str) -> Option<&str> {
-    let inner = &text[1..];
-    let end = inner.find('$')?;
-    let tag = &inner[..end];
-    let word = tag.chars().all(|c| c.is_alphanumeric() || c == '_') && !tag.starts_with(|c: char| c.is_ascii_digit());
-    word.then(|| &text[..end + 2])
 }
 
 #[cfg(test)]

@@ -4,18 +4,26 @@ use std::time::Duration;
 /// Reads a length of time; `None` if the text is not one.
 #[must_use]
 pub fn parse(text: &str) -> Option<Duration> {
+    parse_with(text, &["", "ms", "s", "m", "h", "d"], false)
+}
+
+/// Reads one number, whole unless `fractions` is set, and one of `units`: humantime's names, or `""` for seconds.
+#[must_use]
+pub fn parse_with(text: &str, units: &[&str], fractions: bool) -> Option<Duration> {
+    const NANOS_PER_SECOND: u128 = 1_000_000_000;
     let text = text.trim();
-    let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let number: u64 = number.parse().ok()?;
-    match unit.trim() {
-        "ms" => Some(Duration::from_millis(number)),
-        "" | "s" => Some(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs),
-        "h" => number.checked_mul(3600).map(Duration::from_secs),
-        "d" => number.checked_mul(86_400).map(Duration::from_secs),
-        _ => None,
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    // humantime reads only the unit: it refuses numbers such as `.5s` and `0.001h`.
+    let unit = match unit.trim() {
+        unit if !units.contains(&unit) => return None,
+        "" => Duration::from_secs(1),
+        unit => humantime::parse_duration(&format!("1{unit}")).ok()?,
+    };
+    if fractions {
+        return Duration::try_from_secs_f64(number.parse::<f64>().ok()? * unit.as_secs_f64()).ok();
     }
+    let nanos = unit.as_nanos().checked_mul(u128::from(number.parse::<u64>().ok()?))?;
+    Some(Duration::new(u64::try_from(nanos / NANOS_PER_SECOND).ok()?, u32::try_from(nanos % NANOS_PER_SECOND).ok()?))
 }
 
 #[cfg(test)]

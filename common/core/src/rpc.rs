@@ -1,7 +1,7 @@
 //! Builds every gRPC endpoint and server, so that transport settings are made in one place.
 use std::time::Duration;
 
-use tonic::transport::Endpoint;
+use tonic::transport::{Endpoint, Server};
 
 use crate::error::{Error, Result};
 
@@ -31,7 +31,7 @@ pub const MAX_FRAME: u32 = 256 * 1024;
 /// # Errors
 /// The address is not a URL.
 pub fn endpoint(url: &str) -> Result<Endpoint> {
-    let endpoint = Endpoint::from_shared(url.to_owned())
+    let endpoint = plain_endpoint(url)
         .map_err(|e| Error::invalid(format!("{url:?} is not an address such as http://10.0.0.1:50052: {e}")))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
@@ -43,4 +43,30 @@ pub fn endpoint(url: &str) -> Result<Endpoint> {
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_frame_size(MAX_FRAME)
         .http2_max_header_list_size(MAX_HEADER_LIST))
+}
+
+/// An endpoint with nothing set, for a caller with settings of its own.
+///
+/// # Errors
+/// The address is not a URL.
+pub fn plain_endpoint(url: &str) -> Result<Endpoint, tonic::transport::Error> {
+    Endpoint::from_shared(url.to_owned())
+}
+
+/// A server for traffic between nodes, with the settings that match [`endpoint`].
+#[must_use]
+pub fn server() -> Server {
+    plain_server()
+        .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
+        .http2_max_header_list_size(MAX_HEADER_LIST)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_frame_size(MAX_FRAME)
+}
+
+/// A server with nothing set, for a caller with settings of its own.
+#[must_use]
+pub fn plain_server() -> Server {
+    Server::builder()
 }

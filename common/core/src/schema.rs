@@ -1,5 +1,5 @@
 //! Arrow schemas as bytes and text: an IPC schema message is the one form of a schema that Arrow keeps stable.
-use std::{fmt::Write, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     datatypes::{DataType, Field, Schema, SchemaRef},
@@ -30,11 +30,7 @@ pub fn from_ipc(bytes: &[u8]) -> Result<SchemaRef> {
 /// Lower-case hexadecimal text.
 #[must_use]
 pub fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut out, b| {
-        // Writing to a String cannot fail.
-        let _ = write!(out, "{b:02x}");
-        out
-    })
+    hex::encode(bytes)
 }
 
 /// Reads what [`to_hex`] wrote.
@@ -42,19 +38,10 @@ pub fn to_hex(bytes: &[u8]) -> String {
 /// # Errors
 /// The text has an odd length or a character that is not a hexadecimal digit.
 pub fn from_hex(text: &str) -> Result<Vec<u8>> {
-    let bytes = text.as_bytes();
-    if !bytes.len().is_multiple_of(2) {
-        return Err(Error::corrupt("hexadecimal text has an odd length"));
-    }
-    bytes
-        .chunks_exact(2)
-        .map(|pair| {
-            std::str::from_utf8(pair)
-                .ok()
-                .and_then(|digits| u8::from_str_radix(digits, 16).ok())
-                .ok_or_else(|| Error::corrupt("hexadecimal text has a character that is not a digit"))
-        })
-        .collect()
+    hex::decode(text).map_err(|error| match error {
+        hex::FromHexError::OddLength => Error::corrupt("hexadecimal text has an odd length"),
+        _ => Error::corrupt("hexadecimal text has a character that is not a digit"),
+    })
 }
 
 /// The type with `List` for each `LargeList` in it: the same to SQL. Between the nodes the library announces both as

@@ -12,18 +12,14 @@ use anyhow::Context;
 use futures::future::try_join_all;
 use tempfile::TempDir;
 
-use super::wait_serving;
+use super::{options::ClusterOptions, wait_serving};
 use crate::{client::Client, ports::free_port};
 
 /// What a cluster is made of.
 #[derive(Debug, Clone)]
 pub struct ClusterBuilder {
-    schedulers: usize,
-    executors: usize,
-    streams: usize,
-    partition_wait: Duration,
+    options: ClusterOptions,
     transaction_idle: Duration,
-    session_ttl: Duration,
     memory_bytes: u64,
     disk_reserve_bytes: Option<u64>,
 }
@@ -31,13 +27,9 @@ pub struct ClusterBuilder {
 impl Default for ClusterBuilder {
     fn default() -> Self {
         Self {
-            schedulers: 1,
-            executors: 2,
-            streams: 2,
-            partition_wait: Duration::from_secs(30),
-            transaction_idle: Duration::from_secs(300),
             // A debug build on a busy machine may pause for long.
-            session_ttl: Duration::from_secs(30),
+            options: ClusterOptions { session_ttl: Duration::from_secs(30), ..ClusterOptions::default() },
+            transaction_idle: Duration::from_secs(300),
             memory_bytes: 0,
             disk_reserve_bytes: None,
         }
@@ -48,21 +40,21 @@ impl ClusterBuilder {
     /// Number of schedulers: 1, 3 or 5.
     #[must_use]
     pub fn schedulers(mut self, n: usize) -> Self {
-        self.schedulers = n;
+        self.options.schedulers = n;
         self
     }
 
     /// Number of executors.
     #[must_use]
     pub fn executors(mut self, n: usize) -> Self {
-        self.executors = n;
+        self.options.executors = n;
         self
     }
 
     /// Streams per task of every query.
     #[must_use]
     pub fn streams(mut self, n: usize) -> Self {
-        self.streams = n;
+        self.options.streams = n;
         self
     }
 
@@ -83,7 +75,7 @@ impl ClusterBuilder {
     /// How long a query waits for a partition that nobody serves.
     #[must_use]
     pub fn partition_wait(mut self, wait: Duration) -> Self {
-        self.partition_wait = wait;
+        self.options.partition_wait = wait;
         self
     }
 
@@ -104,13 +96,13 @@ impl ClusterBuilder {
         let schedulers = start_schedulers(&options).await?;
         let urls: Vec<String> = options.iter().map(|o| format!("http://{}", o.internal)).collect();
         let template = ExecutorOptions {
-            streams: u32::try_from(self.streams)?,
+            streams: u32::try_from(self.options.streams)?,
             memory_bytes: self.memory_bytes,
             disk_reserve_bytes: self.disk_reserve_bytes,
             ..ExecutorOptions::new(dir.path(), urls)
         };
         let mut cluster = Cluster { options, schedulers, executors: Vec::new(), template, started: 0, dir };
-        for _ in 0..self.executors {
+        for _ in 0..self.options.executors {
             cluster.start_executor().await?;
         }
         cluster.wait_ready().await?;
@@ -118,7 +110,7 @@ impl ClusterBuilder {
     }
 
     fn scheduler_options(&self, dir: &Path) -> anyhow::Result<Vec<SchedulerOptions>> {
-        let internal = (0..self.schedulers).map(|_| loopback()).collect::<anyhow::Result<Vec<_>>>()?;
+        let internal = (0..self.options.schedulers).map(|_| loopback()).collect::<anyhow::Result<Vec<_>>>()?;
         let peers: BTreeMap<u64, String> = (1..).zip(internal.iter().map(|a| format!("http://{a}"))).collect();
         (1_u64..)
             .zip(internal)
@@ -132,12 +124,12 @@ impl ClusterBuilder {
                     metrics: None,
                     advertise_url: None,
                     peers: peers.clone(),
-                    session_ttl: self.session_ttl,
-                    partition_wait: self.partition_wait,
-                    failover_after: Duration::from_secs(60),
+                    session_ttl: self.options.session_ttl,
+                    partition_wait: self.options.partition_wait,
+                    failover_after: self.options.failover_after,
                     local_files: vec![dir.join("files")],
                     transaction_idle: self.transaction_idle,
-                    streams: Some(self.streams),
+                    streams: Some(self.options.streams),
                     ..SchedulerOptions::new(dir)
                 })
             })

@@ -6,6 +6,7 @@ pub mod in_process;
 mod metrics;
 pub mod namespaces;
 pub mod network;
+mod options;
 pub mod processes;
 pub mod relays;
 

@@ -19,7 +19,7 @@ use nix::{
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{leader, metrics, network::Network, wait_serving};
+use super::{leader, metrics, network::Network, options::ClusterOptions, wait_serving};
 use crate::{client::Client, object_store::S3Server, ports::free_port, wait::wait_until};
 
 /// Longest time for one node to be ready after its start.
@@ -34,13 +34,8 @@ const LOG_TAIL: usize = 60;
 /// What a cluster is made of.
 #[derive(Debug, Clone)]
 pub struct ProcessBuilder {
-    schedulers: usize,
-    executors: usize,
-    streams: usize,
-    partition_wait: Duration,
-    session_ttl: Duration,
+    options: ClusterOptions,
     network: Option<Arc<Network>>,
-    failover_after: Duration,
     scheduler_flags: Vec<String>,
     executor_flags: Vec<String>,
     clock_library: Option<PathBuf>,
@@ -50,12 +45,7 @@ pub struct ProcessBuilder {
 impl Default for ProcessBuilder {
     fn default() -> Self {
         Self {
-            schedulers: 1,
-            executors: 2,
-            streams: 2,
-            partition_wait: Duration::from_secs(30),
-            session_ttl: Duration::from_secs(10),
-            failover_after: Duration::from_secs(60),
+            options: ClusterOptions::default(),
             network: None,
             scheduler_flags: Vec::new(),
             executor_flags: Vec::new(),
@@ -69,42 +59,42 @@ impl ProcessBuilder {
     /// Number of schedulers: 1, 3 or 5.
     #[must_use]
     pub fn schedulers(mut self, n: usize) -> Self {
-        self.schedulers = n;
+        self.options.schedulers = n;
         self
     }
 
     /// Number of executors.
     #[must_use]
     pub fn executors(mut self, n: usize) -> Self {
-        self.executors = n;
+        self.options.executors = n;
         self
     }
 
     /// Streams per task of every query.
     #[must_use]
     pub fn streams(mut self, n: usize) -> Self {
-        self.streams = n;
+        self.options.streams = n;
         self
     }
 
     /// How long a query waits for a partition that nobody serves.
     #[must_use]
     pub fn partition_wait(mut self, wait: Duration) -> Self {
-        self.partition_wait = wait;
+        self.options.partition_wait = wait;
         self
     }
 
     /// After how long a silent executor counts as down.
     #[must_use]
     pub fn session_ttl(mut self, ttl: Duration) -> Self {
-        self.session_ttl = ttl;
+        self.options.session_ttl = ttl;
         self
     }
 
     /// After how long others take over what a snapshot has of an executor that is down.
     #[must_use]
     pub fn failover_after(mut self, time: Duration) -> Self {
-        self.failover_after = time;
+        self.options.failover_after = time;
         self
     }
 
@@ -201,7 +191,7 @@ impl ProcessBuilder {
         let logs = dir.path().join("logs");
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
         let mut cluster = Processes { schedulers: Vec::new(), executors: Vec::new(), logs, finished: false, dir };
-        let ports = (0..self.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
+        let ports = (0..self.options.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
         let internal: Vec<String> = ports
             .iter()
             .enumerate()
@@ -213,10 +203,10 @@ impl ProcessBuilder {
             let node = self.hosted(index, Node { arguments, metrics_port: ports.metrics, ..node });
             cluster.schedulers.push(SchedulerNode { node, ports });
         }
-        for number in 1..=self.executors {
+        for number in 1..=self.options.executors {
             let node = cluster.node(&binary, &format!("executor-{number}"), &self.environment);
             let metrics_port = free_port()?;
-            let (host, port) = (self.schedulers + number - 1, free_port()?);
+            let (host, port) = (self.options.schedulers + number - 1, free_port()?);
             let mut arguments = self.executor_arguments(port, metrics_port, &internal, &node.data_dir);
             arguments.extend(["--advertise-url".to_owned(), self.advertise(host, port)?]);
             cluster.executors.push(self.hosted(host, Node { arguments, metrics_port, ..node }));
@@ -247,10 +237,10 @@ impl ProcessBuilder {
         flag("http-port", ports.http.to_string());
         flag("metrics-port", ports.metrics.to_string());
         flag("internal-port", ports.internal.to_string());
-        flag("partition-wait", format!("{}ms", self.partition_wait.as_millis()));
-        flag("session-ttl", format!("{}ms", self.session_ttl.as_millis()));
-        flag("failover-after", format!("{}ms", self.failover_after.as_millis()));
-        flag("streams", self.streams.to_string());
+        flag("partition-wait", format!("{}ms", self.options.partition_wait.as_millis()));
+        flag("session-ttl", format!("{}ms", self.options.session_ttl.as_millis()));
+        flag("failover-after", format!("{}ms", self.options.failover_after.as_millis()));
+        flag("streams", self.options.streams.to_string());
         if internal.len() > 1 {
             let peers = (1..).zip(internal).map(|(id, url): (usize, _)| format!("{id}={url}"));
             flag("peers", peers.collect::<Vec<_>>().join(","));
@@ -265,7 +255,7 @@ impl ProcessBuilder {
         flag("data-dir", data_dir.display().to_string());
         flag("port", port.to_string());
         flag("metrics-port", metrics_port.to_string());
-        flag("streams", self.streams.to_string());
+        flag("streams", self.options.streams.to_string());
         arguments
     }
 }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use ancho_core::{
     error::{Error, Result},
-    sql_text::{comment_len, dollar_quoted_len, is_word, quoted_len},
+    sql_text::{Kind, Scanner},
 };
 
 /// Numbers the `?` of a statement from left to right; those in strings, quoted names and comments are text.
@@ -17,36 +17,15 @@ pub fn number_placeholders(sql: &str) -> Result<Cow<'_, str>> {
     if !sql.contains('?') {
         return Ok(Cow::Borrowed(sql));
     }
-    let bytes = sql.as_bytes();
     let mut out = String::with_capacity(sql.len() + 8);
-    let (mut at, mut copied, mut count, mut numbered) = (0, 0, 0, false);
-    while at < bytes.len() {
-        let rest = &sql[at..];
-        match bytes[at] {
-            b'\'' => {
-                let escapes = at > 0 && matches!(bytes[at - 1], b'e' | b'E') && !(at > 1 && is_word(bytes[at - 2]));
-                at += quoted_len(rest.as_bytes(), b'\'', escapes);
-            }
-            quote @ (b'"' | b'`') => at += quoted_len(rest.as_bytes(), quote, false),
-            b'-' if rest.starts_with("--") => at += rest.find('\n').unwrap_or(rest.len()),
-            b'/' if rest.starts_with("/*") => at += comment_len(rest.as_bytes()),
-            b'$' if !(at > 0 && is_word(bytes[at - 1])) => {
-                if bytes.get(at + 1).is_some_and(u8::is_ascii_digit) {
-                    numbered = true;
-                    at += 1;
-                } else {
-                    at += dollar_quoted_len(rest);
-                }
-            }
-            b'?' => {
-                count += 1;
-                out.push_str(&sql[copied..at]);
-                out.push_str(&format!("${count}"));
-                at += 1;
-                copied = at;
-            }
-            // All the marks above are ASCII, so other bytes can be passed over one at a time up to the next boundary.
-            _ => at += rest.chars().next().map_or(1, char::len_utf8),
+    let (mut copied, mut count, mut numbered) = (0, 0, false);
+    for token in Scanner::DEFAULT.tokens(sql) {
+        numbered |= token.kind == Kind::Parameter;
+        if token.text == "?" {
+            count += 1;
+            out.push_str(&sql[copied..token.start]);
+            out.push_str(&format!("${count}"));
+            copied = token.start + 1;
         }
     }
     if count == 0 {

@@ -1,8 +1,10 @@
 //! Several statements in one request: a transaction from `BEGIN` to its end.
 use ancho_core::{
     error::{Error, Result},
-    sql_text::{comment_len, dollar_quoted_len, is_word, quoted_len},
+    sql_text::{Kind, Scanner},
 };
+
+const SCANNER: Scanner = Scanner { digit_tags: true, ..Scanner::DEFAULT };
 
 /// A whole transaction as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,42 +65,12 @@ impl Word {
     }
 }
 
-/// What stands at a place of a text.
-enum Piece {
-    Comment(usize),
-    Text(usize),
-    Semicolon,
-    Other(usize),
-}
-
-fn piece(text: &str, at: usize) -> Piece {
-    let (bytes, rest) = (text.as_bytes(), &text[at..]);
-    match bytes[at] {
-        b'\'' => {
-            let escapes = at > 0 && matches!(bytes[at - 1], b'e' | b'E') && !(at > 1 && is_word(bytes[at - 2]));
-            Piece::Text(quoted_len(rest.as_bytes(), b'\'', escapes))
-        }
-        quote @ (b'"' | b'`') => Piece::Text(quoted_len(rest.as_bytes(), quote, false)),
-        b'-' if rest.starts_with("--") => Piece::Comment(rest.find('\n').unwrap_or(rest.len())),
-        b'/' if rest.starts_with("/*") => Piece::Comment(comment_len(rest.as_bytes())),
-        b'$' if !(at > 0 && is_word(bytes[at - 1])) => Piece::Text(dollar_quoted_len(rest)),
-        b';' => Piece::Semicolon,
-        _ => Piece::Other(rest.chars().next().map_or(1, char::len_utf8)),
-    }
-}
-
 /// The statements of a text, those that are empty left out.
 fn split(text: &str) -> Vec<&str> {
-    let (mut statements, mut from, mut at) = (Vec::new(), 0, 0);
-    while at < text.len() {
-        match piece(text, at) {
-            Piece::Semicolon => {
-                statements.push(&text[from..at]);
-                at += 1;
-                from = at;
-            }
-            Piece::Comment(length) | Piece::Text(length) | Piece::Other(length) => at += length,
-        }
+    let (mut statements, mut from) = (Vec::new(), 0);
+    for semicolon in SCANNER.tokens(text).filter(|token| token.text == ";") {
+        statements.push(&text[from..semicolon.start]);
+        from = semicolon.start + 1;
     }
     statements.push(&text[from..]);
     statements.retain(|statement| !without_comments(statement).trim().is_empty());
@@ -106,24 +78,10 @@ fn split(text: &str) -> Vec<&str> {
 }
 
 fn without_comments(text: &str) -> String {
-    let (mut out, mut at) = (String::with_capacity(text.len()), 0);
-    while at < text.len() {
-        match piece(text, at) {
-            Piece::Comment(length) => {
-                out.push(' ');
-                at += length;
-            }
-            Piece::Text(length) | Piece::Other(length) => {
-                out.push_str(&text[at..at + length]);
-                at += length;
-            }
-            Piece::Semicolon => {
-                out.push(';');
-                at += 1;
-            }
-        }
-    }
-    out
+    SCANNER
+        .tokens(text)
+        .map(|token| if matches!(token.kind, Kind::LineComment | Kind::BlockComment) { " " } else { token.text })
+        .collect()
 }
 
 #[cfg(test)]

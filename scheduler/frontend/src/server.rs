@@ -1,12 +1,15 @@
 //! Opens the sockets of the front ends and closes them in order.
 use std::{net::SocketAddr, time::Duration};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    rpc,
+};
 use axum::{Router, routing::get};
 use http::header;
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Server, server::TcpIncoming};
+use tonic::transport::server::TcpIncoming;
 
 use super::{
     flight::FlightFrontend,
@@ -123,7 +126,7 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
 
 fn serve_flight(listener: TcpListener, service: SharedService, stop: CancellationToken) -> JoinHandle<()> {
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE_INTERVAL));
-    let server = Server::builder()
+    let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .http2_max_header_list_size(MAX_HEADER_LIST_BYTES)

@@ -8,6 +8,7 @@ use ancho_control::{
     sessions::absence::Absence,
     state::{Executor, Table},
 };
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -55,15 +56,16 @@ pub async fn run(engine: Arc<QueryEngine>, compute: Compute, mut absence: Absenc
 
 async fn reload(engine: Arc<QueryEngine>, compute: Compute, table: Arc<Table>, turn: Arc<tokio::sync::Mutex<()>>) {
     tracing::warn!(dataset = %table.name, "a partition is lost; the dataset is loaded from its source again");
-    let mut pause = PAUSES.0;
+    let mut pauses =
+        ExponentialBuilder::new().with_min_delay(PAUSES.0).with_max_delay(PAUSES.1).without_max_times().build();
     // As it is declared by now.
     while let Some(lost) = engine.node().state().tables.get(&table.id).filter(|table| table.is_reloadable()).cloned() {
         let (loader, one) = (Arc::clone(&engine), turn.lock().await);
         let Err(error) = compute.run(async move { datasets::reloaded(&loader, &lost).await }).await else { return };
         drop(one);
+        let pause = pauses.next().unwrap_or(PAUSES.1);
         tracing::warn!(dataset = %table.name, %error, ?pause, "a dataset could not be loaded again yet");
         datasets::note(engine.node(), &table.name.to_string(), Some(&error)).await;
         sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
     }
 }

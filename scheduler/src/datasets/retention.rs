@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
+    clock::now_ms,
     compute::Compute,
     error::{Error, Result},
     ids::TableId,
@@ -12,7 +13,7 @@ use ancho_common::{
 };
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{table::AnchoTable, time_travel::now_ms};
+use ancho_planner::catalog::table::AnchoTable;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::ScalarValue,

@@ -2,10 +2,11 @@
 use std::{
     collections::HashMap,
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
 use ancho_common::{
+    clock::now_ms,
     error::{Error, Result},
     ids::{PartitionId, TableId},
     plan::{channels::Channels, router::Route},
@@ -419,9 +420,4 @@ fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartitio
         bytes: partitions.iter().map(|p| p.bytes).sum(),
         partitions,
     }
-}
-
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -19,7 +19,11 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::{Subcommand, ValueEnum};
 
-use self::{storage::StorageArgs, suite::SuiteArgs, tpcds::TpcdsArgs};
+use self::{
+    storage::StorageArgs,
+    suite::{PeerArgs, SuiteArgs, bucket_count},
+    tpcds::TpcdsArgs,
+};
 use super::{server::stop_signal, up::report};
 use crate::{
     local::{self, UpOptions},
@@ -56,11 +60,10 @@ pub struct TpchArgs {
     /// Compare all rows with the right ones: stored at scale 0.01, else DuckDB's if it is a peer, else DataFusion's
     #[arg(long)]
     verify: bool,
-    /// Systems to compare with, in the same call on the same data
-    #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,…")]
-    peers: Vec<Peer>,
+    #[command(flatten)]
+    compare: PeerArgs<Peer>,
     /// Partitions of each large table
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = clap::value_parser!(u32).range(1..=1024))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = bucket_count())]
     buckets: u32,
 }
 
@@ -89,7 +92,7 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     let options = args.suite.options(Benchmark::Tpch, QUERIES.len(), args.verify)?;
     let dir = working_dir(args.suite.data_dir.as_deref())?;
     let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
-    let mut wanted = args.peers.clone();
+    let mut wanted = args.compare.peers.clone();
     // Where no answers are stored, another engine's are the measure.
     let stored = AnswerKey::for_scale(options.scale).is_some();
     if args.verify && !stored && !wanted.contains(&Peer::Datafusion) {

@@ -11,6 +11,10 @@ use ancho_benchmarks::{
     runner::{FlightSqlEngine, Report, SqlEngine, SuiteOptions},
 };
 use anyhow::{Context, bail};
+use clap::{
+    ValueEnum,
+    builder::{EnumValueParser, RangedI64ValueParser},
+};
 
 use super::{Cluster, cores, with_cluster};
 use crate::{
@@ -57,6 +61,19 @@ pub(super) struct SuiteArgs {
     /// Leave the cluster's directory in place
     #[arg(long)]
     keep: bool,
+}
+
+/// What to compare with; each benchmark has its own list of systems.
+#[derive(Debug, clap::Args)]
+pub(super) struct PeerArgs<P: ValueEnum + Send + Sync + 'static> {
+    /// Systems to compare with, in the same call on the same data
+    #[arg(long, value_parser = EnumValueParser::<P>::new(), value_delimiter = ',', value_name = "PEER,…")]
+    pub(super) peers: Vec<P>,
+}
+
+/// The values of `--buckets`, whose default and help differ by benchmark.
+pub(super) fn bucket_count() -> RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=1024)
 }
 
 impl SuiteArgs {

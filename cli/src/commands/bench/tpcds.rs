@@ -9,7 +9,11 @@ use ancho_benchmarks::{
 use anyhow::Context;
 use clap::ValueEnum;
 
-use super::{peers, suite::SuiteArgs, working_dir};
+use super::{
+    peers,
+    suite::{PeerArgs, SuiteArgs, bucket_count},
+    working_dir,
+};
 use crate::tpch::bar;
 
 /// Systems to run the same queries on.
@@ -27,11 +31,10 @@ pub struct TpcdsArgs {
     /// Compare all rows with DuckDB's, which makes it a peer
     #[arg(long)]
     verify: bool,
-    /// Systems to compare with, in the same call on the same data
-    #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,…")]
-    peers: Vec<Peer>,
+    #[command(flatten)]
+    compare: PeerArgs<Peer>,
     /// Partitions of each fact table
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = clap::value_parser!(u32).range(1..=1024))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = bucket_count())]
     buckets: u32,
 }
 
@@ -45,7 +48,7 @@ pub(super) async fn run(args: TpcdsArgs) -> anyhow::Result<()> {
     let data = generate(dir.join(format!("tpcds-{}", options.scale)), options.scale).await?;
     let suite = async |ancho: Box<dyn SqlEngine>, _: Vec<PathBuf>| -> anyhow::Result<Report> {
         let mut engines = vec![ancho];
-        if args.verify || args.peers.contains(&Peer::Duckdb) {
+        if args.verify || args.compare.peers.contains(&Peer::Duckdb) {
             engines.push(Box::new(peers::duckdb(&data.dataset(), &dir, &options).await?));
         }
         run_tpcds(&data.queries, &mut engines, &options, &mut io::stdout()).await

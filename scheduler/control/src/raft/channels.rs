@@ -1,12 +1,10 @@
 //! Connections to the other schedulers: one per use and URL, opened when first needed and again after a failure.
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use ancho_core::rpc;
 use ancho_proto::v1::scheduler_client::SchedulerClient;
 use parking_lot::Mutex;
-use tonic::{
-    Status,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Status, transport::Channel};
 
 use super::{
     error::{Error, Result},
@@ -47,7 +45,7 @@ impl Channels {
         if let Some(channel) = open.get(&(purpose, url.to_owned())) {
             return Ok(channel.clone());
         }
-        let endpoint = Endpoint::from_shared(http_url(url))
+        let endpoint = rpc::plain_endpoint(&http_url(url))
             .map_err(|e| Error::Config(format!("scheduler url `{url}`: {e}; write http://host:port")))?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)

@@ -1,9 +1,5 @@
 //! [`RaftNode`]: one member of the group, as the rest of the scheduler sees it.
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_proto::v1::{ProbeReply, RaftMessage};
 use openraft::{
@@ -303,12 +299,6 @@ impl std::fmt::Debug for RaftNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RaftNode").field("node_id", &self.node_id()).finish_non_exhaustive()
     }
-}
-
-/// The leader's clock, milliseconds since the epoch.
-pub(super) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn role(metrics: &RaftMetrics<TypeConfig>) -> &'static str {

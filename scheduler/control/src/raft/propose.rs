@@ -2,7 +2,10 @@
 //! known or time is up.
 use std::time::Duration;
 
-use ancho_core::error::{Error as AnchoError, ErrorKind};
+use ancho_core::{
+    clock::now_ms,
+    error::{Error as AnchoError, ErrorKind},
+};
 use ancho_proto::v1::{ProposeRequest, propose_reply};
 use openraft::{
     errors::{ClientWriteError, Fatal, RaftError},
@@ -13,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{
     channels::was_not_sent,
-    node::{RaftNode, now_ms},
+    node::RaftNode,
     types::{LeaderId, Node},
 };
 use crate::state::{Request, Response};

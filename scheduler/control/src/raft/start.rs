@@ -1,7 +1,7 @@
 //! Starting a node: its directory, its identity, and its way into the group.
 use std::{sync::Arc, time::Duration};
 
-use ancho_core::ids::RequestId;
+use ancho_core::{clock::now_ms, ids::RequestId};
 use openraft::storage::RaftLogStorage;
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -17,7 +17,7 @@ use super::{
     leadership,
     log_store::LogStore,
     network::Network,
-    node::{Inner, RaftNode, now_ms},
+    node::{Inner, RaftNode},
     options::RaftOptions,
     read::start_reads,
     state_machine::StateMachine,

@@ -1,6 +1,5 @@
 //! One value as JSON or as a CSV field, by the table in [`render`](super::render).
-use std::io::Write as _;
-
+use ancho_core::csv::FieldWriter;
 use arrow::{
     array::{Array, AsArray, OffsetSizeTrait},
     datatypes::{DataType, Float16Type, Float32Type, Float64Type},
@@ -207,9 +206,5 @@ pub(super) fn json_text(text: &str, out: &mut Vec<u8>) {
 
 /// Appends a CSV field, quoted if it has to be.
 pub(super) fn csv_text(text: &str, out: &mut Vec<u8>) {
-    if !text.is_empty() && !text.contains([',', '"', '\r', '\n']) {
-        out.extend_from_slice(text.as_bytes());
-        return;
-    }
-    let _ = write!(out, "\"{}\"", text.replace('"', "\"\""));
+    FieldWriter::STANDARD.write(text.as_bytes(), false, out);
 }

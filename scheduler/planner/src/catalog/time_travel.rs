@@ -1,14 +1,12 @@
 //! Tables as they were: the table functions behind `FOR VERSION AS OF` and `FOR TIMESTAMP AS OF`.
-use std::{
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
+    clock::now_ms,
     error::{Error, Result},
     plan::host::VERSION_RETENTION,
 };
-use ancho_control::state::Partition;
+use ancho_control::state::{KEEP_COMMITS, Partition};
 use ancho_sql::parse::as_of::{AT_TIME, AT_VERSION};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
@@ -66,7 +64,16 @@ impl TimeTravel {
             Self::Version => whole_number(wanted)?,
             Self::Time => table.version_at(millis(wanted)?)?,
         };
-        let former = table.as_of(version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
+        let former =
+            table.as_of(version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN)).map_err(|mut error| {
+                // A past version expires by its age, which the error names, or by the number of later commits.
+                if version <= table.version {
+                    error
+                        .message
+                        .push_str(&format!(", and for at most the last {KEEP_COMMITS} commits of a partition"));
+                }
+                error
+            })?;
         let joined_at =
             |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
         if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {
@@ -83,11 +90,6 @@ impl TableFunctionImpl for TimeTravel {
     fn call_with_args(&self, args: TableFunctionArgs<'_, '_>) -> DfResult<Arc<dyn TableProvider>> {
         Ok(self.table(&args)?)
     }
-}
-
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn literal(expr: &Expr, what: &str) -> Result<ScalarValue> {

@@ -5,8 +5,11 @@
 use ancho_common::{
     error::Result,
     limits::{too_complex, too_large},
-    sql_text::{comment_len, dollar_quoted_len, is_word, quoted_len},
+    sql_text::Scanner,
 };
+
+/// The parser reads what is inside of `/*! … */`.
+const SCANNER: Scanner = Scanner { bang_comments: false, dollars_in_words: true, ..Scanner::DEFAULT };
 
 /// Most levels of brackets, of nested types, and of words that nest by repetition.
 const MAX_NESTING: usize = 500;
@@ -18,33 +21,16 @@ const MAX_SET_OPERATIONS: usize = 10_000;
 /// The number of tokens, each space counted as the tokenizer does.
 pub(super) fn check(sql: &str, max_tokens: usize) -> Result<usize> {
     let mut counts = Counts::default();
-    let mut rest = sql;
-    while !rest.is_empty() {
-        let (token, after) = rest.split_at_checked(token_len(rest)).unwrap_or((rest, ""));
-        counts.add(token)?;
+    for token in SCANNER.tokens(sql) {
+        counts.add(token.text)?;
         if counts.tokens > max_tokens {
             return Err(too_large(format!(
                 "the statement has more than {max_tokens} tokens, the limit for this scheduler's --memory; split it, or \
                  load rows with COPY or bulk ingestion"
             )));
         }
-        rest = after;
     }
     Ok(counts.tokens)
-}
-
-fn token_len(text: &str) -> usize {
-    let bytes = text.as_bytes();
-    match bytes {
-        [b'e' | b'E', b'\'', ..] => 1 + quoted_len(&bytes[1..], b'\'', true),
-        [quote @ (b'\'' | b'"' | b'`'), ..] => quoted_len(bytes, *quote, false),
-        [b'-', b'-', ..] => text.find('\n').unwrap_or(text.len()),
-        // The parser reads what is inside of `/*! … */`.
-        [b'/', b'*', third, ..] if *third != b'!' => comment_len(bytes),
-        [b'$', next, ..] if !next.is_ascii_digit() => dollar_quoted_len(text),
-        [first, ..] if is_word(*first) => bytes.iter().take_while(|byte| is_word(**byte) || **byte == b'$').count(),
-        _ => 1,
-    }
 }
 
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! Rows as lines of CSV, from which the same rows can be read again: NULL is nothing at all, an empty text is `""`.
 use ancho_common::{
+    csv::FieldWriter,
     error::{Error, Result},
     spec::source::CsvOptions,
 };
@@ -12,9 +13,7 @@ use arrow::{
 
 /// What the characters mean.
 pub(super) struct CsvLines {
-    delimiter: u8,
-    quote: u8,
-    escape: Option<u8>,
+    fields: FieldWriter,
     comment: Option<u8>,
     /// Whoever reads it takes `""` for NULL.
     quoted_is_null: bool,
@@ -24,9 +23,11 @@ impl CsvLines {
     pub(super) fn new(options: &CsvOptions) -> Self {
         let byte = |c: char| u8::try_from(c).unwrap_or(b',');
         Self {
-            delimiter: byte(options.delimiter),
-            quote: byte(options.quote),
-            escape: options.escape.map(byte),
+            fields: FieldWriter {
+                delimiter: byte(options.delimiter),
+                quote: byte(options.quote),
+                escape: options.escape.map(byte),
+            },
             comment: options.comment.map(byte),
             quoted_is_null: options.quoted_is_null,
         }
@@ -37,7 +38,7 @@ impl CsvLines {
         let schema = batch.schema();
         for (index, field) in schema.fields().iter().enumerate() {
             if index > 0 {
-                out.push(self.delimiter);
+                out.push(self.fields.delimiter);
             }
             self.value(field.name().as_bytes(), index, out);
         }
@@ -66,12 +67,12 @@ impl CsvLines {
         for row in 0..batch.num_rows() {
             for (index, (column, nulls)) in columns.iter().zip(&nulls).enumerate() {
                 if index > 0 {
-                    out.push(self.delimiter);
+                    out.push(self.fields.delimiter);
                 }
                 if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
                     // An empty line is no row for readers of this dialect.
                     if columns.len() == 1 && self.quoted_is_null {
-                        out.extend([self.quote, self.quote]);
+                        out.extend([self.fields.quote; 2]);
                     }
                     continue;
                 }
@@ -88,27 +89,8 @@ impl CsvLines {
 
     /// A value that is not NULL.
     fn value(&self, value: &[u8], index: usize, out: &mut Vec<u8>) {
-        let special = |byte: &u8| {
-            matches!(byte, b'\n' | b'\r')
-                || *byte == self.delimiter
-                || *byte == self.quote
-                || self.escape == Some(*byte)
-        };
         let is_comment = index == 0 && value.first().is_some_and(|first| self.comment == Some(*first));
-        if !value.is_empty() && !is_comment && !value.iter().any(special) {
-            out.extend_from_slice(value);
-            return;
-        }
-        out.push(self.quote);
-        for byte in value {
-            match self.escape {
-                Some(escape) if *byte == escape || *byte == self.quote => out.push(escape),
-                None if *byte == self.quote => out.push(self.quote),
-                _ => {}
-            }
-            out.push(*byte);
-        }
-        out.push(self.quote);
+        self.fields.write(value, is_comment, out);
     }
 }
 
