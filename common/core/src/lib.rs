@@ -1,4 +1,4 @@
-//! What every part of Ancho shares: IDs, errors, partitioning, the cluster spec and the snapshot format.
+//! What every part of Ancho shares: IDs, errors, partitioning, table options, the cluster spec and the snapshot format.
 //!
 //! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
 pub mod alter;
@@ -6,10 +6,10 @@ pub mod calendar;
 pub mod clock;
 pub mod compute;
 pub mod dialect;
-pub mod durability;
 pub mod duration;
 pub mod error;
 pub mod expressions;
+mod fields;
 pub mod fingerprint;
 pub mod ids;
 pub mod ipc;
@@ -21,6 +21,10 @@ pub mod row_ids;
 pub mod rpc;
 pub mod schema;
 pub mod snapshot;
+pub mod source;
 pub mod spec;
 pub mod sql_text;
 pub mod storable;
+pub mod table_options;
+
+pub use self::table_options::durability;

@@ -10,7 +10,7 @@ use object_store::{ClientOptions, ObjectStore, aws::AmazonS3Builder, client::Spa
 use parking_lot::Mutex;
 use url::Url;
 
-use crate::{compute::network, error::Error, spec::source::S3Options};
+use crate::{compute::network, error::Error, source::S3Options};
 
 /// A registry that opens S3 buckets when they are first asked for.
 #[derive(Debug, Default)]

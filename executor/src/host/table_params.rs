@@ -2,24 +2,13 @@
 //! cannot be read here was written by another release.
 use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
-use ancho_common::spec::settings::{
-    IN_MEMORY, MEMORY_LIMIT, TIME_COLUMN, cluster_columns, indexes, keeps_repeats, sort_columns,
+use ancho_common::table_options::{
+    self, Alter, CONFLICT_DETECTION, DELETION_MODE, Group, OptionSpec, TARGET_FILE_SIZE, TableOptions,
 };
 use cayenne::{
     CompactionOptions, Compression, ConflictDetection, DeletionMode, MetastoreTuning, PartitionOptions, RowOrder,
     TableSettings, Tuning, WriteOptions,
 };
-
-/// Parts of a write with at most so many bytes go to the tail, unless the table says otherwise.
-const TAIL_BYTES: u64 = 8 << 10;
-
-/// Files of one write that are encoded at once, unless the table says otherwise.
-const WRITE_CONCURRENCY: usize = 4;
-
-/// Bytes of a table in memory, unless it says otherwise.
-const MEMORY_BOUND: u64 = 1 << 30;
-
-type Params = BTreeMap<String, String>;
 
 /// The parameters that may change while partitions are open.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,129 +53,107 @@ impl TableTuning {
 }
 
 /// Reads the parameters of an assignment.
-pub(super) fn parse(text: &str) -> Result<Params, String> {
+pub(super) fn parse(text: &str) -> Result<TableOptions, String> {
     if text.is_empty() {
-        return Ok(BTreeMap::new());
+        return Ok(TableOptions::default());
     }
-    serde_json::from_str(text).map_err(|e| format!("params are not a JSON object of texts: {e}"))
+    let params: BTreeMap<String, String> =
+        serde_json::from_str(text).map_err(|e| format!("params are not a JSON object of texts: {e}"))?;
+    Ok(TableOptions::parse(&params))
 }
 
 /// The primary key and the parameters about it.
-pub(super) fn settings(primary_key: &[String], params: &Params) -> Result<TableSettings, String> {
+pub(super) fn settings(primary_key: &[String], options: &TableOptions) -> Result<TableSettings, String> {
     let mut settings = TableSettings { primary_key: primary_key.to_vec(), ..TableSettings::default() };
     if settings.primary_key.is_empty() {
         return Ok(settings);
     }
-    settings.time_column = params.get(TIME_COLUMN).cloned();
-    for (name, value) in params {
-        match name.as_str() {
-            "cayenne_pk_conflict_detection" | "pk_conflict_detection" => {
-                settings.conflict_detection = ConflictDetection::parse(value).ok_or_else(|| wrong(name, value))?;
-            }
-            "cayenne_deletion_mode" => {
-                settings.deletion_mode = DeletionMode::parse(value).ok_or_else(|| wrong(name, value))?;
-            }
-            _ => {}
-        }
-    }
+    check_readable(options, |name| name == DELETION_MODE || CONFLICT_DETECTION.contains(&name))?;
+    settings.time_column.clone_from(&options.time_column);
+    settings.conflict_detection =
+        if options.detects_conflicts { ConflictDetection::Auto } else { ConflictDetection::None };
+    settings.deletion_mode = match options.deletion_mode {
+        table_options::DeletionMode::Auto => DeletionMode::Auto,
+        table_options::DeletionMode::Key => DeletionMode::Key,
+        table_options::DeletionMode::Position => DeletionMode::Position,
+    };
     Ok(settings)
 }
 
 /// The parameters that say how files are made.
-pub(super) fn write_options(params: &Params) -> Result<WriteOptions, String> {
+pub(super) fn write_options(options: &TableOptions) -> Result<WriteOptions, String> {
     Ok(WriteOptions {
-        target_file_bytes: target_file_bytes(params)?,
-        compression: compression(params)?,
-        keep_repeats: keeps_repeats(params),
-        tail_bytes: number(params, "cayenne_tail_max_bytes")?.unwrap_or(TAIL_BYTES),
+        target_file_bytes: target_file_bytes(options)?,
+        compression: compression(options),
+        keep_repeats: !options.detects_conflicts,
+        tail_bytes: options.tail_max_bytes,
         ..WriteOptions::default()
     })
 }
 
 /// The parameters that may change while partitions are open.
-pub(super) fn tuning(params: &Params) -> Result<TableTuning, String> {
-    let default = CompactionOptions::default();
-    let count = |name: &str, default: usize| -> Result<usize, String> {
-        Ok(number(params, name)?.map_or(default, |n| usize::try_from(n).unwrap_or(usize::MAX)))
-    };
-    let millis = |name: &str, default: Option<Duration>| -> Result<Option<Duration>, String> {
-        let given = number(params, name)?.map(|n| (n > 0).then(|| Duration::from_millis(n)));
-        Ok(given.unwrap_or(default))
-    };
+pub(super) fn tuning(options: &TableOptions) -> Result<TableTuning, String> {
+    let is_tuning = |option: &OptionSpec| option.group == Group::Storage && option.alter == Alter::Allowed;
+    check_readable(options, |name| OptionSpec::find(name).is_some_and(is_tuning))?;
+    let period = |millis: u64| (millis > 0).then(|| Duration::from_millis(millis));
     let compaction = CompactionOptions {
-        trigger_files: count("cayenne_compaction_trigger_files", default.trigger_files)?,
-        trigger_commits: count("cayenne_compaction_trigger_protected_snapshots", default.trigger_commits)?,
-        trigger_age: millis("cayenne_compaction_trigger_snapshot_age_ms", default.trigger_age)?,
-        interval: millis("cayenne_compaction_background_interval_ms", default.interval)?,
-        max_levels: count("cayenne_compaction_max_levels", default.max_levels)?,
-        max_files_per_pick: count("cayenne_compaction_max_files_per_pick", default.max_files_per_pick)?,
-        compression: compression(params)?,
-        ..default
+        trigger_files: count(options.compaction_trigger_files),
+        trigger_commits: count(options.compaction_trigger_commits),
+        trigger_age: period(options.compaction_trigger_age_ms),
+        interval: period(options.compaction_interval_ms),
+        max_levels: count(options.compaction_max_levels),
+        max_files_per_pick: count(options.compaction_max_files_per_pick),
+        compression: compression(options),
+        ..CompactionOptions::default()
     };
-    let key_megabytes = number(params, "cayenne_pk_keyset_cache_mb")?;
-    let (sorted, clustered) = (sort_columns(params), cluster_columns(params));
     Ok(TableTuning {
-        target_file_bytes: target_file_bytes(params)?,
-        key_memory_bytes: key_megabytes.map(|n| usize::try_from(megabytes(n.max(1))).unwrap_or(usize::MAX)),
+        target_file_bytes: target_file_bytes(options)?,
+        key_memory_bytes: options.pk_keyset_cache_mb.map(|n| count(megabytes(n.max(1)))),
         compaction: compaction.checked().map_err(|e| e.to_string())?,
-        row_order: match (sorted.is_empty(), clustered.is_empty()) {
+        row_order: match (options.sort_columns.is_empty(), options.cluster_by.is_empty()) {
             (true, true) => RowOrder::Arrival,
-            (false, _) => RowOrder::Sorted(sorted),
-            (true, false) => RowOrder::Clustered(clustered),
+            (false, _) => RowOrder::Sorted(options.sort_columns.clone()),
+            (true, false) => RowOrder::Clustered(options.cluster_by.clone()),
         },
-        indexes: indexes(params),
-        scan_concurrency: scan_concurrency(params),
-        write_concurrency: count("cayenne_write_concurrency", WRITE_CONCURRENCY)?.max(1),
-        metastore: metastore(params)?,
-        memory_bound: params
-            .contains_key(IN_MEMORY)
-            .then_some(number(params, MEMORY_LIMIT)?.map_or(MEMORY_BOUND, megabytes)),
+        indexes: options.indexes.clone(),
+        // 0 means one split after the other.
+        scan_concurrency: options.scan_concurrency.and_then(|n| NonZeroUsize::new(count(n).clamp(1, 1024))),
+        write_concurrency: count(options.write_concurrency).max(1),
+        metastore: MetastoreTuning {
+            cache_bytes: options.metastore_cache_mb.map_or(MetastoreTuning::default().cache_bytes, megabytes),
+            mmap_bytes: megabytes(options.metastore_mmap_mb),
+            busy_timeout: Duration::from_millis(options.metastore_busy_timeout_ms),
+            checkpoint_pages: options.metastore_checkpoint_pages,
+            truncate_bytes: megabytes(options.metastore_truncate_mb),
+        },
+        memory_bound: options.in_memory.then_some(megabytes(options.memory_limit_mb)),
     })
 }
 
-fn metastore(params: &Params) -> Result<MetastoreTuning, String> {
-    let default = MetastoreTuning::default();
-    Ok(MetastoreTuning {
-        cache_bytes: number(params, "cayenne_metastore_cache_mb")?.map_or(default.cache_bytes, megabytes),
-        mmap_bytes: number(params, "cayenne_metastore_mmap_mb")?.map_or(default.mmap_bytes, megabytes),
-        busy_timeout: number(params, "cayenne_metastore_busy_timeout_ms")?
-            .map_or(default.busy_timeout, Duration::from_millis),
-        checkpoint_pages: number(params, "cayenne_metastore_wal_autocheckpoint_pages")?
-            .unwrap_or(default.checkpoint_pages),
-        truncate_bytes: number(params, "cayenne_metastore_wal_truncate_threshold_mb")?
-            .map_or(default.truncate_bytes, megabytes),
-    })
+/// An option that Cayenne uses is never silently replaced by its default.
+fn check_readable(options: &TableOptions, is_used: impl Fn(&str) -> bool) -> Result<(), String> {
+    match options.invalid.iter().find(|invalid| is_used(&invalid.name)) {
+        Some(invalid) => Err(wrong(&invalid.name, &invalid.value)),
+        None => Ok(()),
+    }
 }
 
-/// 0 and the words for it mean one split after the other.
-fn scan_concurrency(params: &Params) -> Option<NonZeroUsize> {
-    let given = params.get("cayenne_scan_concurrency").filter(|text| *text != "auto")?;
-    NonZeroUsize::new(given.parse().unwrap_or(0_usize).clamp(1, 1024))
-}
-
-fn target_file_bytes(params: &Params) -> Result<Option<u64>, String> {
-    let name = "cayenne_target_file_size_mb";
-    match number(params, name)? {
-        Some(0) => Err(wrong(name, "0")),
+fn target_file_bytes(options: &TableOptions) -> Result<Option<u64>, String> {
+    match options.target_file_size_mb {
+        Some(0) => Err(wrong(TARGET_FILE_SIZE, "0")),
         given => Ok(given.map(megabytes)),
     }
 }
 
-fn compression(params: &Params) -> Result<Compression, String> {
-    let name = "cayenne_compression_strategy";
-    match params.get(name).map(String::as_str) {
-        None | Some("btrblocks") => Ok(Compression::Btrblocks),
-        Some("zstd") => Ok(Compression::Zstd),
-        Some(other) => Err(wrong(name, other)),
+fn compression(options: &TableOptions) -> Compression {
+    match options.compression {
+        table_options::Compression::Btrblocks => Compression::Btrblocks,
+        table_options::Compression::Zstd => Compression::Zstd,
     }
 }
 
-/// A whole number; `auto` is as good as no setting.
-fn number(params: &Params, name: &str) -> Result<Option<u64>, String> {
-    match params.get(name).map(String::as_str) {
-        None | Some("auto") => Ok(None),
-        Some(text) => text.parse().map(Some).map_err(|_| wrong(name, text)),
-    }
+fn count(n: u64) -> usize {
+    usize::try_from(n).unwrap_or(usize::MAX)
 }
 
 fn megabytes(n: u64) -> u64 {
@@ -201,19 +168,34 @@ fn wrong(name: &str, value: &str) -> String {
 mod tests {
     use super::*;
 
-    fn of(params: &[(&str, &str)]) -> Params {
-        params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    fn of(params: &[(&str, &str)]) -> TableOptions {
+        TableOptions::parse(&params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
     }
 
     #[test]
     fn tables_without_parameters_have_the_defaults() {
-        let tuning = tuning(&Params::new()).unwrap();
+        let tuning = tuning(&of(&[])).unwrap();
         assert_eq!(tuning.compaction, CompactionOptions::default());
+        assert_eq!(tuning.metastore, MetastoreTuning::default());
         assert_eq!((tuning.target_file_bytes, tuning.key_memory_bytes), (None, None));
         assert_eq!(tuning.row_order, RowOrder::Arrival);
         let options = PartitionOptions::default();
         let tuned = tuning.for_partition(&options, 3, 7);
         assert_eq!((tuned.target_file_bytes, tuned.key_memory_bytes), (options.target_file_bytes, 7));
+    }
+
+    /// SQL accepts blanks around a value and stores them.
+    #[test]
+    fn unreadable_options_that_cayenne_does_not_use_keep_no_table_from_opening() {
+        let options = of(&[
+            ("cayenne_deletion_mode", " auto"),
+            ("cayenne_metastore", " sqlite"),
+            ("cayenne_scan_concurrency", " 4"),
+            ("unsupported_type_action", " string"),
+        ]);
+        assert_eq!(tuning(&options).unwrap().scan_concurrency, NonZeroUsize::new(1));
+        assert!(settings(&[], &options).is_ok() && write_options(&options).is_ok());
+        assert!(settings(&["k".into()], &options).is_err());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::WriteId,
     partition::Partitioner,
-    spec::settings,
+    table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
 };
 use ancho_control::state::{ClusterState, Command, Table, alter::adjusted};
 use ancho_frontend::caller::Caller;
@@ -248,15 +248,13 @@ fn set_options(table: &Table, options: &[SqlOption]) -> Result<Option<Command>> 
     let mut params = table.params.clone();
     for (name, value) in ddl::options(options.to_vec())? {
         // The other spelling says the same.
-        match name.as_str() {
-            "sort_columns" => drop(params.remove("cayenne_sort_columns")),
-            "cayenne_sort_columns" => drop(params.remove("sort_columns")),
-            _ => {}
+        if let Some(option) = OptionSpec::find(&name).filter(|option| option.alter == Alter::Allowed) {
+            params.retain(|stored, _| !option.names.contains(&stored.as_str()));
         }
         if value.eq_ignore_ascii_case("default") {
             params.remove(&name);
         } else {
-            settings::check_table_option(&name, &value)
+            check_table_option(&name, &value)
                 .map_err(|problem| Error::invalid(format!("table option {name}: {problem}")))?;
             params.insert(name, value);
         }
@@ -271,16 +269,16 @@ fn add_index(table: &Table, columns: &[String]) -> Result<Option<Command>> {
             table.name
         )));
     }
-    let mut indexes = settings::indexes(&table.params);
+    let mut indexes = TableOptions::parse(&table.params).indexes;
     if indexes.iter().any(|known| known == columns) {
         let text = format!("table {} has an index over ({}) already", table.name, columns.join(", "));
         return Err(Error::already_exists(text));
     }
     indexes.push(columns.to_vec());
     let mut params = table.params.clone();
-    let list = settings::index_list(&indexes);
-    settings::check_table_option(settings::INDEXES, &list).map_err(Error::invalid)?;
-    params.insert(settings::INDEXES.to_owned(), list);
+    let list = index_list(&indexes);
+    check_table_option(INDEXES, &list).map_err(Error::invalid)?;
+    params.insert(INDEXES.to_owned(), list);
     adjusted(table, params, None)
 }
 

@@ -3,7 +3,8 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     error::{Condition, Error, Result},
-    spec::settings::{self, UnsupportedTypeAction},
+    spec::settings,
+    table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
 use ancho_control::state::NewTable;
 use ancho_planner::catalog::{
@@ -109,8 +110,7 @@ fn table_params(given: CreateTableOptions) -> Result<BTreeMap<String, String>> {
     };
     let params = options(list)?;
     for (key, value) in &params {
-        settings::check_table_option(key, value)
-            .map_err(|problem| Error::invalid(format!("table option {key}: {problem}")))?;
+        check_table_option(key, value).map_err(|problem| Error::invalid(format!("table option {key}: {problem}")))?;
     }
     Ok(params)
 }
@@ -146,7 +146,7 @@ fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, String>) ->
         }
         columns.push(name);
     }
-    match params.insert("cayenne_cluster_by".to_owned(), columns.join(",")) {
+    match params.insert(CLUSTER_BY.to_owned(), columns.join(",")) {
         None => Ok(()),
         Some(_) => Err(Error::invalid("CLUSTER BY and the option cayenne_cluster_by say the same; write one of them")),
     }
@@ -162,7 +162,7 @@ fn members(expr: SqlExpr) -> Vec<SqlExpr> {
 
 /// What SQL asks for of columns that cannot be stored. Nobody declares a column to have it left out.
 fn sql_type_action(params: &BTreeMap<String, String>) -> Result<UnsupportedTypeAction> {
-    match UnsupportedTypeAction::of(params) {
+    match TableOptions::parse(params).unsupported_type_action {
         action @ (UnsupportedTypeAction::Error | UnsupportedTypeAction::String) => Ok(action),
         UnsupportedTypeAction::Warn | UnsupportedTypeAction::Ignore => Err(Error::invalid(
             "table option unsupported_type_action: in CREATE TABLE only error and string are possible; leave the column out",

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::{
     probe::PROBE,
     set::sha256_hex,
-    store::{Conditional, Listed, ObjectVersion, hex},
+    store::{Conditional, Listed, ObjectVersion},
 };
 
 /// What the names of files that are being written begin with.
@@ -109,7 +109,7 @@ impl Folder {
                 hasher.update(&buffer[..length]);
                 file.write_all(&buffer[..length])?;
             }
-            other = Some(hex(hasher)).filter(|found| found != sha256);
+            other = Some(hex::encode(hasher.finalize())).filter(|found| found != sha256);
             if other.is_some() { Err(io::ErrorKind::InvalidData.into()) } else { Ok(()) }
         });
         other.map_or_else(|| written.map(|()| sha256.to_owned()), Ok)

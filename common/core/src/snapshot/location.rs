@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc, time::Duration};
 use object_store::{RetryConfig, path::Path};
 use serde::{Deserialize, Serialize};
 
-use super::{cloud::Cloud, store::SnapshotStore};
+use super::store::SnapshotStore;
 use crate::{
     error::{Error, Result},
     object_stores::bucket_builder,
-    spec::{FileFormat, Location, S3Options, SourceSpec, source::s3_options},
+    source::{FileFormat, Location, S3Options, SourceSpec, cloud::Cloud, prefix::snapshot_prefix, s3_options},
 };
 
 /// Longest time that one request is repeated by itself. What lasts longer is tried again from above, where it shows.
@@ -39,7 +39,7 @@ impl SnapshotLocation {
         if Cloud::takes(url.trim()) {
             return Ok(Self { place: Location::Cloud(Cloud::parse(url.trim(), params)?), s3: S3Options::default() });
         }
-        let place = place(Location::parse(url.trim())?)?;
+        let place = snapshot_prefix(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
             Location::File(_) | Location::Cloud(_) => match params.keys().next() {
@@ -55,7 +55,7 @@ impl SnapshotLocation {
     /// # Errors
     /// As [`parse`](Self::parse).
     pub fn of(source: &SourceSpec) -> Result<Self, String> {
-        Ok(Self { place: place(source.from.clone())?, s3: source.s3.clone().unwrap_or_default() })
+        Ok(Self { place: snapshot_prefix(source.from.clone())?, s3: source.s3.clone().unwrap_or_default() })
     }
 
     /// As the source of a dataset that shows what is published here.
@@ -84,7 +84,10 @@ impl SnapshotLocation {
     pub fn open(&self) -> Result<SnapshotStore> {
         let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
         match &self.place {
-            Location::Cloud(cloud) => cloud.open(retry),
+            Location::Cloud(cloud) => {
+                let (client, prefix) = cloud.open(retry)?;
+                Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
+            }
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
             Location::S3 { bucket, key } => {
                 let client = bucket_builder(bucket, &self.s3)?.with_retry(retry).build();
@@ -95,36 +98,6 @@ impl SnapshotLocation {
             }
         }
     }
-}
-
-/// A location that can take snapshots, without a slash at its end.
-fn place(location: Location) -> Result<Location, String> {
-    let url = location.to_string();
-    Ok(match location {
-        cloud @ Location::Cloud(_) => cloud,
-        Location::File(path) if path.contains(['*', '?', '[']) => return Err(no_pattern(&url)),
-        Location::File(path) => {
-            let trimmed = path.trim_end_matches('/');
-            if trimmed.is_empty() {
-                return Err("the root of the file system is no place for snapshots: name a folder".to_owned());
-            }
-            Location::File(trimmed.to_owned())
-        }
-        Location::S3 { key, .. } if key.contains(['*', '?', '[']) => return Err(no_pattern(&url)),
-        Location::S3 { bucket, .. } if bucket.ends_with("--x-s3") => {
-            return Err(format!(
-                "`{bucket}` is a directory bucket of one zone, which is lost with it: name a general-purpose bucket"
-            ));
-        }
-        Location::S3 { bucket, key } => {
-            Path::parse(key.trim_end_matches('/')).map_err(|e| format!("`{url}` is no prefix in a bucket: {e}"))?;
-            Location::S3 { bucket, key: key.trim_end_matches('/').to_owned() }
-        }
-    })
-}
-
-fn no_pattern(url: &str) -> String {
-    format!("`{url}` is a pattern: name one folder or prefix")
 }
 
 #[cfg(test)]
@@ -176,6 +149,24 @@ mod tests {
         ] {
             let error = parse(url, &params).unwrap_err();
             assert!(error.contains(what), "{url}: {error}");
+        }
+    }
+
+    #[test]
+    fn locations_in_other_clouds_are_read_kept_and_opened() {
+        for (url, name) in
+            [("gs://b/x", "gcs_skip_signature"), ("abfss://c@a.dfs.core.windows.net/x", "azure_skip_signature")]
+        {
+            let with = |name: &str| {
+                SnapshotLocation::parse(&format!("{url}/"), &[(name.to_owned(), "true".to_owned())].into())
+            };
+            let location = with(name).unwrap().below("y");
+            assert_eq!(location.open().unwrap().place(), format!("{url}/y"));
+            let kept: SnapshotLocation = serde_json::from_str(&serde_json::to_string(&location).unwrap()).unwrap();
+            assert_eq!(kept, location);
+            let secret = if url.starts_with("gs") { "gcs_service_account_key" } else { "azure_account_key" };
+            assert!(with(secret).unwrap_err().contains("${env:NAME}"));
+            assert!(with("s3_region").unwrap_err().contains("s3_region"));
         }
     }
 }

@@ -17,16 +17,14 @@
 //! * [`head`], [`set`] – the documents; pure
 //! * [`reader`] – which snapshot those take who serve what is published; pure
 //! * [`store`] – objects of a location, with conditional writes on S3 and in folders
-//! * `folder` – a folder as a store; `cloud`: Google Cloud Storage and Azure
+//! * `folder` – a folder as a store
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
 //! * [`probe`] – whether a store keeps the conditions of writes
 pub mod change;
-pub(crate) mod cloud;
 mod folder;
 pub mod head;
 pub mod location;
 pub mod names;
-pub mod policy;
 pub mod probe;
 pub mod reader;
 pub mod set;
@@ -39,6 +37,7 @@ pub use self::{
     set::{SetPartition, SnapshotSet, StoredObject},
     store::SnapshotStore,
 };
+pub use crate::table_options::snapshots as policy;
 
 /// Version of the documents. Others are not read.
 pub const FORMAT: u32 = 1;

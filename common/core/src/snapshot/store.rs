@@ -124,7 +124,7 @@ impl SnapshotStore {
                 .await
                 .map_err(|e| Error::internal(e.to_string()))?;
         }
-        Ok(hex(hasher) == object.sha256)
+        Ok(hex::encode(hasher.finalize()) == object.sha256)
     }
 
     /// A part of an object.
@@ -198,7 +198,7 @@ impl SnapshotStore {
         let target = self.path(&object.key)?;
         if object.bytes <= PART_BYTES {
             let (bytes, hasher) = read_part(file, 0..object.bytes, Sha256::new()).await?;
-            let digest = hex(hasher);
+            let digest = hex::encode(hasher.finalize());
             if digest == object.sha256 {
                 store.put(&target, PutPayload::from_bytes(bytes)).await?;
             }
@@ -207,14 +207,14 @@ impl SnapshotStore {
         let mut upload = store.put_multipart(&target).await?;
         let sent = send_parts(&mut *upload, file, object.bytes).await;
         match sent {
-            Ok(hasher) if hex(hasher.clone()) == object.sha256 => {
+            Ok(hasher) if hex::encode(hasher.clone().finalize()) == object.sha256 => {
                 upload.complete().await?;
-                Ok(hex(hasher))
+                Ok(hex::encode(hasher.finalize()))
             }
             other => {
                 // Parts of an upload that does not end are the store's to clean up; this is sooner.
                 let _ = upload.abort().await;
-                other.map(hex)
+                other.map(|hasher| hex::encode(hasher.finalize()))
             }
         }
     }
@@ -434,10 +434,6 @@ fn missing_is_none<T>(found: Result<T>) -> Result<Option<T>> {
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-pub(super) fn hex(hasher: Sha256) -> String {
-    hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Reads a part of a file and hashes it, on a thread that may block.

@@ -9,15 +9,13 @@ use datafusion::sql::sqlparser::{
 use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
-use super::{
-    fields::{Fields, KeyPath, Problems, kind, scalar},
-    retention::Retention,
-    settings, snapshots,
-};
+use super::{retention::Retention, settings, snapshots};
 use crate::{
     dialect::with_dialect,
-    durability, duration,
+    duration,
+    fields::{Fields, KeyPath, Problems, kind, scalar},
     partition::{PartitionSpec, hash::MAX_BUCKETS},
+    table_options::{TableOptions, durability},
 };
 
 /// A checked `acceleration` section. The engine is always Cayenne.
@@ -219,9 +217,10 @@ fn check_needs_no_disk(
     snapshots: &BTreeMap<String, String>,
     problems: &mut Problems,
 ) {
-    let sorts = !settings::sort_columns(params).is_empty() || !settings::cluster_columns(params).is_empty();
+    let options = TableOptions::parse(params);
+    let sorts = !options.sort_columns.is_empty() || !options.cluster_by.is_empty();
     let needs = [
-        (durability::replicas(params) > 1, "`replicas`"),
+        (options.replicas > 1, "`replicas`"),
         (params.contains_key(durability::DURABILITY), "`durability`"),
         (snapshots.values().any(|value| value != "disabled"), "snapshots"),
         (sorts, "an order of rows, since sorting spills to disk"),

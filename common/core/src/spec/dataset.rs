@@ -6,10 +6,12 @@ use serde_norway::Value;
 
 use super::{
     acceleration::{APPEND_MODE, AccelerationSpec, CHANGES_MODE, SNAPSHOT_MODE},
-    fields::{Fields, KeyPath, Problems},
-    settings::TIME_COLUMN,
     snapshots::{Defaults, check_ready_state},
+};
+use crate::{
+    fields::{Fields, KeyPath, Problems},
     source::SourceSpec,
+    table_options::TIME_COLUMN,
 };
 
 /// A declared dataset. Its serialised form is its definition: two datasets are declared alike when these are equal.

@@ -24,35 +24,36 @@
 //!
 //! * [`dataset`] – one dataset and its name
 //! * [`acceleration`] – how its rows are stored and spread
-//! * [`settings`] – the engine's parameters and their values
+//! * [`settings`] – `acceleration.params`, and table options that are checked together
 //! * `snapshots` – where snapshots of tables go
 //! * [`source`] – where its rows come from, in which format
 //! * [`retention`] – for how long rows are kept
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
 pub mod dataset;
-mod fields;
 pub mod retention;
-pub mod secret;
 pub mod settings;
 mod snapshots;
-pub mod source;
 #[cfg(test)]
 mod tests;
 mod yaml;
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use serde_norway::Value;
 
-use self::fields::{Fields, KeyPath, Problems};
 pub use self::{
     acceleration::{APPEND_MODE, AccelerationSpec, CHECK_INTERVAL, SNAPSHOT_MODE},
     dataset::DatasetSpec,
-    secret::Secret,
-    source::{CsvOptions, FileFormat, Location, S3Options, SourceSpec},
 };
-use crate::snapshot::SnapshotLocation;
+pub use crate::{
+    fields::SpecError,
+    source::{self, CsvOptions, FileFormat, Location, S3Options, Secret, SourceSpec, secret},
+};
+use crate::{
+    fields::{Fields, KeyPath, Problems},
+    snapshot::SnapshotLocation,
+};
 
 /// The declared datasets of a cluster.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,26 +67,6 @@ pub struct ClusterSpec {
     /// What is understood, and better written otherwise.
     pub warnings: Vec<&'static str>,
 }
-
-/// One thing that is wrong with a spec.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SpecError {
-    /// The key, as `datasets[2].acceleration.partition_by[0]`; empty for the document as a whole.
-    pub path: String,
-    /// What is wrong with it and what to write instead.
-    pub message: String,
-}
-
-impl fmt::Display for SpecError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.path.is_empty() {
-            return f.write_str(&self.message);
-        }
-        write!(f, "{}: {}", self.path, self.message)
-    }
-}
-
-impl std::error::Error for SpecError {}
 
 /// The kinds of document that hold datasets. The second is what the format's origin calls it.
 const KINDS: [&str; 2] = ["Cluster", "Spicepod"];

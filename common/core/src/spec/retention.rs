@@ -3,8 +3,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::fields::{Fields, Problems};
-use crate::duration;
+use crate::{
+    duration,
+    fields::{Fields, Problems},
+};
 
 /// A time that far back fits every type of timestamps.
 const LONGEST: Duration = Duration::from_secs(36_500 * 86_400);

@@ -1,15 +1,14 @@
 //! Where snapshots of tables go: one place for the cluster, another for a dataset that names one.
 use std::collections::BTreeMap;
 
-use serde_norway::Value;
-
-use super::{
-    fields::{Fields, Problems, kind, scalar},
-    settings::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, snapshot_location, snapshot_problem},
-};
-use crate::snapshot::{
-    SnapshotLocation,
-    policy::{MODE, ON_FAILURE, OPTIONS},
+use super::settings::{snapshot_location, snapshot_problem};
+use crate::{
+    fields::{Fields, Problems, string_map},
+    snapshot::SnapshotLocation,
+    table_options::{
+        SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS,
+        snapshots::{MODE, ON_FAILURE, OPTIONS},
+    },
 };
 
 /// The folder for snapshots in the place where a cluster keeps its state.
@@ -112,7 +111,7 @@ fn section<'a>(above: &mut Fields<'a>, key: &'static str, problems: &mut Problem
 }
 
 fn place(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<SnapshotLocation> {
-    let params = params(fields, "params", problems);
+    let params = string_map(fields, "params", problems);
     let Some((path, url)) = fields.text("location", problems) else {
         problems.add(&fields.path("location"), "missing: write file:///absolute/path or s3://bucket/prefix/");
         return None;
@@ -128,7 +127,7 @@ pub(super) fn read_options(fields: &mut Fields<'_>, problems: &mut Problems) -> 
         options.insert(SNAPSHOTS_LOCATION.to_owned(), url.trim().to_owned());
     }
     if fields.get(SNAPSHOTS_PARAMS).is_some() {
-        let params = params(fields, SNAPSHOTS_PARAMS, problems);
+        let params = string_map(fields, SNAPSHOTS_PARAMS, problems);
         // Texts always have a JSON form.
         options.insert(SNAPSHOTS_PARAMS.to_owned(), serde_json::to_string(&params).unwrap_or_default());
     }
@@ -141,21 +140,4 @@ pub(super) fn read_options(fields: &mut Fields<'_>, problems: &mut Problems) -> 
         problems.add(&fields.path(key), problem);
     }
     options
-}
-
-pub(super) fn params(fields: &mut Fields<'_>, key: &'static str, problems: &mut Problems) -> BTreeMap<String, String> {
-    let mut params = BTreeMap::new();
-    let Some((path, value)) = fields.get(key) else { return params };
-    let Value::Mapping(map) = value else {
-        problems.add(&path, format!("a map of names and values is needed here, not {}", kind(value)));
-        return params;
-    };
-    for (name, value) in map {
-        let name = scalar(name).unwrap_or_default();
-        match scalar(value) {
-            Some(text) => drop(params.insert(name, text)),
-            None => problems.add(&path.key(&name), format!("a single value is needed here, not {}", kind(value))),
-        }
-    }
-    params
 }

@@ -4,14 +4,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
     alter::ColumnChange,
-    durability::{DURABILITY, Durability, REPLICAS},
+    durability::Durability,
     error::{Error, ErrorKind, Result},
     ids::{TableId, WriteId},
-    spec::settings::{
-        self, CONFLICT_DETECTION, INDEXES, TIME_COLUMN, cluster_columns, index_list, indexes, is_of_snapshots,
-        keeps_repeats, sort_columns,
-    },
+    spec::settings::{self, keeps_repeats},
     storable::is_cluster_type,
+    table_options::{
+        Alter, CLUSTER_BY, INDEXES, OptionSpec, SORT_COLUMNS, TIME_COLUMN, TableOptions, index_list, is_of_snapshots,
+    },
 };
 use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
@@ -38,41 +38,16 @@ pub struct Alteration {
     pub before: Schema,
 }
 
-/// Parameters that say how rows are laid down and looked after, not what they are: they may change while a table is there.
-const CHANGEABLE: &[&str] = &[
-    DURABILITY,
-    REPLICAS,
-    "cayenne_scan_concurrency",
-    "cayenne_tail_max_bytes",
-    "cayenne_cluster_by",
-    "cayenne_compaction_background_interval_ms",
-    "cayenne_compaction_max_files_per_pick",
-    "cayenne_compaction_max_levels",
-    "cayenne_compaction_trigger_files",
-    "cayenne_compaction_trigger_protected_snapshots",
-    "cayenne_compaction_trigger_snapshot_age_ms",
-    "cayenne_compression_strategy",
-    "cayenne_memory_limit_mb",
-    "cayenne_metastore_busy_timeout_ms",
-    "cayenne_metastore_cache_mb",
-    "cayenne_metastore_mmap_mb",
-    "cayenne_metastore_wal_autocheckpoint_pages",
-    "cayenne_metastore_wal_truncate_threshold_mb",
-    "cayenne_pk_keyset_cache_mb",
-    "cayenne_sort_columns",
-    "cayenne_target_file_size_mb",
-    "cayenne_write_concurrency",
-    INDEXES,
-    "sort_columns",
-];
-
 /// The first parameter that cannot be changed in place from what it is in `a` to what it is in `b`.
 #[must_use]
 pub fn fixed_difference<'a>(a: &'a BTreeMap<String, String>, b: &'a BTreeMap<String, String>) -> Option<&'a str> {
     // Keys that may have come to repeat cannot be made unique again.
     let detects_again = keeps_repeats(a) && !keeps_repeats(b);
-    let changeable = |name: &str| {
-        CHANGEABLE.contains(&name) || is_of_snapshots(name) || (CONFLICT_DETECTION.contains(&name) && !detects_again)
+    let changeable = |name: &str| match OptionSpec::find(name).map(|option| option.alter) {
+        Some(Alter::Allowed) => true,
+        Some(Alter::OnlyOff) => !detects_again,
+        Some(Alter::Fixed) => false,
+        None => is_of_snapshots(name),
     };
     let differs = |name: &&String| a.get(*name) != b.get(*name) && !changeable(name);
     a.keys().chain(b.keys()).find(differs).map(String::as_str)
@@ -94,35 +69,34 @@ impl Table {
         if self.load.is_some() {
             return Err(named(Error::unavailable("it is still being loaded; try again when it is")));
         }
-        let name = change.name();
+        let (name, options) = (change.name(), TableOptions::parse(&self.params));
         let is_key = self.primary_key.iter().any(|column| column == name);
-        let is_time = self.params.get(TIME_COLUMN).is_some_and(|column| column == name);
+        let is_time = options.time_column.as_deref() == Some(name);
         match change {
             ColumnChange::Drop { .. } | ColumnChange::Widen { .. } if is_key || is_time => {
                 let what = if is_key { "in the primary key" } else { "the time column" };
                 return refused(format!("column {name} is {what} and can only be renamed"));
             }
             ColumnChange::Drop { .. } => {
-                let lists =
-                    [("sort_columns", sort_columns(&self.params)), ("CLUSTER BY", cluster_columns(&self.params))];
+                let lists = [(SORT_COLUMNS, &options.sort_columns), ("CLUSTER BY", &options.cluster_by)];
                 if let Some((list, _)) = lists.iter().find(|(_, columns)| columns.iter().any(|column| column == name)) {
                     return refused(format!("rows are laid down by column {name} ({list}); change that first"));
                 }
-                if indexed(self, name) {
+                if indexed(&options, name) {
                     return refused(format!("column {name} is in an index (indexes); change that first"));
                 }
             }
             ColumnChange::Widen { column } => {
-                let clustered = cluster_columns(&self.params).iter().any(|clustered| clustered == name);
+                let clustered = options.cluster_by.iter().any(|clustered| clustered == name);
                 if clustered && !is_cluster_type(column.data_type()) {
                     return refused(format!("rows cannot be clustered by column {name} as {}", column.data_type()));
                 }
             }
             ColumnChange::Rename { to, .. } if to.is_empty() => return refused("a column's name is empty".into()),
-            ColumnChange::Rename { to, .. } if to.contains(',') && lays_down(self, name) => {
+            ColumnChange::Rename { to, .. } if to.contains(',') && lays_down(&options, name) => {
                 return refused(format!("rows are laid down by column {name}, whose name cannot have a comma"));
             }
-            ColumnChange::Rename { to, .. } if to.contains([',', '(', ')']) && indexed(self, name) => {
+            ColumnChange::Rename { to, .. } if to.contains([',', '(', ')']) && indexed(&options, name) => {
                 return refused(format!(
                     "column {name} is in an index, and its name cannot have a comma or parentheses"
                 ));
@@ -141,13 +115,14 @@ impl Table {
     /// The columns go by other names everywhere else too.
     fn rename_column(&mut self, name: &str, to: &str) {
         self.primary_key.iter_mut().filter(|column| *column == name).for_each(|column| to.clone_into(column));
-        for option in [TIME_COLUMN, "cayenne_sort_columns", "sort_columns", "cayenne_cluster_by"] {
-            if let Some(list) = self.params.get_mut(option) {
+        let naming_columns = [TIME_COLUMN, SORT_COLUMNS, CLUSTER_BY].into_iter().filter_map(OptionSpec::find);
+        for option in naming_columns.flat_map(|option| option.names) {
+            if let Some(list) = self.params.get_mut(*option) {
                 let renamed = list.split(',').map(|column| if column.trim() == name { to } else { column.trim() });
                 *list = renamed.collect::<Vec<_>>().join(",");
             }
         }
-        let mut indexes = indexes(&self.params);
+        let mut indexes = TableOptions::parse(&self.params).indexes;
         if !indexes.is_empty() {
             indexes.iter_mut().flatten().filter(|column| *column == name).for_each(|column| to.clone_into(column));
             self.params.insert(INDEXES.to_owned(), index_list(&indexes));
@@ -155,12 +130,12 @@ impl Table {
     }
 }
 
-fn indexed(table: &Table, name: &str) -> bool {
-    indexes(&table.params).iter().flatten().any(|column| column == name)
+fn indexed(options: &TableOptions, name: &str) -> bool {
+    options.indexes.iter().flatten().any(|column| column == name)
 }
 
-fn lays_down(table: &Table, name: &str) -> bool {
-    sort_columns(&table.params).iter().chain(&cluster_columns(&table.params)).any(|column| column == name)
+fn lays_down(options: &TableOptions, name: &str) -> bool {
+    options.sort_columns.iter().chain(&options.cluster_by).any(|column| column == name)
 }
 
 impl ClusterState {
@@ -286,7 +261,7 @@ pub fn adjusted(
             format!("table {}: {fixed} is decided when the table is made; make it anew to change it", table.name),
         ));
     }
-    if table.primary_key.is_empty() && settings::keeps_repeats(&params) {
+    if table.primary_key.is_empty() && keeps_repeats(&params) {
         return Err(Error::invalid(format!("table {}: pk_conflict_detection = none needs a PRIMARY KEY", table.name)));
     }
     check_layout(&table.name, &table.schema.0, &params)?;

@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 
 use ancho_core::{
     error::Error,
-    spec::settings,
     storable::{MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_sort_type},
+    table_options::{CLUSTER_BY, INDEXES, SORT_COLUMNS, TableOptions},
 };
 use arrow::datatypes::{DataType, Schema};
 
@@ -15,7 +15,7 @@ use super::cluster::TableName;
 /// # Errors
 /// `Invalid`, naming parameter and column.
 pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String, String>) -> Result<(), Error> {
-    let (sorted, clustered) = (settings::sort_columns(params), settings::cluster_columns(params));
+    let TableOptions { sort_columns: sorted, cluster_by: clustered, indexes, .. } = TableOptions::parse(params);
     if clustered.len() > MAX_CLUSTER_COLUMNS {
         return Err(Error::invalid(format!(
             "table {table}: cayenne_cluster_by names {} columns; at most {MAX_CLUSTER_COLUMNS} are possible",
@@ -23,7 +23,7 @@ pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String
         )));
     }
     let lists: [(&str, &[String], fn(&DataType) -> bool); 2] =
-        [("sort_columns", &sorted, is_sort_type), ("cayenne_cluster_by", &clustered, is_cluster_type)];
+        [(SORT_COLUMNS, &sorted, is_sort_type), (CLUSTER_BY, &clustered, is_cluster_type)];
     for (option, columns, fits) in lists {
         for (position, column) in columns.iter().enumerate() {
             check_option_column(table, schema, (option, column), fits, "name columns whose values have an order")?;
@@ -34,7 +34,7 @@ pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String
             }
         }
     }
-    for columns in settings::indexes(params) {
+    for columns in indexes {
         if columns.len() > MAX_INDEX_COLUMNS {
             return Err(Error::invalid(format!(
                 "table {table}: an index has {} columns; at most {MAX_INDEX_COLUMNS} are possible",
@@ -42,13 +42,7 @@ pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String
             )));
         }
         for column in &columns {
-            check_option_column(
-                table,
-                schema,
-                (settings::INDEXES, column),
-                is_index_type,
-                "name columns with single values",
-            )?;
+            check_option_column(table, schema, (INDEXES, column), is_index_type, "name columns with single values")?;
         }
     }
     Ok(())

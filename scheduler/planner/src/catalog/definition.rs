@@ -5,8 +5,8 @@ use ancho_common::{
     error::Result,
     partition::{PartitionSpec, Partitioner},
     schema::with_small_lists,
-    spec::settings::UnsupportedTypeAction,
     storable,
+    table_options::{TableOptions, UnsupportedTypeAction},
 };
 use ancho_control::state::{Dataset, NewPartition, NewTable, Schema, TableName};
 use arrow::{
@@ -99,7 +99,7 @@ pub fn stored_type(data_type: &DataType) -> DataType {
 /// # Errors
 /// As [`with_storable_types`].
 pub fn dataset_schema(schema: &ArrowSchema, params: &BTreeMap<String, String>) -> Result<SchemaRef> {
-    with_storable_types(&stored_schema(schema, false), UnsupportedTypeAction::of(params))
+    with_storable_types(&stored_schema(schema, false), TableOptions::parse(params).unsupported_type_action)
 }
 
 /// The schema of a table made for rows that a client sends.

@@ -12,11 +12,8 @@ use object_store::{
 use serde::{Deserialize, Serialize};
 use url::Url;
 
-use super::store::SnapshotStore;
-use crate::{
-    error::{Error, Result},
-    spec::Secret,
-};
+use super::Secret;
+use crate::error::{Error, Result};
 
 /// See the module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +29,7 @@ impl Cloud {
         ["gs://", "abfs://", "abfss://"].iter().any(|scheme| url.starts_with(scheme))
     }
 
-    pub(super) fn parse(url: &str, params: &BTreeMap<String, String>) -> Result<Self, String> {
+    pub(crate) fn parse(url: &str, params: &BTreeMap<String, String>) -> Result<Self, String> {
         let params = params.iter().map(|(name, value)| (name.clone(), Secret::new(value))).collect();
         let cloud = Self { url: url.trim_end_matches('/').to_owned(), params };
         cloud.prefix()?;
@@ -48,11 +45,12 @@ impl Cloud {
         Ok(cloud)
     }
 
-    pub(super) fn below(&self, folder: &str) -> Self {
+    pub(crate) fn below(&self, folder: &str) -> Self {
         Self { url: format!("{}/{folder}", self.url), params: self.params.clone() }
     }
 
-    pub(super) fn open(&self, retry: RetryConfig) -> Result<SnapshotStore> {
+    /// A client of the bucket or container, and the prefix in it.
+    pub(crate) fn open(&self, retry: RetryConfig) -> Result<(Arc<dyn ObjectStore>, Path)> {
         let unfit = |e| Error::invalid(format!("{} cannot be reached as configured: {e}", self.url));
         let store: Arc<dyn ObjectStore> = if self.is_google() {
             let mut builder = GoogleCloudStorageBuilder::from_env().with_url(&self.url).with_retry(retry);
@@ -67,7 +65,7 @@ impl Cloud {
             }
             Arc::new(builder.build().map_err(unfit)?)
         };
-        Ok(SnapshotStore::bucket(store, self.prefix().map_err(Error::invalid)?, self.url.clone()))
+        Ok((store, self.prefix().map_err(Error::invalid)?))
     }
 
     fn is_google(&self) -> bool {
@@ -89,27 +87,4 @@ fn google_key(name: &str) -> Result<GoogleConfigKey, String> {
 fn azure_key(name: &str) -> Result<AzureConfigKey, String> {
     let key = name.parse().or_else(|_| name.strip_prefix("azure_").unwrap_or(name).parse());
     key.map_err(|_| format!("`{name}` is no setting for abfss:// locations: these are like `azure_account_key`"))
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::snapshot::SnapshotLocation;
-
-    #[test]
-    fn locations_in_other_clouds_are_read_kept_and_opened() {
-        for (url, name) in
-            [("gs://b/x", "gcs_skip_signature"), ("abfss://c@a.dfs.core.windows.net/x", "azure_skip_signature")]
-        {
-            let with = |name: &str| {
-                SnapshotLocation::parse(&format!("{url}/"), &[(name.to_owned(), "true".to_owned())].into())
-            };
-            let location = with(name).unwrap().below("y");
-            assert_eq!(location.open().unwrap().place(), format!("{url}/y"));
-            let kept: SnapshotLocation = serde_json::from_str(&serde_json::to_string(&location).unwrap()).unwrap();
-            assert_eq!(kept, location);
-            let secret = if url.starts_with("gs") { "gcs_service_account_key" } else { "azure_account_key" };
-            assert!(with(secret).unwrap_err().contains("${env:NAME}"));
-            assert!(with("s3_region").unwrap_err().contains("s3_region"));
-        }
-    }
 }

@@ -1,24 +1,45 @@
 //! A walk over a YAML tree that remembers where it is and collects every problem instead of stopping at the first.
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use serde_norway::{Mapping, Value};
 
-use super::SpecError;
+/// One thing that is wrong with a spec.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpecError {
+    /// The key, as `datasets[2].acceleration.partition_by[0]`; empty for the document as a whole.
+    pub path: String,
+    /// What is wrong with it and what to write instead.
+    pub message: String,
+}
+
+impl fmt::Display for SpecError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.path.is_empty() {
+            return f.write_str(&self.message);
+        }
+        write!(f, "{}: {}", self.path, self.message)
+    }
+}
+
+impl std::error::Error for SpecError {}
 
 /// Where in the document a value stands.
 #[derive(Debug, Clone)]
-pub(super) struct KeyPath(String);
+pub(crate) struct KeyPath(String);
 
 impl KeyPath {
-    pub(super) fn root() -> Self {
+    pub(crate) fn root() -> Self {
         Self(String::new())
     }
 
-    pub(super) fn key(&self, key: &str) -> Self {
+    pub(crate) fn key(&self, key: &str) -> Self {
         if self.0.is_empty() { Self(key.to_owned()) } else { Self(format!("{}.{key}", self.0)) }
     }
 
-    pub(super) fn index(&self, index: usize) -> Self {
+    pub(crate) fn index(&self, index: usize) -> Self {
         Self(format!("{}[{index}]", self.0))
     }
 }
@@ -31,20 +52,20 @@ impl fmt::Display for KeyPath {
 
 /// What has been found wrong so far.
 #[derive(Debug, Default)]
-pub(super) struct Problems(Vec<SpecError>);
+pub(crate) struct Problems(Vec<SpecError>);
 
 impl Problems {
-    pub(super) fn add(&mut self, path: &KeyPath, message: impl Into<String>) {
+    pub(crate) fn add(&mut self, path: &KeyPath, message: impl Into<String>) {
         self.0.push(SpecError { path: path.to_string(), message: message.into() });
     }
 
-    pub(super) fn into_errors(self) -> Vec<SpecError> {
+    pub(crate) fn into_errors(self) -> Vec<SpecError> {
         self.0
     }
 }
 
 /// The keys of one YAML map; every key must be asked for before [`Fields::finish`].
-pub(super) struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     path: KeyPath,
     map: &'a Mapping,
     known: BTreeSet<&'static str>,
@@ -52,7 +73,7 @@ pub(super) struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     /// `what` names the map in the message about a value that is none.
-    pub(super) fn open(path: KeyPath, value: &'a Value, what: &str, problems: &mut Problems) -> Option<Self> {
+    pub(crate) fn open(path: KeyPath, value: &'a Value, what: &str, problems: &mut Problems) -> Option<Self> {
         match value {
             Value::Mapping(map) => Some(Self { path, map, known: BTreeSet::new() }),
             Value::Null => {
@@ -66,12 +87,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(super) fn path(&self, key: &str) -> KeyPath {
+    pub(crate) fn path(&self, key: &str) -> KeyPath {
         self.path.key(key)
     }
 
     /// The value of a key; `None` where it is missing or null.
-    pub(super) fn get(&mut self, key: &'static str) -> Option<(KeyPath, &'a Value)> {
+    pub(crate) fn get(&mut self, key: &'static str) -> Option<(KeyPath, &'a Value)> {
         self.known.insert(key);
         match self.map.get(key) {
             None | Some(Value::Null) => None,
@@ -80,7 +101,7 @@ impl<'a> Fields<'a> {
     }
 
     /// A text that is not blank.
-    pub(super) fn text(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, &'a str)> {
+    pub(crate) fn text(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, &'a str)> {
         let (path, value) = self.get(key)?;
         match value {
             Value::String(text) if text.trim().is_empty() => {
@@ -96,7 +117,7 @@ impl<'a> Fields<'a> {
     }
 
     /// A text, number or boolean, as text.
-    pub(super) fn scalar(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, String)> {
+    pub(crate) fn scalar(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, String)> {
         let (path, value) = self.get(key)?;
         match scalar(value) {
             Some(text) => Some((path, text)),
@@ -108,7 +129,7 @@ impl<'a> Fields<'a> {
     }
 
     /// `true` or `false`, also as a text.
-    pub(super) fn boolean(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, bool)> {
+    pub(crate) fn boolean(&mut self, key: &'static str, problems: &mut Problems) -> Option<(KeyPath, bool)> {
         let (path, value) = self.get(key)?;
         let found = match value {
             Value::Bool(value) => Some(*value),
@@ -122,7 +143,7 @@ impl<'a> Fields<'a> {
     }
 
     /// One of several words (a bare number counts as its digits).
-    pub(super) fn one_of(
+    pub(crate) fn one_of(
         &mut self,
         key: &'static str,
         allowed: &[&'static str],
@@ -137,7 +158,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reports the keys that nobody asked for. `not_yet` are known to the format, but not offered.
-    pub(super) fn finish(self, not_yet: &[&str], problems: &mut Problems) {
+    pub(crate) fn finish(self, not_yet: &[&str], problems: &mut Problems) {
         for key in self.map.keys() {
             let Some(key) = scalar(key) else {
                 problems.add(&self.path, "a key must be a text");
@@ -160,8 +181,30 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// The map of names and single values under a key.
+pub(crate) fn string_map(
+    fields: &mut Fields<'_>,
+    key: &'static str,
+    problems: &mut Problems,
+) -> BTreeMap<String, String> {
+    let mut params = BTreeMap::new();
+    let Some((path, value)) = fields.get(key) else { return params };
+    let Value::Mapping(map) = value else {
+        problems.add(&path, format!("a map of names and values is needed here, not {}", kind(value)));
+        return params;
+    };
+    for (name, value) in map {
+        let name = scalar(name).unwrap_or_default();
+        match scalar(value) {
+            Some(text) => drop(params.insert(name, text)),
+            None => problems.add(&path.key(&name), format!("a single value is needed here, not {}", kind(value))),
+        }
+    }
+    params
+}
+
 /// A text, number or boolean as text.
-pub(super) fn scalar(value: &Value) -> Option<String> {
+pub(crate) fn scalar(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -171,7 +214,7 @@ pub(super) fn scalar(value: &Value) -> Option<String> {
 }
 
 /// What a value is, for messages.
-pub(super) fn kind(value: &Value) -> &'static str {
+pub(crate) fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "nothing",
         Value::Bool(_) => "a boolean",
@@ -184,7 +227,7 @@ pub(super) fn kind(value: &Value) -> &'static str {
 }
 
 /// `a, b or c`.
-pub(super) fn alternatives(words: &[&str]) -> String {
+pub(crate) fn alternatives(words: &[&str]) -> String {
     match words {
         [] => String::new(),
         [one] => format!("`{one}`"),
@@ -197,7 +240,7 @@ fn list<T: fmt::Display>(words: impl Iterator<Item = T>) -> String {
 }
 
 /// The candidate that a typing slip away from `word` names.
-pub(super) fn nearest<'c>(word: &str, candidates: impl Iterator<Item = &'c str>) -> Option<&'c str> {
+pub(crate) fn nearest<'c>(word: &str, candidates: impl Iterator<Item = &'c str>) -> Option<&'c str> {
     let allowed = word.chars().count().div_ceil(3).min(3);
     candidates.map(|c| (distance(word, c), c)).filter(|(d, _)| *d <= allowed).min().map(|(_, c)| c)
 }

@@ -1,6 +1,7 @@
 //! What a table's options say about its snapshots. Pure.
 use std::{collections::BTreeMap, time::Duration};
 
+use super::TableOptions;
 use crate::duration;
 
 /// Option: whether snapshots are made and used.
@@ -30,7 +31,31 @@ pub const OPTIONS: [&str; 9] =
 const DEFAULT_PERIOD: Duration = Duration::from_secs(600);
 /// The shortest period: a snapshot asks the store a few times.
 const SHORTEST_PERIOD: Duration = Duration::from_secs(1);
-const DEFAULT_RETENTION: Duration = Duration::from_secs(28 * 24 * 3600);
+pub(super) const DEFAULT_RETENTION: Duration = Duration::from_secs(28 * 24 * 3600);
+
+/// The value of the option `snapshots`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotMode {
+    /// Created automatically, and used for recovery.
+    Enabled,
+    /// Only used for recovery.
+    BootstrapOnly,
+    /// Only created.
+    CreateOnly,
+    /// Neither.
+    Disabled,
+}
+
+/// The value of the option `snapshots_trigger`. With its threshold it makes a [`Trigger`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TriggerKind {
+    /// Each refresh of a dataset.
+    RefreshComplete,
+    /// A period.
+    TimeInterval,
+    /// A number of commits.
+    StreamBatches,
+}
 
 /// When a snapshot is made unasked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,76 +129,48 @@ impl SnapshotPolicy {
     /// # Errors
     /// Which option is wrong, and what to write.
     pub fn of(params: &BTreeMap<String, String>, has_source: bool) -> Result<Self, (&'static str, String)> {
-        let option = |name: &str| params.get(name).map(|text| text.trim());
-        let one_of = |name: &'static str, words: &[&'static str]| match option(name) {
-            None => Ok(None),
-            Some(text) => match words.iter().find(|word| **word == text) {
-                Some(word) => Ok(Some(*word)),
-                None => Err((name, format!("`{text}` is not possible here: write one of {}", words.join(", ")))),
-            },
-        };
-        let (creates, on, restores) = match one_of(MODE, &["enabled", "bootstrap_only", "create_only", "disabled"])? {
+        let options = TableOptions::parse(params);
+        options.check_valid(MODE)?;
+        let (creates, on, restores) = match options.snapshots {
             // On demand only.
             None => (true, false, true),
-            Some("enabled") => (true, true, true),
-            Some("create_only") => (true, true, false),
-            Some("bootstrap_only") => (false, false, true),
-            Some(_) => (false, false, false),
+            Some(SnapshotMode::Enabled) => (true, true, true),
+            Some(SnapshotMode::CreateOnly) => (true, true, false),
+            Some(SnapshotMode::BootstrapOnly) => (false, false, true),
+            Some(SnapshotMode::Disabled) => (false, false, false),
         };
-        let trigger = trigger(
-            one_of(TRIGGER, &["refresh_complete", "time_interval", "stream_batches"])?,
-            option(THRESHOLD),
-            has_source,
-        )?;
-        let always = one_of(CREATION, &["on_change", "always"])? == Some("always");
+        options.check_valid(TRIGGER)?;
+        let trigger = trigger(options.snapshots_trigger, options.snapshots_threshold.as_deref(), has_source)?;
+        options.check_valid(CREATION)?;
+        let always = options.snapshots_always;
         if always && !matches!(trigger, Trigger::Interval(_)) {
             return Err((
                 CREATION,
                 "`always` needs `snapshots_trigger: time_interval`: otherwise nothing ends".to_owned(),
             ));
         }
-        let compacts = one_of(COMPACTION, &["enabled", "disabled"])? == Some("enabled");
-        let retention = match option(RETENTION) {
-            None => DEFAULT_RETENTION,
-            Some(text) => duration::parse(text).filter(|time| !time.is_zero()).ok_or_else(|| {
-                (RETENTION, format!("`{text}` is not a length of time: write for example 28d or 12h"))
-            })?,
-        };
-        let min_keep = match option(MIN_KEEP) {
-            None => 2,
-            Some(text) => text.parse::<usize>().ok().filter(|n| *n > 0).ok_or_else(|| {
-                (MIN_KEEP, format!("`{text}` is not possible here: write a whole number of at least 1"))
-            })?,
-        };
-        let on_failure = OnFailure::of(one_of(ON_FAILURE, &["retry", "fallback", "warn"])?.unwrap_or_default());
+        for name in [COMPACTION, RETENTION, MIN_KEEP, ON_FAILURE] {
+            options.check_valid(name)?;
+        }
+        let on_failure = options.snapshots_on_failure;
         if on_failure == OnFailure::Warn && !has_source {
             return Err((
                 ON_FAILURE,
                 "`warn` turns to the source, and this table has none: write `fallback` or `retry`".to_owned(),
             ));
         }
-        let max_shrink = match option(MAX_SHRINK) {
-            // Rows of other tables go only because a statement says so.
-            None => {
-                if has_source {
-                    50
-                } else {
-                    100
-                }
-            }
-            Some(text) => {
-                per_cent(text).ok_or_else(|| (MAX_SHRINK, format!("`{text}` is no share: write 0% to 100%")))?
-            }
-        };
-        let bootstraps = restores && option(MODE).is_some();
+        options.check_valid(MAX_SHRINK)?;
+        // Rows of other tables go only because a statement says so.
+        let max_shrink = options.snapshots_max_shrink.unwrap_or(if has_source { 50 } else { 100 });
+        let bootstraps = restores && options.snapshots.is_some();
         Ok(Self {
             creates,
             automatic: on.then_some(trigger),
             restores,
             always,
-            compacts,
-            retention,
-            min_keep,
+            compacts: options.snapshots_compaction,
+            retention: options.snapshots_retention,
+            min_keep: options.snapshots_min_keep,
             bootstraps,
             on_failure,
             max_shrink,
@@ -187,23 +184,27 @@ impl SnapshotPolicy {
     }
 }
 
-fn trigger(given: Option<&str>, threshold: Option<&str>, has_source: bool) -> Result<Trigger, (&'static str, String)> {
+fn trigger(
+    given: Option<TriggerKind>,
+    threshold: Option<&str>,
+    has_source: bool,
+) -> Result<Trigger, (&'static str, String)> {
     match given {
-        Some("stream_batches") if has_source => Err((
+        Some(TriggerKind::StreamBatches) if has_source => Err((
             TRIGGER,
             "`stream_batches` counts the commits of a table that statements write to; a dataset is refreshed as a whole: write \
              `refresh_complete` or `time_interval`"
                 .to_owned(),
         )),
-        Some("refresh_complete") if !has_source => Err((
+        Some(TriggerKind::RefreshComplete) if !has_source => Err((
             TRIGGER,
             "`refresh_complete` is for datasets: write `time_interval` or `stream_batches`".to_owned(),
         )),
-        Some("stream_batches") => match threshold.map(str::parse::<u64>) {
+        Some(TriggerKind::StreamBatches) => match threshold.map(str::parse::<u64>) {
             Some(Ok(commits)) if commits > 0 => Ok(Trigger::Commits(commits)),
             _ => Err((THRESHOLD, "`stream_batches` needs a whole number of commits of at least 1".to_owned())),
         },
-        Some("time_interval") => interval(threshold),
+        Some(TriggerKind::TimeInterval) => interval(threshold),
         None if !has_source => interval(threshold),
         _ => match threshold {
             None => Ok(Trigger::RefreshComplete),
@@ -221,8 +222,27 @@ fn interval(threshold: Option<&str>) -> Result<Trigger, (&'static str, String)> 
     }
 }
 
-fn per_cent(text: &str) -> Option<u8> {
-    text.strip_suffix('%')?.trim().parse().ok().filter(|share| *share <= 100)
+pub(super) fn parse_params(text: &str) -> Result<BTreeMap<String, String>, String> {
+    serde_json::from_str(text)
+        .map_err(|e| format!("write a JSON object of texts, as {{\"s3_region\": \"eu-central-1\"}}: {e}"))
+}
+
+pub(super) fn parse_retention(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
+    let time = duration::parse(text).filter(|time| !time.is_zero());
+    time.ok_or_else(|| format!("`{text}` is not a length of time: write for example 28d or 12h"))
+}
+
+pub(super) fn parse_min_keep(text: &str) -> Result<usize, String> {
+    let text = text.trim();
+    let count = text.parse::<usize>().ok().filter(|count| *count > 0);
+    count.ok_or_else(|| format!("`{text}` is not possible here: write a whole number of at least 1"))
+}
+
+pub(super) fn parse_per_cent(text: &str) -> Result<u8, String> {
+    let text = text.trim();
+    let share = text.strip_suffix('%').and_then(|number| number.trim().parse::<u8>().ok());
+    share.filter(|share| *share <= 100).ok_or_else(|| format!("`{text}` is no share: write 0% to 100%"))
 }
 
 #[cfg(test)]

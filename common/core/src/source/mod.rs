@@ -1,18 +1,18 @@
 //! Where the rows of a dataset come from, and how to read them.
+pub(crate) mod cloud;
+pub(crate) mod prefix;
+pub mod secret;
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_norway::{Mapping, Value};
 
+pub use self::secret::Secret;
+use self::{cloud::Cloud, prefix::snapshot_prefix};
 use crate::{
     error::Error,
-    snapshot::{SnapshotLocation, cloud::Cloud},
-};
-
-use super::{
-    SpecError,
-    fields::{Fields, KeyPath, Problems},
-    secret::Secret,
+    fields::{Fields, KeyPath, Problems, SpecError, string_map},
 };
 
 /// A checked source.
@@ -227,15 +227,15 @@ impl SourceSpec {
     }
 
     /// Reads `from` and `params` of a dataset.
-    pub(super) fn read(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
+    pub(crate) fn read(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
         if let Some(url) = dataset.get("from").and_then(|(_, from)| from.as_str()).filter(|url| Cloud::takes(url))
             && dataset.get("params").is_some_and(|(_, params)| params["file_format"] == "snapshot")
         {
-            let mut params = super::snapshots::params(dataset, "params", problems);
+            let mut params = string_map(dataset, "params", problems);
             params.remove("file_format");
-            let location =
-                SnapshotLocation::parse(url, &params).map_err(|problem| problems.add(&dataset.path("from"), problem));
-            return Some(location.ok()?.as_source());
+            let cloud =
+                Cloud::parse(url.trim(), &params).map_err(|problem| problems.add(&dataset.path("from"), problem));
+            return Some(Self { from: Location::Cloud(cloud.ok()?), format: FileFormat::Snapshot, s3: None });
         }
         let from = read_from(dataset, problems);
         let empty = Value::Mapping(serde_norway::Mapping::new());
@@ -246,7 +246,7 @@ impl SourceSpec {
         params.finish(NOT_YET, problems);
         let source = Self { from: from?, format: format?, s3 };
         if source.is_published()
-            && let Err(problem) = SnapshotLocation::of(&source)
+            && let Err(problem) = snapshot_prefix(source.from.clone())
         {
             problems.add(&dataset.path("from"), problem);
         }

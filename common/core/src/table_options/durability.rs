@@ -2,6 +2,8 @@
 //! is acknowledged. Pure.
 use std::collections::BTreeMap;
 
+use super::TableOptions;
+
 /// Option: how many executors hold each partition.
 pub const REPLICAS: &str = "replicas";
 /// Option: what an acknowledged write survives.
@@ -24,15 +26,18 @@ impl Durability {
     /// Of a table's options; `has_source` tells datasets, which can be loaded again, from tables that statements write to.
     #[must_use]
     pub fn of(params: &BTreeMap<String, String>, has_source: bool) -> Self {
-        match params.get(DURABILITY).and_then(|word| Self::parse(word)) {
+        let options = TableOptions::parse(params);
+        match options.durability {
             Some(given) => given,
-            None if replicas(params) > 1 && !has_source => Self::Replicated,
+            None if options.replicas > 1 && !has_source => Self::Replicated,
             None => Self::Local,
         }
     }
 
-    fn parse(word: &str) -> Option<Self> {
-        [Self::Local, Self::Replicated, Self::ObjectStore].into_iter().find(|known| known.as_str() == word.trim())
+    pub(super) fn parse(word: &str) -> Result<Self, String> {
+        let found =
+            [Self::Local, Self::Replicated, Self::ObjectStore].into_iter().find(|known| known.as_str() == word.trim());
+        found.ok_or_else(|| format!("`{word}` is not possible here: write `replicated`, `object_store` or `local`"))
     }
 
     /// As the option has it.
@@ -49,31 +54,24 @@ impl Durability {
 /// How many executors are to hold each partition of a table with these options; 1 unless they say so.
 #[must_use]
 pub fn replicas(params: &BTreeMap<String, String>) -> usize {
-    params.get(REPLICAS).and_then(|text| parse_replicas(text)).unwrap_or(1)
+    TableOptions::parse(params).replicas
 }
 
-fn parse_replicas(text: &str) -> Option<usize> {
-    text.trim().parse().ok().filter(|count| (1..=MAX_REPLICAS).contains(count))
+pub(super) fn parse_replicas(text: &str) -> Result<usize, String> {
+    let count = text.trim().parse::<usize>().ok().filter(|count| (1..=MAX_REPLICAS).contains(count));
+    count.ok_or_else(|| format!("`{text}` is not possible here: write a whole number from 1 to {MAX_REPLICAS}"))
 }
 
 /// What is wrong with the two options: the one to change, and what to write.
 #[must_use]
 pub fn problem(params: &BTreeMap<String, String>) -> Option<(&'static str, String)> {
-    if let Some(text) = params.get(REPLICAS).filter(|text| parse_replicas(text).is_none()) {
-        return Some((
-            REPLICAS,
-            format!("`{text}` is not possible here: write a whole number from 1 to {MAX_REPLICAS}"),
-        ));
+    let options = TableOptions::parse(params);
+    if let Err(problem) = options.check_valid(REPLICAS).and_then(|()| options.check_valid(DURABILITY)) {
+        return Some(problem);
     }
-    let word = params.get(DURABILITY)?;
-    let problem = match Durability::parse(word) {
-        None => format!("`{word}` is not possible here: write `replicated`, `object_store` or `local`"),
-        Some(Durability::Replicated) if replicas(params) < 2 => {
-            "`replicated` needs a second copy: set `replicas` to 2 or more, or choose another durability".to_owned()
-        }
-        Some(_) => return None,
-    };
-    Some((DURABILITY, problem))
+    let problem = "`replicated` needs a second copy: set `replicas` to 2 or more, or choose another durability";
+    (options.durability == Some(Durability::Replicated) && options.replicas < 2)
+        .then(|| (DURABILITY, problem.to_owned()))
 }
 
 #[cfg(test)]

@@ -1,0 +1,86 @@
+//! Validation of one option that a user gives.
+use super::{
+    AUTO, Group, INDEXES, OPTIONS, OptionSpec, TIME_COLUMN,
+    durability::{DURABILITY, REPLICAS},
+    values::{
+        Columns,
+        Number::{AtLeast, AtMost},
+        Refused, Values, Words,
+    },
+};
+use crate::fields::nearest;
+
+const NOT_OFFERED: &str = "this parameter is known but not offered by this version: remove it";
+const PLACED_BY_EXECUTORS: &str = "executors keep partitions below their own data directory: remove it";
+const ENGINE_WIDE: &str = "this is a setting of the whole engine, not of one dataset: remove it";
+const FOOTER_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --footer-cache";
+const SEGMENT_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --segment-cache";
+const COMPACTION_SHARE: &str = "compaction has one share of an executor's memory: remove it, and start executors with --compaction-memory-fraction";
+const RENAMED_CLUSTERING: &str = "this parameter is withdrawn: write `cayenne_cluster_by`";
+
+/// Parameters that the format knows. They are refused rather than ignored; a wrong value is reported first.
+const UNSUPPORTED: &[(&str, &dyn Values)] = &[
+    ("cayenne_bake_deletion_index_trigger", &AtLeast(1, &[])),
+    ("cayenne_compaction_memory_fraction", &Refused(COMPACTION_SHARE)),
+    ("cayenne_datalake_clustering_columns", &Refused(RENAMED_CLUSTERING)),
+    ("cayenne_delta_encoding", &AtMost(10, AUTO)),
+    ("cayenne_file_path", &Refused(PLACED_BY_EXECUTORS)),
+    ("cayenne_filter_propagation", &Refused(ENGINE_WIDE)),
+    ("cayenne_footer_cache_mb", &Refused(FOOTER_CACHE)),
+    ("cayenne_force_view_types", &Words(&[("true", true), ("false", false)])),
+    ("cayenne_metadata_dir", &Refused(PLACED_BY_EXECUTORS)),
+    ("cayenne_optimizer_rules", &Refused(ENGINE_WIDE)),
+    ("cayenne_segment_cache_mb", &Refused(SEGMENT_CACHE)),
+    ("cayenne_shard_key_columns", &Columns),
+    ("cayenne_upload_concurrency", &AtLeast(1, AUTO)),
+];
+
+/// Families of parameters that the format knows and Ancho does not offer yet.
+const NOT_YET: [&str; 5] = ["cayenne_s3_", "cayenne_datalake_", "cayenne_cdc_", "cayenne_metastore_", "cayenne_sort_"];
+
+/// Whether a table may have this engine parameter with this value.
+///
+/// # Errors
+/// Says why not, and what to write.
+pub fn check_param(name: &str, value: &str) -> Result<(), String> {
+    let (_, values) = params().find(|(known, _)| *known == name).ok_or_else(|| unknown(name))?;
+    values.check(value.trim())?;
+    OptionSpec::find(name).map(drop).ok_or_else(|| NOT_OFFERED.to_owned())
+}
+
+/// As [`check_param`], of an option in `CREATE TABLE … WITH (…)`, which are these parameters, the time column and what
+/// is to be done about snapshots.
+///
+/// # Errors
+/// Says why not, and what to write.
+pub fn check_table_option(name: &str, value: &str) -> Result<(), String> {
+    match OptionSpec::find(name) {
+        // Checked together, see `contradictions` and `snapshot_problem` in `spec::settings`.
+        Some(option) if option.group == Group::Snapshots || [REPLICAS, DURABILITY].contains(&name) => Ok(()),
+        Some(option) if option.group == Group::General => option.values.check(value),
+        _ => check_param(name, value),
+    }
+}
+
+/// Every name that `acceleration.params` knows, supported or not.
+fn params() -> impl Iterator<Item = (&'static str, &'static dyn Values)> {
+    let storage = OPTIONS.iter().filter(|option| option.group == Group::Storage);
+    let supported = storage.flat_map(|option| option.names.iter().map(move |name| (*name, option.values)));
+    supported.chain(UNSUPPORTED.iter().copied())
+}
+
+fn unknown(key: &str) -> String {
+    if NOT_YET.iter().any(|family| key.starts_with(family)) {
+        return NOT_OFFERED.to_owned();
+    }
+    if key == TIME_COLUMN {
+        return "it belongs to the dataset itself: write it beside `name`".to_owned();
+    }
+    if [INDEXES, REPLICAS, DURABILITY].contains(&key) {
+        return "it belongs to the acceleration itself: write it beside `params`".to_owned();
+    }
+    match nearest(key, params().map(|(name, _)| name)) {
+        Some(near) => format!("unknown parameter; did you mean `{near}`?"),
+        None => "unknown parameter: the engine's parameters start with `cayenne_`".to_owned(),
+    }
+}
