@@ -16,87 +16,92 @@
 //! * A *write* is staged under an id of the caller's choice: durable, invisible, idempotent. It adds rows, deletes rows, or both.
 //! * A *pin* keeps a version readable. Files go only by [`Partition::collect_garbage`], when no pin and no retained version needs them.
 //!
+//! # Layers
+//!
+//! From the top down; a module imports only those below it.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
+//! | `compaction` | rewrites files and builds missing indexes |
+//! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
+//! | `keyed` | reads rows by primary key, and resolves a write against the stored keys |
+//! | `scan` | pinned versions as a DataFusion plan |
+//! | `partition` | the open partition: pins, the key index, garbage collection, verification |
+//! | `metastore` | SQLite, and so the commit point |
+//! | `state`, `manifest` | versions in memory, and as JSON |
+//! | `file` | writes, checks and reads single data files |
+//! | `options` | what a caller chooses |
+//! | `keys`, `lookup_index`, `row_order`, `cache` | data structures for primary keys, secondary indexes, sorting and reads |
+//! | `schema` | the columns of a table over time |
+//! | `format` | file names, checksums, encodings and the setup of Vortex |
+//! | `error` | the one error type |
+//! | `stats`, `failpoint` | summaries of rows; hooks for tests |
+//!
 //! The crate knows nothing of other nodes. `OVERVIEW.md` beside this file's folder describes the layout, the
 //! write and read paths and what happens after a crash. Start reading at [`Partition`], then [`StagedWriter`], then [`scan`].
 
-mod alter;
 mod cache;
-mod checked_file;
 mod compaction;
-mod deletion_vector;
-mod disk_space;
-mod encoder_memory;
 mod error;
 mod failpoint;
-mod file_set;
-mod garbage;
-mod ipc;
+mod file;
+mod format;
 mod keyed;
 mod keys;
-mod late_timestamps;
 mod lookup_index;
-mod null_values;
+mod manifest;
+mod metastore;
 mod options;
 mod partition;
-mod pin;
-mod publish;
-mod removal;
-mod replace;
-mod resident;
-mod row_id;
+mod row_order;
 mod scan;
 mod schema;
-mod schema_check;
-mod staged_writer;
-mod stats;
-mod table;
-mod tail;
-mod transaction;
-pub mod transfer;
-mod tuning;
-mod type_conversion;
-mod value_range;
-mod verify;
-
-mod data_file_writer;
-mod layout;
-mod metastore;
-mod session;
-mod sink;
 mod state;
+mod stats;
+#[cfg(test)]
+mod tests;
+pub mod transfer;
+mod write;
 
+pub use ancho_types::is_key_type;
 pub use cache::{ReadCache, segments::SegmentStats};
+pub use row_order::RowOrder;
+
+pub use compaction::build_indexes::IndexReport;
 pub use compaction::{
-    CompactionOptions, CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions,
-    CompactionStats, CompactionTrigger, DEFAULT_MEMORY_FRACTION, RowOrder,
+    CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions, CompactionStats,
+    CompactionTrigger, DEFAULT_MEMORY_FRACTION,
 };
-pub use disk_space::{DiskLimit, DiskSpace};
 pub use error::{Error, Place, Result};
 pub use failpoint::{Failpoints, Outcome, Step};
-pub use garbage::GarbageReport;
-pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings, is_key_type};
+pub use format::session::Compression;
+pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
-pub use lookup_index::IndexReport;
-pub use metastore::MetastoreTuning;
-pub use options::{Clock, Compression, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
+pub use options::compaction::CompactionOptions;
+pub use options::disk_space::{DiskLimit, DiskSpace};
+pub use options::metastore::MetastoreTuning;
+pub use partition::garbage::GarbageReport;
+
+pub use file::tail::LARGEST_TAIL_FILE;
+pub use format::row_id::{FILE_COLUMN, ROW_COLUMN};
+pub use options::tuning::Tuning;
+pub use options::{Clock, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
-pub use pin::{FileInfo, PinnedVersion};
-pub use publish::{Published, StagedInfo};
-pub use removal::{remove_partition, set_metastore_aside};
-pub use replace::{Replaced, Replacement};
-pub use row_id::{FILE_COLUMN, ROW_COLUMN};
+pub use partition::pin::{FileInfo, PinnedVersion};
+pub use partition::removal::{remove_partition, set_metastore_aside};
+pub use partition::verify::{DamagedFile, VerifyReport};
+pub use scan::table::CayenneTable;
 pub use scan::{ScanRequest, scan};
 pub use schema::SchemaChange;
-pub use schema_check::check_schema;
-pub use staged_writer::StagedWriter;
+pub use schema::check::check_schema;
+pub use schema::type_conversion::{TypeConversion, UnsupportedTypeAction};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
-pub use table::CayenneTable;
-pub use tail::LARGEST_TAIL_FILE;
-pub use transaction::{TransactionPart, TransactionSummary};
 pub use transfer::{
     Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, ManifestRun, PartitionManifest,
     StagedFiles, StagedManifest,
 };
-pub use tuning::Tuning;
-pub use type_conversion::{TypeConversion, UnsupportedTypeAction};
-pub use verify::{DamagedFile, VerifyReport};
+pub use write::publish::{Published, StagedInfo};
+pub use write::replace::{Replaced, Replacement};
+pub use write::staged_writer::StagedWriter;
+pub use write::transaction::{TransactionPart, TransactionSummary};

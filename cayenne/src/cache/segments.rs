@@ -1,5 +1,6 @@
 //! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, and decoded blocks of rows
 //! that were asked for by key. Data files never change, so nothing here is ever out of date.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;

@@ -10,14 +10,15 @@ use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::StreamExt;
 use uuid::Uuid;
 
-use super::policy::{self, CompactionTrigger, FileFacts, Pick, TableFacts};
+use super::policy;
+use super::policy::{CompactionTrigger, FileFacts, Pick, TableFacts};
 use super::resources::CompactionResources;
-use crate::encoder_memory;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::file::encoder_memory;
 use crate::options::WriteOptions;
 use crate::partition::Partition;
-use crate::pin::PinnedVersion;
+use crate::partition::pin::PinnedVersion;
 use crate::scan::{ScanRequest, scan};
 use crate::stats::DataSummary;
 

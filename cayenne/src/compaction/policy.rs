@@ -6,7 +6,7 @@
 
 use std::collections::HashSet;
 
-use super::options::CompactionOptions;
+use crate::options::compaction::CompactionOptions;
 
 /// A pick takes in a file of at most this many times the bytes that it has so far.
 const MAX_GROWTH: u64 = 4;

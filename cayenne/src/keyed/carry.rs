@@ -9,15 +9,15 @@ use futures::StreamExt;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
-use super::Keyed;
 use super::reader::KeyReader;
-use crate::deletion_vector::DeletionVector;
 use crate::error::Result;
+use crate::format::deletion_vector::DeletionVector;
 use crate::keys::encoder::Key;
 use crate::keys::memory::KeyMemory;
 use crate::keys::write_keys::{KeyRule, WriteKeys};
 use crate::partition::Partition;
-use crate::pin::PinnedVersion;
+use crate::partition::keyed::Keyed;
+use crate::partition::pin::PinnedVersion;
 use crate::state::{Deletes, VisibleFile};
 
 impl Partition {

@@ -1,4 +1,5 @@
 //! Whole rows by key, without a plan: out of their decoded block, which stays in the cache for its neighbours.
+
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -10,7 +11,7 @@ use roaring::RoaringTreemap;
 use crate::cache::segments::{Key, Piece};
 use crate::error::{Error, Result};
 use crate::partition::Partition;
-use crate::pin::PinnedVersion;
+use crate::partition::pin::PinnedVersion;
 use crate::scan::reader::PinnedFile;
 use crate::scan::{ScanRequest, scan_files};
 use crate::state::VisibleFile;

@@ -10,7 +10,7 @@
 //! when it is published, so the later commit wins whatever came between, and no stored file has to stay for a write
 //! that is only staged.
 //!
-//! * [`Keyed`]: the key of an open partition, its index, and the order of commits;
+//! * [`cover`]: brings the index of [`Keyed`](crate::partition::keyed::Keyed) up to date;
 //! * [`reader`]: keys of stored and staged files;
 //! * [`rows`]: the keys of a write while it is written;
 //! * [`resolve`]: a write against the stored rows;
@@ -18,11 +18,9 @@
 //! * [`lookup`]: rows by key.
 
 pub(crate) mod carry;
+pub(crate) mod cover;
 mod get;
 pub(crate) mod lookup;
 pub(crate) mod reader;
 pub(crate) mod resolve;
 pub(crate) mod rows;
-mod state;
-
-pub(crate) use state::{CommitGuard, Indexed, Keyed};

@@ -13,12 +13,12 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Lit
 use futures::{Stream, StreamExt};
 use roaring::RoaringTreemap;
 
-use super::Keyed;
 use crate::error::Result;
+use crate::format::row_id::ROW_COLUMN;
 use crate::keys::encoder::{Key, Keys};
 use crate::keys::times::times_of;
-use crate::pin::PinnedVersion;
-use crate::row_id::ROW_COLUMN;
+use crate::partition::keyed::Keyed;
+use crate::partition::pin::PinnedVersion;
 use crate::scan::reader::PinnedFile;
 use crate::scan::{ScanRequest, scan_files};
 use crate::state::VisibleFile;

@@ -9,18 +9,20 @@ use uuid::Uuid;
 
 use super::reader::{KeyReader, StoredKeys};
 use super::rows::{CollectedKeys, HiddenRows, OrderedDeletes, Repeated};
-use super::{CommitGuard, Keyed};
-use crate::deletion_vector::DeletionVector;
 use crate::error::Result;
+use crate::file::data_file::DataFile;
+use crate::format::deletion_vector::DeletionVector;
 use crate::keys::encoder::Key;
 use crate::keys::index::Found;
 use crate::keys::position::Position;
 use crate::keys::times::time_at;
 use crate::keys::write_keys::{KeyRule, KeyShare, Outcome, StoredRow, WriteKeys};
 use crate::options::WriteMode;
-use crate::pin::PinnedVersion;
+use crate::partition::keyed::{CommitGuard, Keyed};
+use crate::partition::pin::PinnedVersion;
+use crate::scan::by_key::visible;
 use crate::schema::TableSchema;
-use crate::state::{DataFile, Deletes, Staged, VisibleFile};
+use crate::state::{Deletes, Staged, VisibleFile};
 use crate::stats::KeyCounts;
 
 /// Bytes that a key takes, about, when nobody has counted.
@@ -291,14 +293,4 @@ pub(crate) async fn find(keyed: &Keyed, pin: &PinnedVersion, keys: &WriteKeys) -
         }
     }
     Ok(stored)
-}
-
-/// A row of the index as one of the pinned version, if it is visible there.
-pub(crate) fn visible(pin: &PinnedVersion, numbers: &HashMap<u32, u32>, row: StoredRow) -> Option<StoredRow> {
-    let at = *numbers.get(&row.position.file)?;
-    let deleted = pin.files()[at as usize].deleted.as_ref();
-    if deleted.is_some_and(|deleted| deleted.positions().contains(u64::from(row.position.row))) {
-        return None;
-    }
-    Some(StoredRow { position: Position { file: at, ..row.position }, ..row })
 }

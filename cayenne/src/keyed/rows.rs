@@ -6,15 +6,15 @@ use std::sync::Arc;
 use arrow::record_batch::RecordBatch;
 use roaring::RoaringTreemap;
 
-use super::Keyed;
 use crate::error::{Place, Result};
-use crate::file_set::Placed;
+use crate::file::file_set::Placed;
 use crate::keys::encoder::{Key, Keys};
 use crate::keys::position::Position;
 use crate::keys::spec::KeySpec;
 use crate::keys::store::KeyStore;
 use crate::keys::times::{time_at, times_of};
 use crate::keys::write_keys::{Arrival, KeyRule, WriteKeys};
+use crate::partition::keyed::Keyed;
 use crate::schema::TableSchema;
 
 /// Rows of the write's own files that it hides, by the number of the file.

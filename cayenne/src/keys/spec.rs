@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Schema};
+use ancho_types::{is_key_type, is_time_type};
+use arrow::datatypes::Schema;
 
 use crate::error::{Error, Place, Result};
 use crate::schema::{SchemaChange, TableSchema};
@@ -196,32 +197,6 @@ impl TableSettings {
     }
 }
 
-/// Whether values of a type can be a primary key: those whose equality is the same for SQL and for bytes. Floats have two
-/// zeros and many NaN.
-#[must_use]
-pub fn is_key_type(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Boolean
-        | DataType::Utf8
-        | DataType::LargeUtf8
-        | DataType::Utf8View
-        | DataType::Binary
-        | DataType::LargeBinary
-        | DataType::BinaryView
-        | DataType::Date32
-        | DataType::Date64
-        | DataType::Time32(_)
-        | DataType::Time64(_)
-        | DataType::Timestamp(..) => true,
-        DataType::Dictionary(_, values) => is_key_type(values),
-        other => other.is_integer() || other.is_decimal(),
-    }
-}
-
-fn is_time_type(data_type: &DataType) -> bool {
-    data_type.is_integer() || matches!(data_type, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..))
-}
-
 impl KeySpec {
     /// The columns of the key, in its order.
     pub(crate) fn key_columns(&self, batch: &arrow::record_batch::RecordBatch) -> Vec<arrow::array::ArrayRef> {
@@ -246,7 +221,7 @@ impl KeySpec {
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::{Field, TimeUnit};
+    use arrow::datatypes::{DataType, Field, TimeUnit};
 
     use super::*;
 

@@ -9,7 +9,7 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use super::collector::{RunRecord, StoredRun};
+use super::record::{RunRecord, StoredRun};
 use super::run::{Place, Run};
 
 /// See the module.

@@ -1,25 +1,23 @@
 //! Which columns an index is over, and how runs are recognised as its own.
 
+use ancho_types::{MAX_INDEX_COLUMNS, is_index_type};
 use arrow::datatypes::{DataType, Schema};
 
 use crate::error::{Error, Result};
 use crate::schema::TableSchema;
 
-/// Most columns of an index.
-const MAX_COLUMNS: usize = 16;
-
 /// Refuses indexes over columns that the table does not have or that have no exact values.
 pub(crate) fn check(indexes: &[Vec<String>], schema: &Schema) -> Result<()> {
     let refuse = |detail: String| Err(Error::BadOption { option: "indexes", detail });
     for (number, columns) in indexes.iter().enumerate() {
-        if columns.is_empty() || columns.len() > MAX_COLUMNS {
-            return refuse(format!("an index is over 1 to {MAX_COLUMNS} columns, and one has {}", columns.len()));
+        if columns.is_empty() || columns.len() > MAX_INDEX_COLUMNS {
+            return refuse(format!("an index is over 1 to {MAX_INDEX_COLUMNS} columns, and one has {}", columns.len()));
         }
         for (index, name) in columns.iter().enumerate() {
             let Ok(field) = schema.field_with_name(name) else {
                 return refuse(format!("the table has no column '{name}'"));
             };
-            if !can_be_indexed(field.data_type()) {
+            if !is_index_type(field.data_type()) {
                 return refuse(format!("column '{name}' has type {}, which cannot be indexed", field.data_type()));
             }
             if columns[..index].contains(name) {
@@ -31,15 +29,6 @@ pub(crate) fn check(indexes: &[Vec<String>], schema: &Schema) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Whether values of a type can be looked up.
-pub(crate) fn can_be_indexed(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => can_be_indexed(values),
-        DataType::Null => false,
-        other => !other.is_nested(),
-    }
 }
 
 /// An index as people see it: `(a, b)`.
@@ -68,7 +57,7 @@ impl Definition {
                 [schema.stored.field(column).name().clone(), type_text(field.data_type())]
             })
             .collect();
-        let fits = columns.iter().all(|&column| can_be_indexed(schema.logical.field(column).data_type()));
+        let fits = columns.iter().all(|&column| is_index_type(schema.logical.field(column).data_type()));
         let text = serde_json::to_string(&parts).ok()?;
         fits.then_some(Self { columns, text })
     }

@@ -12,19 +12,15 @@
 //! * [`definition`]: which columns, and what makes two runs of one index;
 //! * [`hasher`]: values to hashes;
 //! * [`run`]: the bytes of a run, written and searched;
-//! * [`collector`]: runs of a data file while it is written;
-//! * [`build`]: runs of files that have none;
+//! * [`record`]: a run as the metastore records it;
 //! * [`catalog`]: the runs of a partition;
-//! * [`values`]: the values that conditions ask for;
-//! * [`narrow`]: a scan that reads only the rows that may match.
+//! * [`values`]: the values that conditions ask for.
+//!
+//! Runs are made by `file::index_collector` and `compaction::build_indexes`, and used by `scan::by_index`.
 
-pub(crate) mod build;
 pub(crate) mod catalog;
-pub(crate) mod collector;
 pub(crate) mod definition;
 pub(crate) mod hasher;
-pub(crate) mod narrow;
+pub(crate) mod record;
 pub(crate) mod run;
 pub(crate) mod values;
-
-pub use build::IndexReport;

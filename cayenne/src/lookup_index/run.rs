@@ -19,9 +19,10 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use datafusion::execution::memory_pool::MemoryReservation;
 
-use crate::sink::hash_file;
-use crate::transfer::encoding::Checksum;
+use crate::format::encoding::Checksum;
+use crate::format::sink::hash_file;
 use reader::{Directory, Reader};
+
 pub(crate) use writer::RunWriter;
 
 /// Begins and ends a run of this format.

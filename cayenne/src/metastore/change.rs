@@ -4,17 +4,19 @@ use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
 use super::runs::insert_runs;
-use super::{Committed, FileRecord, Metastore, Storage, signed};
-use crate::deletion_vector::EncodedVector;
+use super::{Committed, Metastore, signed};
 use crate::error::{Error, Result};
+use crate::file::record::{FileRecord, Storage};
+use crate::format::deletion_vector::EncodedVector;
+use crate::format::layout;
+use crate::format::stats::{encode_columns, key_counts_text};
 use crate::keys::key_set;
 use crate::keys::store::KeyStore;
 use crate::keys::write_keys::KeyRule;
-use crate::layout;
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
 use crate::state::{Change, Deletes};
-use crate::stats::{KeyCounts, WriteSummary, encode_columns, key_counts_text};
+use crate::stats::{KeyCounts, WriteSummary};
 
 /// A finished write that is about to be recorded.
 pub(crate) struct NewWrite<'a> {

@@ -17,136 +17,28 @@ mod table_settings;
 mod transfer;
 mod upkeep;
 
-use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use rusqlite::{Connection, OpenFlags, OptionalExtension, Transaction, TransactionBehavior, params};
-use uuid::Uuid;
 
-use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Place, Result};
+use crate::format::layout;
 use crate::keys::encoder::KeyEncoding;
 use crate::keys::spec::TableSettings;
-use crate::keys::store::KeyStore;
-use crate::keys::write_keys::KeyRule;
-use crate::layout;
-use crate::lookup_index::collector::RunRecord;
-use crate::options::{PartitionIdentity, WriteMode};
-use crate::resident::Resident;
-use crate::schema::TableSchema;
-use crate::stats::{DataSummary, WriteSummary};
-pub(crate) use change::{Expired, NewWrite};
+use crate::options::PartitionIdentity;
+use crate::options::metastore::MetastoreTuning;
+use crate::state::records::Schemas;
 use format::FORMAT;
 use schemas::encode_schema;
-pub(crate) use schemas::{decode_defaults, decode_schema};
+
+pub(crate) use change::{Expired, NewWrite};
+pub(crate) use schemas::decode_defaults;
 pub(crate) use sync_group::{Committed, SyncGroup};
-pub use upkeep::MetastoreTuning;
 
 /// Statements that stay compiled: those of a write's whole life.
 const CACHED_STATEMENTS: usize = 32;
-
-/// Where the bytes of a data file are.
-#[derive(Debug, Clone)]
-pub(crate) enum Storage {
-    /// In a file of its name.
-    File,
-    /// In the metastore.
-    Tail,
-    /// Here, on their way into the metastore.
-    NewInTail(bytes::Bytes),
-    /// Here and nowhere else.
-    Memory(Arc<Resident>),
-}
-
-/// A data file as the metastore knows it.
-#[derive(Debug, Clone)]
-pub(crate) struct FileRecord {
-    /// The schema that it was written with.
-    pub(crate) schema_id: i64,
-    /// Relative to the partition directory.
-    pub(crate) path: String,
-    pub(crate) sha256: [u8; 32],
-    /// Of a file that was just read back; they are not stored.
-    pub(crate) sums: Option<crate::checked_file::BlockSums>,
-    pub(crate) storage: Storage,
-    /// Of all rows that the file holds.
-    pub(crate) summary: DataSummary,
-    pub(crate) added: Option<u64>,
-    pub(crate) removed: Option<u64>,
-    /// The generation whose deletes the file's rows have seen.
-    pub(crate) sequence: Option<u64>,
-    /// Rows of the file's newest deletion vector.
-    pub(crate) deleted_rows: u64,
-    pub(crate) write_id: Uuid,
-    /// Its runs of indexes, when it is new.
-    pub(crate) runs: Vec<RunRecord>,
-}
-
-/// A deletion vector as the metastore knows it.
-#[derive(Debug)]
-pub(crate) struct VectorRecord {
-    pub(crate) file: String,
-    pub(crate) vector: DeletionVector,
-    pub(crate) added: u64,
-    pub(crate) removed: Option<u64>,
-}
-
-/// The rows of one file that a staged write deletes.
-#[derive(Debug)]
-pub(crate) struct StagedDelete {
-    pub(crate) write_id: Uuid,
-    pub(crate) file: String,
-    pub(crate) vector: DeletionVector,
-}
-
-/// A version as the metastore knows it.
-#[derive(Debug, Clone)]
-pub(crate) struct VersionRecord {
-    pub(crate) version: u64,
-    pub(crate) schema_id: i64,
-    pub(crate) generation: u64,
-    /// Rows that it shows.
-    pub(crate) rows: u64,
-    pub(crate) published_ms: u64,
-    pub(crate) superseded_ms: Option<u64>,
-}
-
-/// A sealed write as the metastore knows it.
-#[derive(Debug, Clone)]
-pub(crate) struct WriteRecord {
-    pub(crate) write_id: Uuid,
-    pub(crate) mode: WriteMode,
-    /// The schema of its rows, or the one that it gives the table.
-    pub(crate) schema_id: i64,
-    pub(crate) base_version: u64,
-    pub(crate) summary: WriteSummary,
-    pub(crate) sealed_ms: u64,
-    pub(crate) version: Option<u64>,
-    /// In tables that keep one row per key.
-    pub(crate) key_rule: Option<KeyRule>,
-    /// Keys that it deletes, encoded.
-    pub(crate) deleted_keys: Option<Vec<u8>>,
-}
-
-/// Everything that is read when a partition is opened.
-#[derive(Debug)]
-pub(crate) struct Loaded {
-    pub(crate) schemas: Schemas,
-    pub(crate) versions: Vec<VersionRecord>,
-    pub(crate) files: Vec<FileRecord>,
-    pub(crate) vectors: Vec<VectorRecord>,
-    pub(crate) staged: Vec<WriteRecord>,
-    pub(crate) staged_deletes: Vec<StagedDelete>,
-    /// Keys that staged writes delete.
-    pub(crate) deleted_keys: HashMap<Uuid, KeyStore>,
-    /// Runs of indexes, by data file.
-    pub(crate) runs: Vec<(String, RunRecord)>,
-}
-
-/// Every schema that the table ever had, by id.
-pub(crate) type Schemas = BTreeMap<i64, Arc<TableSchema>>;
 
 /// An open metastore.
 pub(crate) struct Metastore {

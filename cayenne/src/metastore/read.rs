@@ -6,15 +6,18 @@ use std::sync::Arc;
 use rusqlite::OptionalExtension;
 use uuid::Uuid;
 
-use super::{FileRecord, Loaded, Metastore, StagedDelete, Storage, VectorRecord, VersionRecord, WriteRecord, unsigned};
-use crate::deletion_vector::DeletionVector;
+use super::{Metastore, unsigned};
 use crate::error::{Error, Result};
+use crate::file::record::{FileRecord, Storage};
+use crate::format::deletion_vector::DeletionVector;
+use crate::format::stats::{decode_columns, parse_key_counts};
 use crate::keys::encoder::KeyEncoding;
 use crate::keys::key_set;
 use crate::keys::store::KeyStore;
 use crate::keys::write_keys::KeyRule;
 use crate::options::WriteMode;
-use crate::stats::{DataSummary, WriteSummary, decode_columns, parse_key_counts};
+use crate::state::records::{Loaded, StagedDelete, VectorRecord, VersionRecord, WriteRecord};
+use crate::stats::{DataSummary, WriteSummary};
 
 impl Metastore {
     /// Reads everything but published writes.

@@ -4,7 +4,7 @@ use rusqlite::{OptionalExtension, Transaction, params};
 
 use super::{Metastore, signed, unsigned};
 use crate::error::Result;
-use crate::lookup_index::collector::{RunRecord, StoredRun};
+use crate::lookup_index::record::{RunRecord, StoredRun};
 
 impl Metastore {
     /// Every run, by the name of its data file. None where nobody ever wrote one.

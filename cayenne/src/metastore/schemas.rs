@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{Field, Schema};
 use arrow::ipc::writer::StreamWriter;
 use arrow::record_batch::RecordBatch;
 use datafusion::common::ScalarValue;
 use rusqlite::params;
 use uuid::Uuid;
 
-use super::{Metastore, Schemas, signed};
+use super::{Metastore, signed};
 use crate::error::{Error, Result};
+use crate::format::ipc::decode_schema;
+use crate::format::stats::encode_columns;
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
-use crate::stats::{DataSummary, encode_columns};
+use crate::state::records::Schemas;
+use crate::stats::DataSummary;
 
 impl Metastore {
     /// Every schema that the table ever had.
@@ -101,10 +104,6 @@ pub(super) fn encode_schema(schema: &Schema) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(crate) fn decode_schema(bytes: &[u8]) -> std::result::Result<SchemaRef, String> {
-    Ok(crate::ipc::read(bytes)?.0)
-}
-
 /// A batch of one row, so that every value keeps its exact type.
 fn encode_defaults(defaults: &BTreeMap<String, ScalarValue>) -> Result<Vec<u8>> {
     let failed = |source| Error::Arrow { action: "cannot encode default values", source };
@@ -124,7 +123,7 @@ fn encode_defaults(defaults: &BTreeMap<String, ScalarValue>) -> Result<Vec<u8>> 
 }
 
 pub(crate) fn decode_defaults(bytes: &[u8]) -> std::result::Result<BTreeMap<String, ScalarValue>, String> {
-    let (_, batches) = crate::ipc::read(bytes)?;
+    let (_, batches) = crate::format::ipc::read(bytes)?;
     let batch = batches.first().filter(|batch| batch.num_rows() > 0).ok_or("there is no row")?;
     let mut defaults = BTreeMap::new();
     for (field, column) in batch.schema().fields().iter().zip(batch.columns()) {

@@ -10,13 +10,15 @@ use uuid::Uuid;
 use super::runs::insert_runs;
 use super::{FORMAT, Metastore, format, new_database, signed, unsigned};
 use crate::error::{Error, Result};
-use crate::layout;
-use crate::lookup_index::collector::RunRecord;
+use crate::format::encoding::{Blob, Checksum};
+use crate::format::layout;
+use crate::lookup_index::record::RunRecord;
+use crate::manifest::partition;
+use crate::manifest::partition::{
+    ManifestFile, ManifestSchema, ManifestVector, ManifestWrite, PartitionManifest, Setting,
+};
+use crate::manifest::staged::{StagedManifest, StagedVector};
 use crate::options::PartitionIdentity;
-use crate::transfer::PartitionManifest;
-use crate::transfer::encoding::{Blob, Checksum};
-use crate::transfer::manifest::{self, ManifestFile, ManifestSchema, ManifestVector, ManifestWrite, Setting};
-use crate::transfer::staged::{StagedManifest, StagedVector};
 
 /// Settings that say what the directory is, not what the table is.
 const OWN: [&str; 4] = ["format", "table", "partition", "partition_id"];
@@ -64,7 +66,7 @@ impl Metastore {
         let files = self.export_files(EXPORT_FILES, &signed(generation))?;
         let deleted = |file: &ManifestFile| file.deleted.as_ref().map_or(0, |vector| vector.rows);
         let exported = PartitionManifest {
-            format: manifest::FORMAT,
+            format: partition::FORMAT,
             table: identity.table.clone(),
             partition: identity.partition.clone(),
             partition_id: identity.partition_id,
@@ -124,7 +126,7 @@ impl Metastore {
             })
             .collect::<Result<_>>()?;
         Ok(Some(StagedManifest {
-            format: manifest::FORMAT,
+            format: partition::FORMAT,
             table: identity.table.clone(),
             partition: identity.partition.clone(),
             partition_id: identity.partition_id,

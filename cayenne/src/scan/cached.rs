@@ -1,11 +1,11 @@
 //! Reads of a data file through the segment cache. A hit saves the copy out of the system's page cache, its check, and the way to a thread
 //! that may block and back.
+
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-
 use vortex::array::buffer::BufferHandle;
 use vortex::buffer::{Alignment, ByteBuffer};
 use vortex::error::VortexResult;
@@ -14,7 +14,7 @@ use vortex::io::runtime::Handle;
 use vortex::io::std_file::DEFAULT_CONCURRENCY;
 
 use crate::cache::segments::{Key, Piece, Segments};
-use crate::checked_file::CheckedFile;
+use crate::file::checked::CheckedFile;
 
 pub(super) struct CachedReads {
     pub(super) reader: Arc<CheckedFile>,

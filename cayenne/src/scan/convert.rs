@@ -30,7 +30,7 @@ use vortex::layout::layouts::row_idx::row_idx;
 use vortex::session::VortexSession;
 use vortex_datafusion::convert::{DefaultExpressionConverter, ExpressionConverter, ProcessedProjection};
 
-use crate::row_id::ROW_COLUMN;
+use crate::format::row_id::ROW_COLUMN;
 use crate::scan::{row_ids, timestamps};
 
 /// A list in a dynamic filter longer than this is left to the join it comes from.

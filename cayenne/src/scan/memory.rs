@@ -12,20 +12,16 @@ use datafusion::common::resources_err;
 use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::{FileOpenFuture, FileOpener};
 use datafusion::error::Result as DFResult;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation};
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::ScanRequest;
 use super::reader::PinnedFile;
-use crate::data_file_writer::slice_bytes;
-use crate::session::cores;
+use crate::file::sizes::{SPLIT_ROWS, limit, row_bytes, slice_bytes};
+use crate::format::session::cores;
 
 /// Splits for each core where memory is plenty.
 const MOST_SPLITS: usize = 4;
-/// Rows of a split at most.
-pub(crate) const SPLIT_ROWS: usize = 100_000;
-/// A guess at a value whose type does not tell its size.
-const VALUE_BYTES: usize = 32;
 /// Scans may overdraw a pool by this part of it. An operator that can spill takes all that is free and gives it back only when it gets
 /// more rows, which it never would if the scan below it were refused.
 const OVERDRAFT_SHARE: usize = 4;
@@ -79,13 +75,6 @@ impl ReadAhead {
     }
 }
 
-/// About the bytes of a decoded row of these columns.
-pub(crate) fn row_bytes(schema: &Schema, projection: Option<&[usize]>) -> usize {
-    let read =
-        schema.fields().iter().enumerate().filter(|(at, _)| projection.is_none_or(|columns| columns.contains(at)));
-    read.map(|(_, field)| field.data_type().primitive_width().unwrap_or(VALUE_BYTES)).sum()
-}
-
 struct Bounded {
     files: Arc<dyn FileOpener>,
     ahead: ReadAhead,
@@ -120,12 +109,4 @@ fn charge(pool: &dyn MemoryPool, memory: &MemoryReservation, bytes: usize) -> DF
     }
     memory.grow(more);
     Ok(())
-}
-
-/// All that a pool has.
-pub(crate) fn limit(pool: &dyn MemoryPool) -> usize {
-    match pool.memory_limit() {
-        MemoryLimit::Finite(limit) => limit,
-        MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
-    }
 }

@@ -8,7 +8,7 @@ use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::union::UnionExec;
 
 use crate::error::Result;
-use crate::pin::PinnedVersion;
+use crate::partition::pin::PinnedVersion;
 use crate::scan::{ScanRequest, scan};
 
 /// The pins in groups of one form each. The order inside a group is kept.

@@ -3,6 +3,7 @@
 //! The plan is `DataSourceExec` over the files that survive pruning, with a `FilterExec` above it for
 //! predicates that the file format would not evaluate exactly as DataFusion does:
 //!
+//! * [`by_key`] and [`by_index`]: the key index and secondary indexes say which rows can match;
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
 //! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
@@ -10,8 +11,11 @@
 //! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
 //! * `memory`: charges what is decoded ahead to a pool;
 //! * [`row_ids`]: names the rows, for those who want to delete some;
-//! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`.
+//! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`;
+//! * [`table`]: a set of partitions as a DataFusion table.
 
+pub(crate) mod by_index;
+pub(crate) mod by_key;
 mod cached;
 pub(crate) mod convert;
 pub(crate) mod evolve;
@@ -22,6 +26,7 @@ pub(crate) mod reader;
 pub(crate) mod row_ids;
 pub(crate) mod source;
 pub(crate) mod split;
+pub(crate) mod table;
 mod timestamps;
 mod zones;
 
@@ -53,14 +58,14 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning, SortOrderPushdownRe
 use uuid::Uuid;
 use vortex_datafusion::VortexSource;
 
+use self::by_index::narrow;
 use crate::error::{Error, Result};
-use crate::keyed::lookup::{self, KeyFacts};
-use crate::lookup_index::narrow::narrow;
-use crate::pin::PinnedVersion;
-use crate::row_id::{FILE_COLUMN, ROW_COLUMN};
+use crate::format::row_id::{FILE_COLUMN, ROW_COLUMN};
+use crate::format::session::read_session;
+use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;
-use crate::session::read_session;
 use crate::stats::DataSummary;
+use by_key::KeyFacts;
 use convert::ExactConverter;
 use evolve::{FileAdapters, over_files, under_table_names};
 use memory::ReadAhead;
@@ -302,7 +307,7 @@ fn wanted_files(pins: &[PinnedVersion], request: &ScanRequest) -> Result<(Vec<Pi
     let only = request.files.as_deref();
     let (mut files, mut key) = (Vec::new(), None::<KeyFacts>);
     for pin in pins {
-        let by_key = if only.is_none() { lookup::narrow(pin, &request.predicates)? } else { None };
+        let by_key = if only.is_none() { by_key::narrow(pin, &request.predicates)? } else { None };
         let narrowed = by_key.and_then(|(files, facts)| {
             key.get_or_insert_default().add(facts);
             files

@@ -23,12 +23,12 @@ use vortex_datafusion::VortexAccessPlan;
 use vortex_datafusion::reader::VortexReaderFactory;
 
 use super::cached::CachedReads;
-use crate::checked_file::CheckedFile;
 use crate::error::{Error, Result};
-use crate::pin::PinnedVersion;
-use crate::row_id;
+use crate::file::checked::CheckedFile;
+use crate::format::row_id;
+use crate::partition::pin::PinnedVersion;
+use crate::partition::tail::TailReader;
 use crate::state::VisibleFile;
-use crate::tail::TailReader;
 
 /// A data file and the pin that keeps it. Travels inside the plan.
 #[derive(Debug, Clone)]

@@ -4,7 +4,8 @@
 //! the file scan: [`RowPosition`] stands for it in projections until [`take_positions`] turns it into a column that
 //! Vortex computes.
 
-use std::fmt::{self, Display, Formatter};
+use std::fmt;
+use std::fmt::{Display, Formatter};
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
@@ -17,7 +18,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::projection::ProjectionExprs;
 
-use crate::row_id::ROW_COLUMN;
+use crate::format::row_id::ROW_COLUMN;
 
 /// The position of a row in its file. Only a file scan knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,6 +1,7 @@
 //! The file source of a scan: Vortex's, plus what happened to the files before it came to them.
 
-use std::fmt::{self, Formatter};
+use std::fmt;
+use std::fmt::Formatter;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
@@ -19,12 +20,12 @@ use datafusion::physical_plan::{DisplayFormatType, SortOrderPushdownResult};
 use futures::{FutureExt, StreamExt, stream};
 use object_store::ObjectStore;
 
+use super::by_index::LookupFacts;
+use super::by_key::KeyFacts;
 use super::memory::ReadAhead;
 use super::reader::PinnedFile;
 use super::zones::ZoneCounter;
-use crate::keyed::lookup::KeyFacts;
-use crate::lookup_index::narrow::LookupFacts;
-use crate::verify::verify_file;
+use crate::partition::verify::verify_file;
 
 /// How many files the versions have, and how many of them their statistics excluded.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use datafusion::physical_expr::expressions::{
 };
 
 use super::evolve::integer_column;
-use crate::value_range::vortex_range;
+use crate::format::value_range::vortex_range;
 
 type Expression = Arc<dyn PhysicalExpr>;
 

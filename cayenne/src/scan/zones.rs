@@ -1,5 +1,6 @@
 //! Counts the zones that a scan's conditions exclude. The file format skips them without telling, so its zone maps are asked a
 //! second time, and only for those who want to know.
+
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
@@ -17,7 +18,7 @@ use vortex_datafusion::convert::ExpressionConverter;
 
 use super::convert::ExactConverter;
 use super::reader::PinnedFile;
-use crate::session::read_session;
+use crate::format::session::read_session;
 
 /// Rows of a zone, as files are written.
 const ZONE_ROWS: usize = 8192;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use ancho_types::{Widening, widening};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 
+use super::check::check_schema;
 use super::table_schema::TableSchema;
-use super::widen::{Widening, widening};
 use crate::error::{Error, Result};
-use crate::schema_check::check_schema;
-use crate::value_range::out_of_range;
+use crate::format::value_range::out_of_range;
 
 /// One change of a table's columns. A column is named by its path: one name for a column of the table, several for a field
 /// of a struct. Lists on the way are looked through, so `["events", "at"]` is also the field `at` of a list of structs `events`.

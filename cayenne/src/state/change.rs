@@ -9,9 +9,10 @@ use std::sync::Arc;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
-use super::{CataloguedFile, DataFile, Lifetime, State, VersionView, VisibleFile};
-use crate::deletion_vector::DeletionVector;
-use crate::layout;
+use super::{CataloguedFile, Lifetime, State, VersionView, VisibleFile};
+use crate::file::data_file::DataFile;
+use crate::format::deletion_vector::DeletionVector;
+use crate::format::layout;
 use crate::options::WriteMode;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;

@@ -2,14 +2,16 @@
 //! rows by their positions there, follows them instead of conflicting with a rewriting that changed nothing.
 //!
 //! Kept in memory only: no write that is not sealed outlives the process, and the files of a sealed one are not rewritten.
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
-use super::{DataFile, Deletes, VisibleFile};
-use crate::deletion_vector::DeletionVector;
+use super::{Deletes, VisibleFile};
+use crate::file::data_file::DataFile;
+use crate::format::deletion_vector::DeletionVector;
 
 /// Rows are traced back through so many rewritings; beyond, a transaction conflicts.
 const MOST_STEPS: usize = 128;

@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use super::change::{Refusal, summarize};
 use super::{Deletes, Staged, State, VersionView, VisibleFile};
-use crate::deletion_vector::DeletionVector;
-use crate::layout;
+use crate::format::deletion_vector::DeletionVector;
+use crate::format::layout;
 use crate::schema::TableSchema;
 
 impl Staged {

@@ -11,16 +11,17 @@ use uuid::Uuid;
 
 use super::fetch::Fetch;
 use super::install::InstallOptions;
-use super::manifest::{ManifestFile, PartitionManifest};
 use super::source::FileSource;
 use super::staged::{data_files, own_schema, record_of};
-use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
-use crate::file_set::CreatedFiles;
-use crate::metastore::FileRecord;
+use crate::file::data_file::DataFile;
+use crate::file::file_set::CreatedFiles;
+use crate::file::record::FileRecord;
+use crate::format::deletion_vector::DeletionVector;
+use crate::manifest::partition::{ManifestFile, PartitionManifest};
 use crate::partition::{Inner, Partition};
-use crate::state::{DataFile, Deletes};
+use crate::state::Deletes;
 
 /// Files on their way into the place of others with the same rows. Dropped before [`commit`](Self::commit), it removes what it
 /// fetched.
@@ -37,7 +38,7 @@ impl Partition {
     /// [`Error::ReadOnly`].
     pub fn begin_alignment(&self) -> Result<Alignment> {
         self.inner.check_writable()?;
-        let created = CreatedFiles::of(&self.inner, Vec::new());
+        let created = CreatedFiles::of(&self.inner.context, Vec::new());
         Ok(Alignment { partition: self.clone(), here: HashSet::new(), created })
     }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::manifest::PartitionManifest;
 use crate::error::Result;
-use crate::pin::PinnedVersion;
+use crate::manifest::partition::PartitionManifest;
+use crate::partition::pin::PinnedVersion;
 
 impl PinnedVersion {
     /// Everything about this version but the bytes of its data files, which the pin keeps and

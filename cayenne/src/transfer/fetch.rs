@@ -3,7 +3,8 @@
 //! A file has the name of a data file only when all of it is there, verified and durable; until then it ends in `.part`.
 //! So after a failure or a crash the files that are complete need not be fetched again.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,18 +20,17 @@ use sha2::{Digest, Sha256};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::encoding::Checksum;
 use super::install::InstallOptions;
-use super::manifest::ManifestFile;
 use super::source::FileSource;
 use crate::error::{Error, Place, Result};
-use crate::layout;
+use crate::file::resident::{Charge, Resident};
+use crate::format::encoding::Checksum;
+use crate::format::layout;
+use crate::format::layout::{PARTIAL, remove_partial};
+use crate::format::sink::hash_file;
+use crate::manifest::partition::ManifestFile;
 use crate::partition::InMemory;
-use crate::resident::{Charge, Resident};
-use crate::sink::hash_file;
 
-/// What the name of an incomplete file ends in.
-const PARTIAL: &str = "part";
 /// The wait before a range is asked for again; it doubles each time.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 
@@ -254,18 +254,6 @@ fn take_over(older: Option<&Path>, dir: &Path, file: &ManifestFile) -> Result<bo
     layout::remove_file(&target)?;
     // Another file system is no fault: the file is fetched then.
     Ok(fs::hard_link(&source, &target).is_ok())
-}
-
-/// Removes files that are not complete.
-pub(crate) fn remove_partial(files: &Path) -> Result<()> {
-    let failed = |source| Error::io("list", files, source);
-    for entry in fs::read_dir(files).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
-        if path.extension().is_some_and(|extension| extension == PARTIAL) {
-            layout::remove_file(&path)?;
-        }
-    }
-    Ok(())
 }
 
 fn died(place: &Arc<Place>, error: &tokio::task::JoinError) -> Error {

@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::fetch::Fetch;
-use super::manifest::PartitionManifest;
 use super::source::FileSource;
 use crate::error::{Error, Result};
 use crate::failpoint::{Outcome, Step};
-use crate::layout;
+use crate::format::layout;
+use crate::manifest::partition::PartitionManifest;
 use crate::metastore::Metastore;
 use crate::options::PartitionOptions;
 use crate::partition::{InMemory, Partition, lock};

@@ -21,18 +21,29 @@
 //! older versions are not part of a copy.
 
 mod align;
-pub mod encoding;
 mod export;
 pub(crate) mod fetch;
 mod install;
-pub mod manifest;
 mod runs;
 pub mod source;
 pub mod staged;
 
+pub use crate::manifest::partition::{ManifestFile, PartitionManifest};
+pub use crate::manifest::run::ManifestRun;
+pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
-pub use manifest::{ManifestFile, PartitionManifest};
-pub use runs::ManifestRun;
 pub use source::FileSource;
-pub use staged::{StagedFiles, StagedManifest};
+pub use staged::StagedFiles;
+
+/// Checksums and bytes as JSON has them.
+pub mod encoding {
+    pub use crate::format::encoding::{Blob, Checksum};
+}
+
+/// The manifest of a partition at one version.
+pub mod manifest {
+    pub use crate::manifest::partition::{
+        FORMAT, ManifestFile, ManifestSchema, ManifestVector, ManifestWrite, PartitionManifest, Setting,
+    };
+}

@@ -4,44 +4,21 @@
 use std::io;
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 use uuid::Uuid;
 
-use super::encoding::{Blob, Checksum};
 use super::install::InstallOptions;
-use super::manifest::PartitionManifest;
 use super::source::FileSource;
-use crate::layout;
-use crate::lookup_index::collector::{RunRecord, StoredRun};
+use crate::format::encoding::{Blob, Checksum};
+use crate::format::layout;
+use crate::format::sink::hash_file;
+use crate::lookup_index::record::{RunRecord, StoredRun};
 use crate::lookup_index::run::{Place, Run};
-use crate::pin::PinnedVersion;
-use crate::sink::hash_file;
-
-/// The run of one index over one data file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ManifestRun {
-    /// Its identity, the same wherever it is copied to; nil if it has no file of its own.
-    pub id: Uuid,
-    /// The data file.
-    pub file: Uuid,
-    /// The index.
-    pub definition: String,
-    /// Its length.
-    pub bytes: u64,
-    /// SHA-256 of its bytes.
-    pub sha256: Checksum,
-    /// These bytes, if they are too few for a file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub inline: Option<Blob>,
-}
+use crate::manifest::partition::PartitionManifest;
+use crate::manifest::run::ManifestRun;
+use crate::partition::pin::PinnedVersion;
 
 impl ManifestRun {
-    /// The name of its file inside a partition directory.
-    pub fn name(&self) -> String {
-        layout::run_name(self.file, self.id)
-    }
-
     fn of(file: Uuid, definition: String, run: &Run) -> io::Result<Self> {
         let (id, inline) = match run.place() {
             Place::File { name, .. } => (layout::run_id(name).ok_or(io::ErrorKind::InvalidFilename)?, None),

@@ -11,14 +11,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::manifest::ManifestFile;
-use super::runs::ManifestRun;
-use crate::checked_file::CheckedFile;
+use crate::file::checked::CheckedFile;
+use crate::file::data_file::DataFile;
+use crate::manifest::partition::ManifestFile;
+use crate::manifest::run::ManifestRun;
 use crate::partition::Partition;
-use crate::pin::PinnedVersion;
-use crate::state::DataFile;
-use crate::tail::TailReader;
-use crate::verify::verify_file;
+use crate::partition::pin::PinnedVersion;
+use crate::partition::tail::TailReader;
+use crate::partition::verify::verify_file;
 
 /// Gives the bytes of the data files of a manifest. What it gives is verified by whoever asks.
 #[async_trait]

@@ -12,96 +12,33 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::encoding::{Blob, Checksum};
 use super::fetch::Fetch;
 use super::install::InstallOptions;
-use super::manifest::{FORMAT, ManifestFile, ManifestSchema, ManifestWrite};
 use super::source::{FileSource, read_file};
-use crate::deletion_vector::DeletionVector;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
-use crate::file_set::{CreatedFiles, FinishedFiles};
+use crate::file::data_file::DataFile;
+use crate::file::file_set::{CreatedFiles, FinishedFiles};
+use crate::file::record::{FileRecord, Storage};
+use crate::format::deletion_vector::DeletionVector;
+use crate::format::encoding::Blob;
+use crate::format::ipc::decode_schema;
+use crate::format::layout;
+use crate::format::stats::{decode_columns, parse_key_counts};
 use crate::keys::key_set;
 use crate::keys::write_keys::KeyRule;
-use crate::layout;
-use crate::metastore::{FileRecord, Schemas, Storage, decode_defaults, decode_schema};
+use crate::manifest::partition::{ManifestFile, ManifestSchema};
+pub use crate::manifest::staged::{StagedManifest, StagedVector};
+use crate::metastore::decode_defaults;
 use crate::options::WriteMode;
 use crate::partition::{Inner, Partition};
 use crate::schema::TableSchema;
-use crate::staged_writer::{ReservedId, seal};
-use crate::state::{DataFile, Deletes, Staged, StagedKeys};
-use crate::stats::{DataSummary, WriteSummary, decode_columns, parse_key_counts};
-
-/// A staged write: everything but the bytes of its data files.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StagedManifest {
-    /// As of a [`PartitionManifest`](super::PartitionManifest).
-    pub format: u32,
-    /// Name of the table.
-    pub table: String,
-    /// The partition as shown to people.
-    pub partition: String,
-    /// Id of the partition.
-    pub partition_id: u64,
-    /// The version that the source is at.
-    pub version: u64,
-    /// The write that made it.
-    pub version_write: Option<Uuid>,
-
-    /// The schema of its rows.
-    pub schema: ManifestSchema,
-    /// The write.
-    pub write: ManifestWrite,
-    /// Keys that it deletes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deleted_keys: Option<Blob>,
-    /// Rows that it deletes, of stored files and of its own.
-    pub deletes: Vec<StagedVector>,
-    /// Its data files.
-    pub files: Vec<ManifestFile>,
-}
-
-/// Rows of a file that a staged write deletes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StagedVector {
-    /// The file.
-    pub file: Uuid,
-    /// Their positions, as a roaring bitmap.
-    pub positions: Blob,
-    /// SHA-256 over the name of the file and the positions.
-    pub sha256: Checksum,
-}
-
-impl StagedManifest {
-    /// Reads a manifest. It is checked when it is staged.
-    ///
-    /// # Errors
-    /// [`Error::ManifestFormat`] and [`Error::ManifestDamaged`].
-    pub fn decode(json: &[u8]) -> Result<Self> {
-        let damaged = |detail: String| Error::ManifestDamaged { what: "a staged write".to_owned(), detail };
-        let manifest: Self = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
-        if manifest.format != FORMAT {
-            return Err(Error::ManifestFormat { found: manifest.format, supported: FORMAT });
-        }
-        Ok(manifest)
-    }
-
-    /// As JSON.
-    ///
-    /// # Errors
-    /// [`Error::ManifestDamaged`], which does not happen: nothing in a manifest is without a form in JSON.
-    pub fn encode(&self) -> Result<Vec<u8>> {
-        serde_json::to_vec(self).map_err(|error| self.damaged(error.to_string()))
-    }
-
-    fn damaged(&self, detail: String) -> Error {
-        let what = format!("table '{}', partition '{}', write {}", self.table, self.partition, self.write.id);
-        Error::ManifestDamaged { what, detail }
-    }
-}
+use crate::state::records::Schemas;
+use crate::state::{Deletes, Staged, StagedKeys};
+use crate::stats::{DataSummary, WriteSummary};
+use crate::write::staged_writer::{ReservedId, seal};
 
 /// The data files of a staged write, for as long as it is not discarded.
 #[derive(Debug)]
@@ -175,7 +112,7 @@ impl Partition {
         let (staged, records) = self.staged_of(manifest)?;
         let names = records.iter().map(|record| record.path.clone()).collect();
         // From here on they go with whatever ends this early.
-        let created = CreatedFiles::of(inner, names);
+        let created = CreatedFiles::of(&inner.context, names);
         let place = Arc::clone(&inner.place);
         let fetch = Fetch { dir: &inner.dir, files: &manifest.files, place, source, options, alone: false };
         let missing = fetch.missing().await?;

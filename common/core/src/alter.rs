@@ -1,10 +1,11 @@
 //! Changes of a table's columns: what they make of a schema, and which are refused because they could lose a value.
 //!
-//! The storage engine has rules of its own for what it can change without rewriting a file; a test of the executor holds
-//! the two together, so that no change is agreed on that an owner cannot follow.
+//! Which types widen to which is a rule of `ancho-types`, which Cayenne follows too. A test of the executor checks that an owner
+//! can apply every change that is accepted here.
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use ancho_types::{Widening, widening};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -142,25 +143,7 @@ fn exists(name: &str) -> Error {
 /// hold fewer years, so they are left out: whether they fit depends on the rows.
 #[must_use]
 pub fn widens(from: &DataType, to: &DataType) -> bool {
-    use DataType::*;
-    match (from, to) {
-        (from, to) if from == to => false,
-        (Int8, Int16 | Int32 | Int64) | (Int16, Int32 | Int64) | (Int32, Int64) => true,
-        (UInt8, UInt16 | UInt32 | UInt64 | Int16 | Int32 | Int64) => true,
-        (UInt16, UInt32 | UInt64 | Int32 | Int64) | (UInt32, UInt64 | Int64) => true,
-        (Float16, Float32 | Float64) | (Float32, Float64) => true,
-        (Utf8, LargeUtf8 | Utf8View) | (Binary, LargeBinary | BinaryView) => true,
-        (Time32(old), Time32(new) | Time64(new)) | (Time64(old), Time64(new)) => rank(*new) > rank(*old),
-        (from, to) => match (digits(from), digits(to)) {
-            (Some((precision, scale)), Some((new_precision, new_scale))) => {
-                let before_point = |precision: u8, scale: i8| i16::from(precision) - i16::from(scale);
-                new_scale >= scale
-                    && before_point(new_precision, new_scale) >= before_point(precision, scale)
-                    && to.primitive_width() >= from.primitive_width()
-            }
-            _ => false,
-        },
-    }
+    widening(from, to) == Some(Widening::Always)
 }
 
 /// The field that structs of type `to` have behind those that they have as type `from`, if that is all in which the two differ; with
@@ -194,27 +177,10 @@ pub fn added_field(from: &DataType, to: &DataType) -> Option<(Vec<String>, Field
     }
 }
 
-fn digits(data_type: &DataType) -> Option<(u8, i8)> {
-    match data_type {
-        DataType::Decimal32(precision, scale)
-        | DataType::Decimal64(precision, scale)
-        | DataType::Decimal128(precision, scale)
-        | DataType::Decimal256(precision, scale) => Some((*precision, *scale)),
-        _ => None,
-    }
-}
-
-fn rank(unit: TimeUnit) -> u8 {
-    match unit {
-        TimeUnit::Second => 0,
-        TimeUnit::Millisecond => 1,
-        TimeUnit::Microsecond => 2,
-        TimeUnit::Nanosecond => 3,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use arrow::datatypes::TimeUnit;
+
     use super::*;
     use crate::error::ErrorKind;
 

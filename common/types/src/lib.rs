@@ -1,1 +1,13 @@
 //! Which Arrow types a table can store, use as a key and widen to. The catalog and the storage engine both follow these rules.
+//!
+//! Only the rules are here: each user words its own errors.
+
+mod roles;
+mod storable;
+mod widen;
+
+pub use roles::{
+    MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_key_type, is_sort_type, is_time_type,
+};
+pub use storable::{Unstorable, try_for_each_field, unstorable};
+pub use widen::{Widening, widening};

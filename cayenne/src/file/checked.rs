@@ -1,0 +1,81 @@
+//! Reads of a data file that give the bytes that were written, or fail.
+//!
+//! The file format has no checksums, and the SHA-256 of the whole says nothing of a range. So the pass that compares the SHA-256 also
+//! takes a CRC-32 of each block, and every read compares those of the blocks that it touches. That pass is the writer's reading
+//! back, or else the first read after the partition was opened (docs/decisions/0044-checked-reads.md).
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+
+use super::data_file::DataFile;
+
+/// Bytes under one checksum.
+const BLOCK: usize = 16 << 10;
+/// Bytes that the pass over a whole file reads at a time.
+const STRIDE: usize = 16 * BLOCK;
+
+/// The CRC-32 of each block of a file.
+pub(crate) type BlockSums = Arc<[u32]>;
+
+/// An open data file.
+pub(crate) struct CheckedFile {
+    handle: File,
+    pub(crate) file: Arc<DataFile>,
+}
+
+impl CheckedFile {
+    pub(crate) fn open(file: &Arc<DataFile>) -> io::Result<Self> {
+        Ok(Self { handle: File::open(&file.path)?, file: Arc::clone(file) })
+    }
+
+    /// So many bytes from an offset on. Blocks.
+    pub(crate) fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let (sums, start, all) = (self.sums()?, size(offset)?, size(self.file.summary.bytes)?);
+        let end = start.checked_add(length).filter(|end| *end <= all).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let first = start / BLOCK;
+        let mut blocks = vec![0; end.next_multiple_of(BLOCK).min(all) - first * BLOCK];
+        self.handle.read_exact_at(&mut blocks, (first * BLOCK) as u64)?;
+        if blocks.chunks(BLOCK).zip(&sums[first..]).any(|(block, sum)| crc32fast::hash(block) != *sum) {
+            return Err(changed());
+        }
+        Ok(Bytes::from(blocks).slice(start % BLOCK..start % BLOCK + length))
+    }
+
+    fn sums(&self) -> io::Result<BlockSums> {
+        // Held during the pass, so that readers who come together make one.
+        let mut known = self.file.sums.lock();
+        if known.is_none() {
+            *known = block_sums(&self.handle, self.file.summary.bytes, &self.file.sha256)?;
+        }
+        known.clone().ok_or_else(changed)
+    }
+}
+
+/// Reads a whole file; `None` unless it has this length and SHA-256. Blocks.
+pub(crate) fn block_sums(file: &File, bytes: u64, sha256: &[u8; 32]) -> io::Result<Option<BlockSums>> {
+    if file.metadata()?.len() != bytes {
+        return Ok(None);
+    }
+    let all = size(bytes)?;
+    let (mut hasher, mut sums, mut buffer) = (Sha256::new(), Vec::new(), vec![0; STRIDE.min(all)]);
+    for start in (0..all).step_by(STRIDE) {
+        let piece = &mut buffer[..STRIDE.min(all - start)];
+        file.read_exact_at(piece, start as u64)?;
+        hasher.update(&*piece);
+        sums.extend(piece.chunks(BLOCK).map(crc32fast::hash));
+    }
+    Ok((hasher.finalize()[..] == sha256[..]).then(|| sums.into()))
+}
+
+fn size(bytes: u64) -> io::Result<usize> {
+    usize::try_from(bytes).map_err(io::Error::other)
+}
+
+fn changed() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "the bytes of a data file are not those that were written")
+}

@@ -1,0 +1,54 @@
+//! One immutable data file of an open partition.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use datafusion::common::Statistics;
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use super::checked::BlockSums;
+use super::record::{FileRecord, Storage};
+use super::resident::Resident;
+use crate::format::layout;
+use crate::schema::TableSchema;
+use crate::stats::DataSummary;
+
+/// One immutable data file.
+#[derive(Debug)]
+pub(crate) struct DataFile {
+    /// The same wherever the file is copied to.
+    pub(crate) id: Uuid,
+    /// Relative to the partition directory.
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    /// Its bytes are not at that path, but in the metastore, or resident.
+    pub(crate) in_tail: bool,
+    pub(crate) resident: Option<Arc<Resident>>,
+    pub(crate) sha256: [u8; 32],
+    /// Known once the file at the path was found to have that hash.
+    pub(crate) sums: Mutex<Option<BlockSums>>,
+    /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
+    pub(crate) summary: DataSummary,
+    pub(crate) statistics: Arc<Statistics>,
+    /// The schema that it was written with; summary and statistics have its columns.
+    pub(crate) schema: Arc<TableSchema>,
+}
+
+impl DataFile {
+    /// `None` if the record's name is not that of a data file. `schema` is the one that the record names.
+    pub(crate) fn new(dir: &Path, record: &FileRecord, schema: &Arc<TableSchema>) -> Option<Self> {
+        Some(Self {
+            schema: Arc::clone(schema),
+            id: layout::file_id(&record.path)?,
+            name: record.path.clone(),
+            path: dir.join(&record.path),
+            in_tail: !matches!(record.storage, Storage::File),
+            resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
+            sha256: record.sha256,
+            sums: Mutex::new(record.sums.clone()),
+            summary: record.summary.clone(),
+            statistics: Arc::new(record.summary.statistics()),
+        })
+    }
+}

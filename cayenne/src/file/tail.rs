@@ -1,0 +1,91 @@
+//! The tail of a partition: the rows of small writes, until compaction gives them a file.
+//!
+//! A file of its own costs a write three syncs and the choice of encodings. A small one is encoded as it is, in memory, and its
+//! bytes go into the metastore's transaction that records the write: one sync, shared with other writes. Queries read it from
+//! memory, or from the metastore if the cache has let it go. For everything else it is a data file like any other, with an id,
+//! statistics, a SHA-256 and rows that have positions; in a copy or a snapshot it becomes an ordinary one.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
+use bytes::Bytes;
+use futures::stream;
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+use vortex::array::stream::ArrayStreamAdapter;
+use vortex::arrow::ArrowSessionExt;
+use vortex::buffer::ByteBuffer;
+use vortex::error::VortexResult;
+use vortex::file::{OpenOptionsSessionExt, WriteOptionsSessionExt};
+use vortex::layout::layouts::flat::writer::FlatLayoutStrategy;
+
+use super::late_timestamps::IntegerColumns;
+use super::record::{FileRecord, Storage};
+use super::writer::{check_content, vortex_error};
+use crate::cache::segments::{Key, Piece};
+use crate::error::{Error, Result};
+use crate::file::context::FileContext;
+use crate::format::layout;
+use crate::format::session::read_session;
+use crate::schema::TableSchema;
+use crate::stats::SummaryBuilder;
+
+/// No file of the tail has more bytes.
+pub const LARGEST_TAIL_FILE: u64 = 1 << 20;
+
+/// Rows as a file of the tail, checked. `None` if they turn out to be too large for it.
+pub(crate) async fn encode(
+    context: &FileContext,
+    schema: &TableSchema,
+    (file, write_id): (Uuid, Uuid),
+    rows: &RecordBatch,
+) -> Result<Option<FileRecord>> {
+    let path = layout::file_name(file);
+    let failed = |source| vortex_error(context, "encode", &path, source);
+    let mut integers = IntegerColumns::default();
+    integers.cover(rows);
+    let stored = integers.convert(schema.to_stored(rows.clone())?)?;
+    let bytes = flat_file(stored, &integers.schema(&schema.stored)).await.map_err(failed)?;
+    if bytes.len() as u64 > LARGEST_TAIL_FILE {
+        return Ok(None);
+    }
+    let buffer = ByteBuffer::from(bytes.clone());
+    let written = read_session().open_options().open_buffer(buffer.clone()).map_err(failed)?;
+    let mut summary = SummaryBuilder::new(&schema.logical);
+    summary.update(rows);
+    let record = FileRecord {
+        sums: None,
+        schema_id: schema.id,
+        path,
+        sha256: Sha256::digest(&bytes).into(),
+        summary: summary.finish(bytes.len() as u64),
+        storage: Storage::NewInTail(bytes),
+        added: None,
+        removed: None,
+        sequence: None,
+        deleted_rows: 0,
+        write_id,
+        runs: Vec::new(),
+    };
+    check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
+    context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer)).await;
+    Ok(Some(record))
+}
+
+/// One segment, not compressed: too little work to hand to another thread.
+async fn flat_file(rows: RecordBatch, schema: &Schema) -> VortexResult<Bytes> {
+    let array = read_session().arrow().from_arrow_record_batch(rows, schema)?;
+    let rows = ArrayStreamAdapter::new(array.dtype().clone(), stream::iter([Ok(array)]));
+    let mut bytes = Vec::new();
+    read_session()
+        .write_options()
+        .with_strategy(Arc::new(FlatLayoutStrategy::default()))
+        .write(&mut bytes, rows)
+        .await?;
+    Ok(bytes.into())
+}
+
+pub(crate) fn damaged(context: &FileContext, file: &str, detail: String) -> Error {
+    Error::FileDamaged { place: Arc::clone(&context.place), file: file.to_owned(), detail }
+}

@@ -1,0 +1,12 @@
+//! What is stored, and how: the names in a partition directory, checksums, encodings and the setup of Vortex.
+
+pub(crate) mod deletion_vector;
+pub(crate) mod encoding;
+pub(crate) mod ipc;
+pub(crate) mod layout;
+pub(crate) mod null_values;
+pub(crate) mod row_id;
+pub(crate) mod session;
+pub(crate) mod sink;
+pub(crate) mod stats;
+pub(crate) mod value_range;

@@ -1,0 +1,168 @@
+//! The Vortex sessions of this process: registries of encodings plus the place where work runs.
+
+use std::io;
+use std::sync::{Arc, LazyLock};
+
+use futures::future::BoxFuture;
+use tokio::runtime::{Builder, Runtime};
+use vortex::VortexSessionDefault;
+use vortex::array::{ArrayRef, ExecutionCtx};
+use vortex::compressor::BtrBlocksCompressorBuilder;
+use vortex::editions::{CORE_2026_08_3, EditionId, EditionSessionExt};
+use vortex::error::VortexExpect;
+use vortex::file::WriteStrategyBuilder;
+use vortex::io::runtime::{AbortHandleRef, Executor, Handle};
+use vortex::io::session::RuntimeSessionExt;
+use vortex::layout::LayoutStrategy;
+use vortex::session::VortexSession;
+
+/// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
+/// silently write files that earlier releases cannot read. Changing this changes the stored format.
+const EDITION: EditionId = CORE_2026_08_3;
+
+/// Also writes: files of the tail are encoded where the write runs.
+static READ: LazyLock<VortexSession> = LazyLock::new(|| pinned(library_default()).with_tokio());
+
+static ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| Arc::new(BlockingPoolEncoder(None)));
+
+static BOUNDED_ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| {
+    // Only its blocking threads are used. A runtime without drivers has nothing that could fail.
+    let threads = Builder::new_current_thread().max_blocking_threads(cores()).thread_name("encoder").build().ok();
+    Arc::new(BlockingPoolEncoder(threads))
+});
+
+static WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&ENCODER));
+static BOUNDED_WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&BOUNDED_ENCODER));
+
+fn session_on(executor: &Arc<dyn Executor>) -> VortexSession {
+    pinned(library_default()).with_handle(Handle::new(Arc::downgrade(executor)))
+}
+
+fn library_default() -> VortexSession {
+    <VortexSession as VortexSessionDefault>::default()
+}
+
+/// The session, writing [`EDITION`] in place of its own core edition.
+fn pinned(session: VortexSession) -> VortexSession {
+    session.enable_edition(EDITION).vortex_expect("Vortex registers all of its frozen editions");
+    session
+}
+
+/// For reading: decoding runs where the query runs.
+pub(crate) fn read_session() -> &'static VortexSession {
+    &READ
+}
+
+/// For writing: encoding runs on the blocking pool of the current Tokio runtime.
+pub(crate) fn write_session() -> &'static VortexSession {
+    &WRITE
+}
+
+/// As [`write_session`], on one thread per core for all files together. Every column of every open file would otherwise have
+/// threads of its own, each with a block half encoded and with what the allocator keeps for it.
+pub(crate) fn bounded_write_session() -> &'static VortexSession {
+    &BOUNDED_WRITE
+}
+
+/// Cores that this process may use.
+pub(crate) fn cores() -> usize {
+    static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *CORES
+}
+
+/// Called when a column is begun, by whoever encodes it.
+pub(crate) type BeginColumn = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
+
+/// What turns rows into a file.
+pub(crate) fn write_strategy(compression: Compression, begin: Option<BeginColumn>) -> Arc<dyn LayoutStrategy> {
+    let session = write_session();
+    let default = BtrBlocksCompressorBuilder::from_session(session);
+    let compressor = match compression {
+        Compression::Btrblocks => default,
+        Compression::Zstd => default.with_compact(),
+    };
+    let builder = WriteStrategyBuilder::from_session(session).with_btrblocks_builder(compressor.clone());
+    let Some(begin) = begin else { return builder.build() };
+    // The first block of each column goes through this, to see whether a dictionary is worth while; as it would otherwise.
+    let probe = compressor.build();
+    let hooked = move |chunk: &ArrayRef, context: &mut ExecutionCtx| {
+        begin()?;
+        probe.compress(chunk, context)
+    };
+    builder.with_probe_compressor(hooked).build()
+}
+
+/// Compressing one block takes milliseconds, too long for a worker that also answers queries and
+/// heartbeats; so that work goes to blocking threads, of this runtime or of the current one. Several blocks of several columns are
+/// compressed at once, as many as Vortex hands out.
+struct BlockingPoolEncoder(Option<Runtime>);
+
+impl Executor for BlockingPoolEncoder {
+    fn spawn(&self, future: BoxFuture<'static, ()>) -> AbortHandleRef {
+        Box::new(tokio::spawn(future).abort_handle())
+    }
+
+    fn spawn_cpu(&self, task: Box<dyn FnOnce() + Send + 'static>) -> AbortHandleRef {
+        let running = match &self.0 {
+            Some(own) => own.spawn_blocking(task),
+            None => tokio::task::spawn_blocking(task),
+        };
+        Box::new(running.abort_handle())
+    }
+
+    fn spawn_blocking_io(&self, task: Box<dyn FnOnce() + Send + 'static>) -> AbortHandleRef {
+        Box::new(tokio::task::spawn_blocking(task).abort_handle())
+    }
+}
+
+/// How rows are encoded. Files of both kinds are read alike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Compression {
+    /// Light encodings that are chosen per block and evaluated without decoding.
+    #[default]
+    Btrblocks,
+    /// Also Zstandard for texts and Pco for numbers: smaller files, slower to write and to read.
+    Zstd,
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{Int64Array, RecordBatch};
+    use futures::stream;
+    use vortex::array::stream::ArrayStreamAdapter;
+    use vortex::arrow::ArrowSessionExt;
+    use vortex::editions::CORE_2026_08_0;
+    use vortex::file::WriteOptionsSessionExt;
+
+    use super::*;
+
+    /// Whether a file written in the session lists an encoding that came with core2026.08.1.
+    async fn lists_onpair(session: &VortexSession) -> bool {
+        let rows = RecordBatch::try_from_iter([("a", Arc::new(Int64Array::from(vec![1, 2, 3])) as _)]).unwrap();
+        let schema = rows.schema();
+        let array = session.arrow().from_arrow_record_batch(rows, &schema).unwrap();
+        let rows = ArrayStreamAdapter::new(array.dtype().clone(), stream::iter([Ok(array)]));
+        let mut file = Vec::new();
+        session.write_options().write(&mut file, rows).await.unwrap();
+        let name = b"vortex.onpair";
+        file.windows(name.len()).any(|bytes| bytes == name)
+    }
+
+    #[tokio::test]
+    async fn every_session_writes_the_edition_of_the_first_release_and_no_other() {
+        for session in [read_session(), write_session(), bounded_write_session()] {
+            // The library also enables the edition of its JSON type, as it did in the first release.
+            let expected = [EditionId::new("core", 2026, 8, 3), EditionId::new("json", 2026, 8, 0)];
+            let editions = session.enabled_editions().editions();
+            assert!(editions.len() == 2 && expected.iter().all(|id| editions.contains(id)), "{editions:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_pin_decides_what_is_written_when_the_library_has_another_default() {
+        let other = library_default().with_tokio();
+        other.enable_edition(CORE_2026_08_0).unwrap();
+        assert!(!lists_onpair(&other).await);
+        assert!(lists_onpair(&pinned(other)).await);
+    }
+}

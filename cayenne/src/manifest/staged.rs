@@ -1,0 +1,76 @@
+//! The manifest of a staged write.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::partition::{FORMAT, ManifestFile, ManifestSchema, ManifestWrite};
+use crate::error::{Error, Result};
+use crate::format::encoding::{Blob, Checksum};
+
+/// A staged write: everything but the bytes of its data files.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StagedManifest {
+    /// As of a [`PartitionManifest`](crate::PartitionManifest).
+    pub format: u32,
+    /// Name of the table.
+    pub table: String,
+    /// The partition as shown to people.
+    pub partition: String,
+    /// Id of the partition.
+    pub partition_id: u64,
+    /// The version that the source is at.
+    pub version: u64,
+    /// The write that made it.
+    pub version_write: Option<Uuid>,
+
+    /// The schema of its rows.
+    pub schema: ManifestSchema,
+    /// The write.
+    pub write: ManifestWrite,
+    /// Keys that it deletes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_keys: Option<Blob>,
+    /// Rows that it deletes, of stored files and of its own.
+    pub deletes: Vec<StagedVector>,
+    /// Its data files.
+    pub files: Vec<ManifestFile>,
+}
+
+/// Rows of a file that a staged write deletes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StagedVector {
+    /// The file.
+    pub file: Uuid,
+    /// Their positions, as a roaring bitmap.
+    pub positions: Blob,
+    /// SHA-256 over the name of the file and the positions.
+    pub sha256: Checksum,
+}
+
+impl StagedManifest {
+    /// Reads a manifest. It is checked when it is staged.
+    ///
+    /// # Errors
+    /// [`Error::ManifestFormat`] and [`Error::ManifestDamaged`].
+    pub fn decode(json: &[u8]) -> Result<Self> {
+        let damaged = |detail: String| Error::ManifestDamaged { what: "a staged write".to_owned(), detail };
+        let manifest: Self = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
+        if manifest.format != FORMAT {
+            return Err(Error::ManifestFormat { found: manifest.format, supported: FORMAT });
+        }
+        Ok(manifest)
+    }
+
+    /// As JSON.
+    ///
+    /// # Errors
+    /// [`Error::ManifestDamaged`], which does not happen: nothing in a manifest is without a form in JSON.
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        serde_json::to_vec(self).map_err(|error| self.damaged(error.to_string()))
+    }
+
+    pub(crate) fn damaged(&self, detail: String) -> Error {
+        let what = format!("table '{}', partition '{}', write {}", self.table, self.partition, self.write.id);
+        Error::ManifestDamaged { what, detail }
+    }
+}

@@ -1,0 +1,82 @@
+//! Reads the files of the tail from the cache or the metastore, and those of a partition in memory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use sha2::{Digest, Sha256};
+use vortex::array::buffer::BufferHandle;
+use vortex::buffer::{Alignment, ByteBuffer};
+use vortex::error::VortexResult;
+use vortex::io::VortexReadAt;
+
+use crate::cache::segments::{Key, Piece};
+use crate::error::Result;
+use crate::file::data_file::DataFile;
+use crate::file::tail::damaged;
+use crate::partition::{Inner, Partition};
+
+/// The bytes of a file of the tail as the metastore has them, checked. Blocks.
+pub(crate) fn load(inner: &Inner, file: &DataFile) -> Result<Bytes> {
+    let bytes = match &file.resident {
+        Some(resident) => resident.bytes.clone(),
+        None => inner.metastore.lock().tail_file(&file.name)?.ok_or_else(|| inner.missing(&file.name))?.into(),
+    };
+    if <[u8; 32]>::from(Sha256::digest(&bytes)) != file.sha256 {
+        return Err(damaged(inner, &file.name, "its SHA-256 differs from the recorded one".to_owned()));
+    }
+    Ok(bytes)
+}
+
+/// Reads a file of the tail, or a resident one.
+#[derive(Clone)]
+pub(crate) struct TailReader {
+    pub(crate) partition: Partition,
+    pub(crate) file: Arc<DataFile>,
+}
+
+impl TailReader {
+    pub(crate) async fn bytes(self) -> std::io::Result<ByteBuffer> {
+        let Self { partition, file } = self;
+        if let Some(resident) = &file.resident {
+            return Ok(resident.bytes.clone().into());
+        }
+        let (cache, key) = (partition.inner.options.cache.segments(), Key::Tail(file.id));
+        if let Some(Piece::Bytes(bytes)) = cache.get(key).await {
+            return Ok(bytes);
+        }
+        let loaded = partition.blocking("reading the tail", move |inner| load(inner, &file)).await;
+        let bytes = ByteBuffer::from(loaded.map_err(std::io::Error::other)?);
+        cache.put(key, Piece::Bytes(bytes.clone())).await;
+        Ok(bytes)
+    }
+}
+
+impl VortexReadAt for TailReader {
+    fn concurrency(&self) -> usize {
+        1
+    }
+
+    fn size(&self) -> BoxFuture<'static, VortexResult<u64>> {
+        std::future::ready(Ok(self.file.summary.bytes)).boxed()
+    }
+
+    fn read_at(
+        &self,
+        offset: u64,
+        length: usize,
+        alignment: Alignment,
+    ) -> BoxFuture<'static, VortexResult<BufferHandle>> {
+        let bytes = self.clone().bytes();
+        let resident = self.file.resident.is_some();
+        async move {
+            let read = bytes.await?.read_at(offset, length, alignment).await?;
+            // A slice in the cache of footers would keep all of a file that is not counted any more.
+            let copy =
+                read.as_host_opt().filter(|_| resident).map(|slice| ByteBuffer::copy_from_aligned(slice, alignment));
+            Ok(copy.map_or(read, BufferHandle::new_host))
+        }
+        .boxed()
+    }
+}

@@ -1,0 +1,43 @@
+//! SQLite's settings and log under an open partition.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use arrow::datatypes::{DataType, Field, Schema};
+
+use crate::format::layout;
+use crate::{MetastoreTuning, Partition, PartitionIdentity, PartitionOptions, Tuning, WriteMode};
+
+#[tokio::test]
+async fn settings_are_in_force_and_the_log_is_drained_beside_commits() {
+    let dir = tempfile::tempdir().unwrap();
+    let identity = PartitionIdentity { table: "t".into(), partition: "p".into(), partition_id: 1 };
+    let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, false)]));
+    let partition = Partition::create(dir.path(), identity, schema, PartitionOptions::default()).unwrap();
+    let tune = |metastore| partition.tune(Tuning { metastore, ..partition.tuning().as_ref().clone() }).unwrap();
+    let write = async || partition.begin_write(uuid::Uuid::new_v4(), WriteMode::Append).await?.finish().await;
+    let content = |name| std::fs::read(dir.path().join(name)).unwrap();
+    let tuning = MetastoreTuning {
+        cache_bytes: 5 << 20,
+        mmap_bytes: 1 << 20,
+        busy_timeout: Duration::from_millis(20),
+        checkpoint_pages: 0,
+        ..MetastoreTuning::default()
+    };
+    tune(tuning);
+    write().await.unwrap();
+    let before = content(layout::METASTORE);
+    partition.collect_garbage(SystemTime::now()).await.unwrap();
+    assert!(content(layout::METASTORE) != before && !content(layout::METASTORE_LOG).is_empty());
+    tune(MetastoreTuning { truncate_bytes: 1, ..tuning });
+    partition.collect_garbage(SystemTime::now()).await.unwrap();
+    assert!(content(layout::METASTORE_LOG).is_empty());
+
+    let setting = |name| -> i64 {
+        partition.inner.metastore.lock().connection().pragma_query_value(None, name, |row| row.get(0)).unwrap()
+    };
+    assert_eq!(["cache_size", "mmap_size", "busy_timeout", "wal_autocheckpoint"].map(setting), [-5120, 1 << 20, 20, 0]);
+    let other = rusqlite::Connection::open(dir.path().join(layout::METASTORE)).unwrap();
+    other.execute_batch("BEGIN IMMEDIATE").unwrap();
+    assert!(write().await.unwrap_err().to_string().contains("locked"));
+}

@@ -1,0 +1,4 @@
+//! Tests that use several layers and look at private state.
+
+mod metastore;
+mod pin;

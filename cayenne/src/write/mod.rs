@@ -1,0 +1,8 @@
+//! Everything that changes what a partition holds: staged writes and their publication, transactions, schema changes and
+//! replacing files.
+
+pub(crate) mod alter;
+pub(crate) mod publish;
+pub(crate) mod replace;
+pub(crate) mod staged_writer;
+pub(crate) mod transaction;
