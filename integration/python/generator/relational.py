@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from .datatypes import Domain, union
+from .datatypes import Domain, Kind, union
 from .syntax import Dialect, Expr, Node, Series, listed, without
 
 
@@ -131,12 +131,25 @@ class SetOperation(Node):
         return replace(self, left=self.left.without_output(index), right=self.right.without_output(index))
 
     def sql(self, dialect: Dialect) -> str:
-        sides = (side.sql(dialect) if side.is_plain else f"({side.sql(dialect)})" for side in (self.left, self.right))
+        sides = (_operand(self.left, self.right, dialect), _operand(self.right, self.left, dialect))
         return f" {self.operator} ".join(sides)
 
     def simpler(self) -> Iterator[Node]:
         yield self.left.body
         yield self.right.body
+
+
+def _operand(side: "Query", other: "Query", dialect: Dialect) -> str:
+    """One side of a set operation. A REAL that meets a decimal is a DOUBLE in Ancho, and stays REAL in DuckDB."""
+    text = side.sql(dialect)
+    pairs = zip(side.outputs, other.outputs, strict=True)
+    widened = [(own.kind, theirs.kind) == (Kind.DOUBLE, Kind.DECIMAL) for (_, own), (_, theirs) in pairs]
+    if dialect != Dialect.DUCKDB or not any(widened):
+        return text if side.is_plain else f"({text})"
+    columns = [f"u{i}" for i in range(len(widened))]
+    values = (f"CAST({column} AS DOUBLE)" if widen else column for column, widen in zip(columns, widened, strict=True))
+    items = (f"{value} AS {name}" for value, (name, _) in zip(values, side.outputs, strict=True))
+    return f"SELECT {', '.join(items)} FROM ({text}) AS operand({', '.join(columns)})"
 
 
 @dataclass(frozen=True)

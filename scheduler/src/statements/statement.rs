@@ -10,6 +10,7 @@ use ancho_sql::{
 };
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
+    error::DataFusionError,
     logical_expr::sqlparser::ast::{self, CreateTable, Insert, SetExpr, Statement as Sql, With},
     sql::parser::Statement as DfStatement,
 };
@@ -80,7 +81,7 @@ impl Statement {
             // `TABLE t` stands for this, but the parser does not know it.
             return Self::parse(&format!("SELECT * FROM {rest}"));
         }
-        let mut parsed = parse_with(&sql, |parser| Ok(parser.parse_statements()?))?;
+        let mut parsed = parse_with(&sql, |parser| parser.parse_statements().map_err(unreadable))?;
         let first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
         if !parsed.is_empty() {
             return Err(Error::invalid(format!(
@@ -240,8 +241,23 @@ fn is_tree(options: &ExplainStatementOptions) -> Result<bool> {
             Err(Error::unsupported("EXPLAIN ANALYZE has the format INDENT only; leave FORMAT out"))
         }
         Some(ExplainFormat::Tree) => Ok(true),
-        Some(other) => Err(Error::unsupported(format!("EXPLAIN FORMAT {other} is not offered; INDENT and TREE are"))),
+        Some(other) => Err(unknown_format(other)),
     }
+}
+
+fn unknown_format(name: impl std::fmt::Display) -> Error {
+    Error::unsupported(format!("EXPLAIN FORMAT {name} is not offered; INDENT and TREE are"))
+}
+
+/// The parser's error, except where it would suggest formats of `EXPLAIN` that are refused, too.
+fn unreadable(error: DataFusionError) -> Error {
+    if let DataFusionError::Configuration(text) = error.find_root()
+        && text.starts_with("Invalid explain format")
+        && let Some((_, name)) = text.split_once("Got ")
+    {
+        return unknown_format(name.trim_matches('\''));
+    }
+    error.into()
 }
 
 /// The query where these tables are defined, too; its own definitions hide them.

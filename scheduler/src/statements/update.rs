@@ -14,7 +14,7 @@ use ancho_planner::{
     catalog::{object_name, table_name},
     options::PlanOptions,
 };
-use ancho_sql::passes::of_query;
+use ancho_sql::{logical::result_types, passes::of_query};
 use arrow::array::RecordBatch;
 use datafusion::{
     logical_expr::{LogicalPlan, WriteOp, dml::InsertOp},
@@ -107,6 +107,7 @@ impl QueryEngine {
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
             let (table, input, kind) = inserted(&state, attempt.logical(statement.clone(), parameters).await?)?;
+            let input = result_types::resolve(input, attempt.session())?;
             self.write_rows(&attempt, (&state, &table), input, kind, caller).await
         })
         .await
@@ -126,6 +127,7 @@ impl QueryEngine {
                 dml::Planned::Clear => Ok(self.writer().clear(&state, &table, caller).await?),
                 dml::Planned::Changes(form, query) => {
                     let plan = attempt.logical(of_query(query)?, parameters).await?;
+                    let plan = result_types::resolve(plan, attempt.session())?;
                     self.write_rows(&attempt, (&state, &table), plan, WriteKind::Change(form), caller).await
                 }
             }

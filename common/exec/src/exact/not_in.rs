@@ -84,12 +84,13 @@ fn membership(condition: InSubquery, place: Place, schema: &DFSchema) -> Result<
     let (qualifier, field) = subquery.schema().qualified_field(0);
     let may_be_null = (field.is_nullable(), condition.expr.nullable(schema)?);
     let known = may_be_null == (false, false) && !correlated;
-    if subquery.schema().fields().len() != 1 || (known && !keeps) {
+    if subquery.schema().fields().len() != 1 {
         return Ok(Transformed::no(Expr::InSubquery(condition)));
     }
-    if keeps {
-        return if correlated {
-            named_apart(condition, schema)
+    if keeps || known {
+        let is_cast = correlated && condition.expr.get_type(schema)? != *field.data_type();
+        return if is_cast || place != Place::Alone {
+            named_apart(condition).map(Transformed::yes)
         } else {
             Ok(Transformed::no(Expr::InSubquery(condition)))
         };
@@ -134,17 +135,21 @@ fn is_null_by_itself(value: &Expr, schema: &DFSchema) -> Result<bool> {
 
 /// Name of a compared column.
 const COMPARED: &str = "__ancho_in";
+/// Its name one projection below.
+const RENAMED: &str = "__ancho_in_value";
 
-/// The column of a correlated subquery may be one that ties it to the outer query, too. Where it is cast to be compared, both
-/// would have one name.
-fn named_apart(mut condition: InSubquery, schema: &DFSchema) -> Result<Transformed<Expr>> {
+/// Gives the subquery's column a name that neither operand mentions. No report is known for these two faults:
+///
+/// * A mark join looks for the columns of both operands in the subquery, and finds an unqualified one a second time.
+/// * A column that is cast to be compared has the name of the same column that ties the subquery to the outer query.
+fn named_apart(mut condition: InSubquery) -> Result<Expr> {
     let subquery = Arc::clone(&condition.subquery.subquery);
-    let (qualifier, field) = subquery.schema().qualified_field(0);
-    if condition.expr.get_type(schema)? == *field.data_type() {
-        return Ok(Transformed::no(Expr::InSubquery(condition)));
-    }
-    let column = Expr::Column(Column::from((qualifier, field))).alias(COMPARED);
-    let named = LogicalPlanBuilder::from(Arc::clone(&subquery)).project([column])?.build()?;
+    let column = Expr::Column(Column::from(subquery.schema().qualified_field(0)));
+    // The operand is the last projection's expression, so that must not mention the column either.
+    let named = LogicalPlanBuilder::from(subquery)
+        .project([column.alias(RENAMED)])?
+        .project([Expr::Column(Column::from_name(RENAMED)).alias(COMPARED)])?
+        .build()?;
     condition.subquery = Subquery { subquery: Arc::new(named), ..condition.subquery };
-    Ok(Transformed::yes(Expr::InSubquery(condition)))
+    Ok(Expr::InSubquery(condition))
 }

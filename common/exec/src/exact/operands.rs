@@ -1,18 +1,21 @@
 //! Casts operands where numbers of several types meet, before DataFusion picks a common type that loses values.
+//!
+//! It also keeps the declared types of numbers true. Until type coercion DataFusion gives a `CASE` or a `UNION` the type of
+//! its first branch, and a subquery's reference to such a column keeps that type even then.
 use std::sync::Arc;
 
 use ancho_core::expressions::{changed, compares};
 use arrow::datatypes::{DataType, Field};
 use datafusion::{
     common::{
-        Column, DFSchema, JoinConstraint,
-        tree_node::{Transformed, TransformedResult},
+        Column, DFSchema, DFSchemaRef, JoinConstraint,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRewriter},
     },
     error::Result,
     logical_expr::{
-        Expr, ExprSchemable, LogicalPlan, Projection, Subquery, Union, WindowFunctionDefinition, cast,
+        Case, Expr, ExprSchemable, LogicalPlan, Projection, Subquery, Union, WindowFunctionDefinition, cast,
         expr::{InSubquery, SetComparison},
-        type_coercion::binary::type_union_coercion,
+        type_coercion::{binary::type_union_coercion, other::get_coerce_type_for_case_expression},
         utils::merge_schema,
     },
 };
@@ -62,35 +65,109 @@ pub(super) type Target = fn(own: &DataType, all: &[DataType], usage: Usage) -> O
 
 /// The plan with operands cast as `target` says.
 pub(super) fn convert(plan: LogicalPlan, target: Target) -> Result<LogicalPlan> {
-    let mut types_changed = false;
-    plan.transform_up_with_subqueries(|node| {
-        let node = match node {
-            LogicalPlan::Union(union) => in_union(union, target)?,
-            other => in_node(other, target)?,
-        };
-        types_changed |= node.transformed;
-        if types_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
-    })
-    .data()
+    let mut converter =
+        Converter { target, types_changed: false, has_parameters: false, previous: Vec::new(), outer: Vec::new() };
+    plan.rewrite(&mut converter).data()
 }
 
-fn in_node(node: LogicalPlan, target: Target) -> Result<Transformed<LogicalPlan>> {
-    let schema = merge_schema(&node.inputs());
-    let mut node = changed(node, |mut expr| {
-        let changed = in_expr(&mut expr, &schema, target);
-        Transformed::new_transformed(expr, changed)
-    })?;
-    if let LogicalPlan::Join(join) = &mut node.data {
-        for (left, right) in &mut join.on {
-            let operands = vec![typed(left, join.left.schema()), typed(right, join.right.schema())];
-            if cast_all(operands, Usage::Common, target) {
-                // The keys of `USING` must be plain columns.
-                join.join_constraint = JoinConstraint::On;
-                node.transformed = true;
+/// Visits a node's inputs, then its subqueries, then the node: each after all that its types depend on.
+struct Converter {
+    target: Target,
+    types_changed: bool,
+    /// Whether types may still change with the values of parameters.
+    has_parameters: bool,
+    /// What a subquery that begins here can refer to. For a lateral one that is the input before it.
+    previous: Vec<DFSchemaRef>,
+    /// The same for each subquery around the node, outermost first.
+    outer: Vec<Vec<DFSchemaRef>>,
+}
+
+impl TreeNodeRewriter for Converter {
+    type Node = LogicalPlan;
+
+    fn f_down(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        if let LogicalPlan::Subquery(_) = &node {
+            self.outer.push(std::mem::take(&mut self.previous));
+        }
+        Ok(Transformed::no(node))
+    }
+
+    fn f_up(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        if let LogicalPlan::Subquery(_) = &node {
+            self.outer.pop();
+        }
+        let inputs: Vec<DFSchemaRef> = node.inputs().into_iter().map(|input| Arc::clone(input.schema())).collect();
+        let node = node.map_subqueries(|subquery| {
+            self.previous.clone_from(&inputs);
+            subquery.rewrite(&mut *self)
+        })?;
+        let node = match node.data {
+            LogicalPlan::Union(union) => in_union(union, self.target)?,
+            other => self.in_node(other)?,
+        };
+        self.types_changed |= node.transformed;
+        let node = if self.types_changed { node.data.recompute_schema()? } else { node.data };
+        self.previous = vec![Arc::clone(node.schema())];
+        Ok(Transformed::new_transformed(node, self.types_changed))
+    }
+}
+
+impl Converter {
+    fn in_node(&mut self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        let schema = merge_schema(&node.inputs());
+        let mut node = changed(node, |mut expr| {
+            let converted = in_expr(&mut expr, &schema, self.target);
+            let retyped = self.retype(&mut expr, &schema);
+            Transformed::new_transformed(expr, converted || retyped)
+        })?;
+        if let LogicalPlan::Join(join) = &mut node.data {
+            for (left, right) in &mut join.on {
+                let operands = vec![typed(left, join.left.schema()), typed(right, join.right.schema())];
+                if cast_all(operands, Usage::Common, self.target) {
+                    // The keys of `USING` must be plain columns.
+                    join.join_constraint = JoinConstraint::On;
+                    node.transformed = true;
+                }
             }
         }
+        Ok(node)
     }
-    Ok(node)
+
+    /// Makes an expression declare the type that its values will have.
+    fn retype(&mut self, expr: &mut Expr, schema: &DFSchema) -> bool {
+        match expr {
+            Expr::Placeholder(_) => {
+                self.has_parameters = true;
+                false
+            }
+            Expr::Case(case) if !self.has_parameters => widen_first_branch(case, schema).is_some(),
+            Expr::OuterReferenceColumn(field, column) if self.types_changed => {
+                let mut scopes = self.outer.iter().rev().flatten();
+                let now = scopes.find_map(|scope| Some(scope.field(scope.maybe_index_of_column(column)?).data_type()));
+                let Some(now) = now.filter(|now| *now != field.data_type()) else { return false };
+                *field = Arc::new(field.as_ref().clone().with_data_type(now.clone()));
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Casts a number in the first branch as type coercion will, if that changes its type.
+fn widen_first_branch(case: &mut Case, schema: &DFSchema) -> Option<()> {
+    let types: Vec<DataType> =
+        case.when_then_expr.iter().map(|(_, then)| then.get_type(schema).ok()).collect::<Option<_>>()?;
+    let first = types.iter().position(|own| !own.is_null()).filter(|first| types[*first].is_numeric())?;
+    let otherwise = case.else_expr.as_ref().map(|otherwise| otherwise.get_type(schema)).transpose().ok()?;
+    // Their common type is not known before they are widened.
+    if types.iter().chain(&otherwise).any(|own| matches!(own, DataType::Decimal32(..) | DataType::Decimal64(..))) {
+        return None;
+    }
+    let common =
+        get_coerce_type_for_case_expression(&types, otherwise.as_ref()).filter(|common| *common != types[first])?;
+    let then = case.when_then_expr[first].1.as_mut();
+    *then = cast(std::mem::take(then), common);
+    Some(())
 }
 
 /// An operand and its type. One whose type is not known yet is left to DataFusion.
@@ -172,7 +249,9 @@ fn in_union(Union { inputs, schema }: Union, target: Target) -> Result<Transform
         // Until type coercion a union has the types of its first branch, which would mislead the operators above it.
         let types = branches.iter().zip(&inputs).map(|(row, input)| row.get(index)?.get_type(input.schema()).ok());
         let common = types.reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
-        if let Some(common) = common.filter(|common| (converted || common.is_numeric()) && common != field.data_type())
+        let has_numbers = converted || field.data_type().is_numeric();
+        if let Some(common) =
+            common.filter(|common| (has_numbers || common.is_numeric()) && common != field.data_type())
         {
             *field = Arc::new(field.as_ref().clone().with_data_type(common));
             changed = true;

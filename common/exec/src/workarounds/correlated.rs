@@ -205,6 +205,21 @@ mod tests {
         still_wrong_on_tables(query, &["1", "2", "3", "4"]).await;
     }
 
+    /// For `exact::not_in`.
+    #[tokio::test]
+    async fn canary_a_mark_join_projects_an_unqualified_column_twice() {
+        let query = "SELECT id FROM t WHERE id IN (SELECT DISTINCT k + 1 FROM u) OR x > 100";
+        still_wrong_on_tables(query, &["2", "5"]).await;
+    }
+
+    /// For `exact::operands`.
+    #[tokio::test]
+    async fn canary_an_outer_reference_keeps_the_type_of_a_first_branch() {
+        let query = "SELECT c FROM (SELECT CASE WHEN id > 1 THEN id ELSE 1.5 END AS c FROM u) o \
+                     WHERE EXISTS (SELECT 1 FROM t WHERE t.id + 0 = o.c)";
+        still_wrong_on_tables(query, &["2.0", "3.0", "4.0"]).await;
+    }
+
     #[tokio::test]
     async fn canary_lateral_whose_condition_is_folded() {
         let query = "SELECT c FROM u CROSS JOIN LATERAL (SELECT count(*) c FROM t WHERE u.k = t.k AND 1 = 0) l";

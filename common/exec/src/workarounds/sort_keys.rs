@@ -204,11 +204,14 @@ impl<'a> Binder<'a> {
             }
         }
         let selected = |member: &&Expr| match member {
-            Expr::Value(position) => values(select).nth(position.to_string().parse::<usize>().ok()?.checked_sub(1)?),
             Expr::Identifier(name) => aliased(name, select),
             _ => None,
         };
         groups.extend(groups.iter().filter_map(selected).collect::<Vec<_>>());
+        // Positions cannot be counted past a `*`. But a column that is selected by itself is a key in any case.
+        if groups.iter().any(|member| matches!(member, Expr::Value(_))) {
+            groups.extend(values(select).filter(|value| last_name(value).is_some()));
+        }
         let aggregates = values(select).any(|value| contains(value, |part| binder.aggregates(part)));
         binder.groups = (aggregates || select.having.is_some() || !groups.is_empty()).then_some(groups);
         binder

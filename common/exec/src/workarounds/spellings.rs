@@ -60,12 +60,15 @@ impl Kind {
         let invoke = move |args: &[ColumnarValue]| {
             let arrays = ColumnarValue::values_to_arrays(args)?;
             let [strings] = take_function_args(name, &arrays)?;
-            let strings = cast(strings, &DataType::Utf8View)?;
-            let normalized = |text| self.normalize(text).map_or(Cow::Borrowed(text), Cow::Owned);
-            let strings: StringViewArray = strings.as_string_view().iter().map(|text| text.map(normalized)).collect();
+            let mut strings = cast(strings, &DataType::Utf8View)?;
+            if strings.as_string_view().iter().flatten().any(|text| self.normalize(text).is_some()) {
+                let normalized = |text| self.normalize(text).map_or(Cow::Borrowed(text), Cow::Owned);
+                let copy: StringViewArray = strings.as_string_view().iter().map(|text| text.map(normalized)).collect();
+                strings = Arc::new(copy);
+            }
             Ok(match args {
                 [ColumnarValue::Scalar(_)] => ColumnarValue::Scalar(ScalarValue::try_from_array(&strings, 0)?),
-                _ => ColumnarValue::Array(Arc::new(strings)),
+                _ => ColumnarValue::Array(strings),
             })
         };
         Arc::new(create_udf(

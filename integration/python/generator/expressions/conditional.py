@@ -11,7 +11,11 @@ GRAMMAR = Grammar()
 def _choices(scope: Scope, kind: Kind, count: int) -> list[Expr]:
     """Expressions whose common type is of this kind."""
     narrower = (min(kind, scope.comparable(kind)) if kind in NUMBERS else kind for _ in range(count - 1))
-    return [scope.expr(kind), *map(scope.operand, narrower)]
+    choices = [scope.expr(kind), *map(scope.operand, narrower)]
+    if kind != Kind.DOUBLE:
+        return choices
+    # A REAL that meets a decimal is a DOUBLE in Ancho, and stays REAL in DuckDB.
+    return [expr(v.domain, "{}", v, duckdb="CAST({} AS DOUBLE)") if v.kind == Kind.DECIMAL else v for v in choices]
 
 
 @GRAMMAR.rule(2, *(kind for kind in Kind if kind != Kind.BOOL))

@@ -5,9 +5,10 @@
 //! takes the rows of `SELECT x, k, row_number() OVER (PARTITION BY k ORDER BY y) AS n FROM r` where `n <= 1 AND k = t.k`.
 use std::sync::Arc;
 
+use ancho_common::workarounds::correlated::outer_references;
 use datafusion::{
     common::{
-        Column,
+        Column, internal_err,
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
@@ -29,7 +30,15 @@ use super::correlation::{Untied, ties, untied};
 /// # Errors
 /// Only what rewriting a plan can raise.
 pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut keys = 0;
     plan.transform_up_with_subqueries(|node| {
+        if let LogicalPlan::Limit(limit) = &node
+            && is_sorted_further_down(&limit.input)
+            && !outer_references(&limit.input)?.is_empty()
+        {
+            let input = Arc::new(sorted_on_top(&limit.input, &mut keys)?);
+            return Ok(Transformed::yes(LogicalPlan::Limit(Limit { input, ..limit.clone() })));
+        }
         let names = NamePreserver::new(&node);
         node.map_expressions(|expr| {
             let name = names.save(&expr);
@@ -45,6 +54,64 @@ pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
         })
     })
     .data()
+}
+
+/// The input of a node that keeps the order of its rows.
+fn in_same_order(plan: &LogicalPlan) -> Option<&LogicalPlan> {
+    match plan {
+        LogicalPlan::Projection(node) => Some(node.input.as_ref()),
+        LogicalPlan::SubqueryAlias(node) => Some(node.input.as_ref()),
+        LogicalPlan::Filter(node) => Some(node.input.as_ref()),
+        LogicalPlan::Limit(node) => Some(node.input.as_ref()),
+        _ => None,
+    }
+}
+
+/// Whether the rows have the order of a sort that [`ordered`] does not find.
+fn is_sorted_further_down(mut plan: &LogicalPlan) -> bool {
+    let mut hidden = false;
+    while let Some(input) = in_same_order(plan) {
+        hidden |= !matches!(plan, LogicalPlan::Projection(_));
+        plan = input;
+    }
+    hidden && matches!(plan, LogicalPlan::Sort(_))
+}
+
+/// The same rows, sorted once more where [`ordered`] looks. `keys` counts the columns that were added for that.
+fn sorted_on_top(plan: &LogicalPlan, keys: &mut usize) -> Result<LogicalPlan> {
+    let (rows, order) = with_sort_keys(plan, keys)?;
+    let sorted = LogicalPlan::Sort(Sort { expr: by_last_columns(&rows, &order), input: Arc::new(rows), fetch: None });
+    let shown = plan.schema().columns().into_iter().map(Expr::Column).collect();
+    Projection::try_new(shown, Arc::new(sorted)).map(LogicalPlan::Projection)
+}
+
+/// The plan with the keys of its sort as further columns, and those keys.
+fn with_sort_keys(plan: &LogicalPlan, keys: &mut usize) -> Result<(LogicalPlan, Vec<SortExpr>)> {
+    if let LogicalPlan::Sort(sort) = plan {
+        let named = sort.expr.iter().map(|key| {
+            *keys += 1;
+            key.expr.clone().alias(format!("__ancho_order_{keys}"))
+        });
+        let all = sort.input.schema().columns().into_iter().map(Expr::Column).chain(named).collect();
+        let rows = LogicalPlan::Projection(Projection::try_new(all, Arc::clone(&sort.input))?);
+        let sorted = Sort { expr: by_last_columns(&rows, &sort.expr), input: Arc::new(rows), fetch: sort.fetch };
+        return Ok((LogicalPlan::Sort(sorted), sort.expr.clone()));
+    }
+    let Some(input) = in_same_order(plan) else { return internal_err!("{} keeps no order", plan.display()) };
+    let (input, order) = with_sort_keys(input, keys)?;
+    let plan = match plan {
+        LogicalPlan::Projection(projection) => {
+            let all = projection.expr.iter().cloned().chain(ties(&input, order.len())).collect();
+            LogicalPlan::Projection(Projection::try_new(all, Arc::new(input))?)
+        }
+        _ => plan.with_new_exprs(plan.expressions(), vec![input])?,
+    };
+    Ok((plan, order))
+}
+
+/// The directions of `order`, for the last columns of a plan.
+fn by_last_columns(plan: &LogicalPlan, order: &[SortExpr]) -> Vec<SortExpr> {
+    order.iter().zip(ties(plan, order.len())).map(|(key, column)| key.with_expr(column)).collect()
 }
 
 fn numbered_inside(subquery: Subquery) -> Result<Transformed<Subquery>> {

@@ -2,5 +2,6 @@
 pub mod intervals;
 pub mod misplaced;
 pub mod parameters;
+pub mod result_types;
 pub mod set_ops;
 pub mod unsupported;

@@ -6,7 +6,7 @@ use arrow::{
     compute::cast as cast_array,
     datatypes::{
         DECIMAL32_MAX_PRECISION, DECIMAL64_MAX_PRECISION, DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType,
-        Float64Type,
+        Float32Type, Float64Type,
     },
 };
 use datafusion::{
@@ -103,17 +103,33 @@ impl Patch for ManyDigits {
         let (true, [value, digits]) = (result_type.is_floating(), args.args.as_slice()) else {
             return builtin.inner().invoke_with_args(args);
         };
+        let (value, digits) = (value.clone(), digits.clone());
+        let rounded = builtin.inner().invoke_with_args(args)?;
+        if rounded.data_type() == result_type && all_finite(&rounded) {
+            return Ok(rounded);
+        }
         let doubles = |value: &ColumnarValue| -> Result<Float64Array> {
             Ok(cast_array(&value.to_array(rows)?, &DataType::Float64)?.as_primitive::<Float64Type>().clone())
         };
-        let (values, digits) = (doubles(value)?, doubles(digits)?);
-        let rounded = doubles(&builtin.inner().invoke_with_args(args)?)?;
+        let (values, digits, rounded) = (doubles(&value)?, doubles(&digits)?, doubles(&rounded)?);
         let mended = rounded.iter().enumerate().map(|(row, rounded)| match (rounded?, values.value(row)) {
             (rounded, _) if rounded.is_finite() => Some(rounded),
             (_, value) if digits.value(row) >= 0.0 || !value.is_finite() => Some(value),
             (rounded, _) => Some(if rounded.is_nan() { 0.0 } else { rounded }),
         });
         Ok(ColumnarValue::Array(cast_array(&mended.collect::<Float64Array>(), &result_type)?))
+    }
+}
+
+/// It may be false because of what a NULL's slot holds.
+fn all_finite(floats: &ColumnarValue) -> bool {
+    match floats {
+        ColumnarValue::Array(array) => match array.data_type() {
+            DataType::Float32 => array.as_primitive::<Float32Type>().values().iter().all(|value| value.is_finite()),
+            DataType::Float64 => array.as_primitive::<Float64Type>().values().iter().all(|value| value.is_finite()),
+            _ => false,
+        },
+        ColumnarValue::Scalar(_) => false,
     }
 }
 
@@ -154,6 +170,11 @@ mod tests {
     #[tokio::test]
     async fn canary_rounding_to_many_digits_overflows() {
         still_wrong(&["SELECT round(1.5::DOUBLE, 400), trunc(1.5::DOUBLE, 400)"], &["1.5|1.5"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_a_rounded_decimal_is_compared_in_a_type_it_does_not_have() {
+        still_wrong_on_tables("SELECT id FROM t WHERE d > round(d, 1)", &["1", "2"]).await;
     }
 
     #[tokio::test]

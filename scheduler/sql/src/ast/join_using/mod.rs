@@ -194,6 +194,16 @@ impl Separate<'_> {
         match factor {
             TableFactor::Derived { subquery, .. } => self.query(subquery, false),
             TableFactor::NestedJoin { table_with_joins, alias: None } => self.from(table_with_joins, merged),
+            // The alias hides the tables inside, as that of a subquery does.
+            TableFactor::NestedJoin { table_with_joins, alias } if joins_merge(table_with_joins) => {
+                let mut subquery = parse_query("SELECT * FROM t")?;
+                if let SetExpr::Select(select) = subquery.body.as_mut() {
+                    select.from = vec![table_with_joins.as_ref().clone()];
+                }
+                self.query(&mut subquery, false)?;
+                *factor = TableFactor::Derived { lateral: false, subquery, alias: alias.take(), sample: None };
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
@@ -374,6 +384,7 @@ mod tests {
             "SELECT * FROM w LEFT JOIN (u JOIN (SELECT y, v FROM z) q USING (y)) USING (x)",
             "SELECT w.x, u.x, z.x, x FROM w FULL JOIN u USING (x) FULL JOIN z USING (x, y) WHERE x > 1 ORDER BY z.v",
             "SELECT v, w.*, u.y FROM w JOIN u ON w.x = u.x NATURAL RIGHT JOIN (SELECT x AS k, v FROM z) q",
+            "SELECT j.x, k, y FROM (w FULL JOIN u USING (x)) AS j",
         ] {
             let separate = separated(sql).await.unwrap();
             assert!(!separate.contains("USING") && !separate.contains("NATURAL"), "{separate}");

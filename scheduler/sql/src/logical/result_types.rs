@@ -1,0 +1,77 @@
+//! The types of a plan's columns, for a write, which relies on them before the analyzer has run.
+//!
+//! Until type coercion DataFusion gives a `CASE` or a `UNION` the type of its first branch, and until constants are folded
+//! it does not know the scale of `round(x, 0 + 1)`. The pass `unify_numbers` mends the former for numbers only. No report
+//! is known.
+use std::sync::Arc;
+
+use ancho_common::workarounds::logical::simplify_expressions;
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    error::Result,
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, Projection, cast},
+    optimizer::Optimizer,
+};
+
+/// The plan under a projection whose schema has the types that its rows will have, if its own has not. No value changes.
+///
+/// # Errors
+/// The plan is not well typed.
+pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+    // A statement that is only prepared has no values for its parameters yet.
+    if !may_change(&plan)? || !plan.get_parameter_names()?.is_empty() {
+        return Ok(plan);
+    }
+    let analyzed = session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?;
+    let folded = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
+    let folded = folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()?;
+    let (declared, actual) = (plan.schema(), folded.schema().fields());
+    if declared.fields().iter().zip(actual).all(|(declared, actual)| declared.data_type() == actual.data_type()) {
+        return Ok(plan);
+    }
+    let columns = declared.iter().zip(actual).map(|((table, field), actual)| {
+        let column = Expr::Column((table, field).into());
+        if field.data_type() == actual.data_type() {
+            column
+        } else {
+            cast(column, actual.data_type().clone()).alias_qualified(table.cloned(), field.name())
+        }
+    });
+    let columns = columns.collect();
+    Projection::try_new(columns, Arc::new(plan)).map(LogicalPlan::Projection)
+}
+
+/// Spares most writes a second analysis.
+fn may_change(plan: &LogicalPlan) -> Result<bool> {
+    let is_unsettled = |part: &Expr| {
+        Ok(matches!(part, Expr::Case(_)) || matches!(part, Expr::ScalarFunction(call) if call.name() == "round"))
+    };
+    let stop_if = |found: bool| if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue };
+    let end = plan.apply_with_subqueries(|node| match node {
+        LogicalPlan::Union(_) => Ok(TreeNodeRecursion::Stop),
+        other => other.apply_expressions(|expr| Ok(stop_if(expr.exists(is_unsettled)?))),
+    })?;
+    Ok(end == TreeNodeRecursion::Stop)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+    use datafusion::prelude::SessionContext;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn canary_the_first_branch_decides_the_type() {
+        let session = SessionContext::new().state();
+        for sql in [
+            "SELECT CASE WHEN value > 1 THEN CAST(1 AS INT) ELSE value END FROM generate_series(1, 2)",
+            "SELECT CAST(1 AS INT) UNION ALL SELECT value FROM generate_series(1, 2)",
+        ] {
+            let plan = session.create_logical_plan(sql).await.unwrap();
+            assert_eq!(plan.schema().field(0).data_type(), &DataType::Int32, "remove the workaround: {sql}");
+            assert_eq!(resolve(plan, &session).unwrap().schema().field(0).data_type(), &DataType::Int64);
+        }
+    }
+}
