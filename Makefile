@@ -2,12 +2,14 @@
 #
 #   make demo     build, then show a cluster that answers the 22 queries of TPC-H   (DEMO_ARGS="--executors 4")
 #   make test     all tests, of the long series a sample                            (TEST_ARGS="snapshots::")
+#   make test-crate    the tests of one crate, without building the binary          (CRATE=ancho-sql)
 #   make test-full     the same with the long series in full
 #   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: an hour on 2 cores, cold)
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
+#   make docs     rewrite the generated parts of the manual
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make fmt      format the code
 #   make lint     lints only
@@ -22,6 +24,12 @@ TEST_PROFILE := $(or $(PROFILE),gate)
 PROFILE ?= quick
 ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
+# The tests are compiled by clippy, where it is installed, so that the lints need no build of their own (.ci/clippy).
+ifeq ($(TEST_PROFILE),gate)
+TEST_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
+endif
+build-tests test test-crate test-full test-ignored nightly docs: export RUSTC_WORKSPACE_WRAPPER = $(TEST_COMPILER)
+
 DEMO_ARGS ?=
 TEST_ARGS ?=
 RUNS ?= 2000
@@ -30,7 +38,7 @@ EXECUTORS ?= 2
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-full test-ignored nightly release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -56,6 +64,9 @@ build-tests: setup-tests
 test: build-tests
 	.ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
+test-crate: setup-tests
+	cargo nextest run --locked --package $(CRATE) --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
+
 test-full: build-tests
 	ANCHO_GATE=full .ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
@@ -67,6 +78,11 @@ nightly: build-tests
 	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) ANCHO_SIM_RUNS=$(RUNS) \
 	  ANCHO_FAULT_ROUNDS=5 ANCHO_GATE=full NEXTEST_PROFILE=nightly \
 	  .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored all $(TEST_ARGS)
+
+# Rewrites the generated parts of the manual: flags, table options and errors.
+docs: build-tests
+	ANCHO_UPDATE_DOCS=1 .ci/test --cargo-profile $(TEST_PROFILE) --test-threads 1 reference_pages::
+	cd integration/python && python3 -B -m manual flags --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)"
 
 # Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
 CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python-corpus
@@ -114,4 +130,4 @@ lint-python: setup
 	.ci/python lint
 
 lint-rust: setup
-	cargo clippy --locked --workspace --all-targets --profile $(PROFILE) -- -D warnings
+	.ci/clippy --profile $(TEST_PROFILE)

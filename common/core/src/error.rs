@@ -64,27 +64,54 @@ struct Row {
     http: u16,
     sqlstate: &'static str,
     retryable: bool,
+    /// For the reference page, in Markdown.
+    meaning: &'static str,
 }
 
 #[rustfmt::skip]
 const TABLE: &[Row] = &[
-    Row { kind: ErrorKind::Invalid,       code: "invalid",        grpc: Code::InvalidArgument,    http: 400, sqlstate: "42000", retryable: false },
-    Row { kind: ErrorKind::OutOfRange,    code: "out_of_range",   grpc: Code::OutOfRange,         http: 400, sqlstate: "22003", retryable: false },
-    Row { kind: ErrorKind::NotFound,      code: "not_found",      grpc: Code::NotFound,           http: 404, sqlstate: "42P01", retryable: false },
-    Row { kind: ErrorKind::AlreadyExists, code: "already_exists", grpc: Code::AlreadyExists,      http: 409, sqlstate: "42P07", retryable: false },
-    Row { kind: ErrorKind::Unsupported,   code: "unsupported",    grpc: Code::Unimplemented,      http: 501, sqlstate: "0A000", retryable: false },
-    Row { kind: ErrorKind::Conflict,      code: "conflict",       grpc: Code::Aborted,            http: 409, sqlstate: "40001", retryable: true },
-    Row { kind: ErrorKind::Unavailable,   code: "unavailable",    grpc: Code::Unavailable,        http: 503, sqlstate: "57P03", retryable: true },
-    Row { kind: ErrorKind::StaleRoute,    code: "stale_route",    grpc: Code::Unavailable,        http: 503, sqlstate: "57P03", retryable: true },
-    Row { kind: ErrorKind::Exhausted,     code: "exhausted",      grpc: Code::ResourceExhausted,  http: 429, sqlstate: "53000", retryable: true },
-    Row { kind: ErrorKind::Unknown,       code: "unknown",        grpc: Code::Unknown,            http: 500, sqlstate: "08007", retryable: false },
-    Row { kind: ErrorKind::Corrupt,       code: "corrupt",        grpc: Code::DataLoss,           http: 500, sqlstate: "XX001", retryable: false },
-    Row { kind: ErrorKind::Cancelled,     code: "cancelled",      grpc: Code::Cancelled,          http: 499, sqlstate: "57014", retryable: false },
-    Row { kind: ErrorKind::Deadline,      code: "deadline",       grpc: Code::DeadlineExceeded,   http: 504, sqlstate: "57014", retryable: true },
-    Row { kind: ErrorKind::Internal,      code: "internal",       grpc: Code::Internal,           http: 500, sqlstate: "XX000", retryable: false },
+    Row { kind: ErrorKind::Invalid,       code: "invalid",        grpc: Code::InvalidArgument,    http: 400, sqlstate: "42000", retryable: false,
+          meaning: "the statement, a value or a setting is wrong" },
+    Row { kind: ErrorKind::OutOfRange,    code: "out_of_range",   grpc: Code::OutOfRange,         http: 400, sqlstate: "22003", retryable: false,
+          meaning: "a value does not fit its type" },
+    Row { kind: ErrorKind::NotFound,      code: "not_found",      grpc: Code::NotFound,           http: 404, sqlstate: "42P01", retryable: false,
+          meaning: "a table, file or other named object does not exist" },
+    Row { kind: ErrorKind::AlreadyExists, code: "already_exists", grpc: Code::AlreadyExists,      http: 409, sqlstate: "42P07", retryable: false,
+          meaning: "the name is taken" },
+    Row { kind: ErrorKind::Unsupported,   code: "unsupported",    grpc: Code::Unimplemented,      http: 501, sqlstate: "0A000", retryable: false,
+          meaning: "the request is understood but not supported" },
+    Row { kind: ErrorKind::Conflict,      code: "conflict",       grpc: Code::Aborted,            http: 409, sqlstate: "40001", retryable: true,
+          meaning: "another write committed first; nothing was changed" },
+    Row { kind: ErrorKind::Unavailable,   code: "unavailable",    grpc: Code::Unavailable,        http: 503, sqlstate: "57P03", retryable: true,
+          meaning: "a partition or node cannot serve now; nothing was changed" },
+    Row { kind: ErrorKind::StaleRoute,    code: "stale_route",    grpc: Code::Unavailable,        http: 503, sqlstate: "57P03", retryable: true,
+          meaning: "a partition moved; schedulers replan, so clients should not see it" },
+    Row { kind: ErrorKind::Exhausted,     code: "exhausted",      grpc: Code::ResourceExhausted,  http: 429, sqlstate: "53000", retryable: true,
+          meaning: "memory, a disk or a queue is full" },
+    Row { kind: ErrorKind::Unknown,       code: "unknown",        grpc: Code::Unknown,            http: 500, sqlstate: "08007", retryable: false,
+          meaning: "the outcome of a write is unknown; resend it with the same [request ID](clients.md#retrying-writes-safely)" },
+    Row { kind: ErrorKind::Corrupt,       code: "corrupt",        grpc: Code::DataLoss,           http: 500, sqlstate: "XX001", retryable: false,
+          meaning: "stored data is [corrupt or missing](operations.md#corruption)" },
+    Row { kind: ErrorKind::Cancelled,     code: "cancelled",      grpc: Code::Cancelled,          http: 499, sqlstate: "57014", retryable: false,
+          meaning: "the client cancelled it or disconnected" },
+    Row { kind: ErrorKind::Deadline,      code: "deadline",       grpc: Code::DeadlineExceeded,   http: 504, sqlstate: "57014", retryable: true,
+          meaning: "the request timed out" },
+    Row { kind: ErrorKind::Internal,      code: "internal",       grpc: Code::Internal,           http: 500, sqlstate: "XX000", retryable: false,
+          meaning: "a bug in Ancho" },
 ];
 
 impl ErrorKind {
+    /// Every kind.
+    pub fn all() -> impl Iterator<Item = Self> {
+        TABLE.iter().map(|row| row.kind)
+    }
+
+    /// What it tells a user, as Markdown for the reference page.
+    #[must_use]
+    pub fn meaning(self) -> &'static str {
+        self.row().meaning
+    }
+
     fn row(self) -> &'static Row {
         // Every kind has a row (tested), the first stands in for the compiler.
         TABLE.iter().find(|r| r.kind == self).unwrap_or(&TABLE[0])

@@ -144,5 +144,6 @@ impl PartitionHost {
             self.executor_id,
             slot.id
         ))
+        .with(ancho_common::error::Condition::DataLost)
     }
 }

@@ -24,7 +24,8 @@
 //! * `history` – the checker of transaction histories
 //! * `scaling` – executors that join and leave while statements run
 //! * `manual` – the examples of the README and the guides
-//! * `tidy` – rules for the source tree
+//! * `reference_pages` – the generated tables of the manual
+//! * `tidy` – rules for the source tree, and its dependency rules
 mod abandoned;
 mod cases;
 mod changes;
@@ -46,6 +47,7 @@ mod loading;
 mod manual;
 mod mistakes;
 mod python;
+mod reference_pages;
 mod released;
 mod replacing;
 mod scaling;

@@ -1,2 +1,14 @@
-//! Reads the outside sources of datasets and of `COPY`.
+//! Reads the outside sources of datasets and of `COPY`. A new kind of source implements [`Connector`] and is added to
+//! [`connector_for`].
+mod connector;
 pub mod file;
+
+use ancho_common::spec::SourceSpec;
+
+pub use self::connector::{Connector, Declare};
+
+/// The connector that reads a source.
+#[must_use]
+pub fn connector_for(source: &SourceSpec) -> Box<dyn Connector + '_> {
+    Box::new(file::Files(source))
+}

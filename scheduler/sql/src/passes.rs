@@ -17,8 +17,8 @@ use datafusion::{
 
 use crate::{
     ast::{
-        calls, casts, clauses, duplicate_columns, forms, inner_values, join_using, named_windows, row_values,
-        time_forms,
+        calls, case_in_values, casts, clauses, duplicate_columns, forms, inner_values, join_using, named_windows,
+        row_values, time_forms,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
@@ -58,6 +58,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("row_values", Pass::Query(row_values::take_apart)),
     // Before casts are named: clients see the text that they wrote.
     (DUPLICATE_COLUMNS, Pass::Query(|query| done(|| duplicate_columns::mark_duplicates(query)))),
+    ("case_in_values", Pass::Query(|query| done(|| case_in_values::rewrite(query)))),
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(query)))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(query)))),

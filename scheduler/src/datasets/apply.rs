@@ -11,7 +11,7 @@ use ancho_common::{
         settings::{IN_MEMORY, keeps_repeats},
     },
 };
-use ancho_connectors::file::{self, csv_format};
+use ancho_connectors::{connector_for, file::csv_format};
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted, fixed_difference},
@@ -461,8 +461,10 @@ async fn listing(attempt: &Attempt, state: &ClusterState, spec: &DatasetSpec) ->
         })
     };
     match &spec.source.s3 {
-        None => file::table_as(attempt.session(), &spec.source, declared).await,
-        Some(options) => file::table_as(attempt.reaching(options)?.session(), &spec.source, declared).await,
+        None => connector_for(&spec.source).open(attempt.session(), Box::new(declared)).await,
+        Some(options) => {
+            connector_for(&spec.source).open(attempt.reaching(options)?.session(), Box::new(declared)).await
+        }
     }
 }
 

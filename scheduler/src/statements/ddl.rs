@@ -11,7 +11,11 @@ use ancho_planner::catalog::{
     definition::{new_table, stored_schema, with_storable_types},
     table_name,
 };
-use ancho_sql::{ast::duplicate_columns, logical::parameters::bind, passes};
+use ancho_sql::{
+    ast::duplicate_columns,
+    logical::{parameters::bind, result_types},
+    passes,
+};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
     common::Constraint,
@@ -63,6 +67,7 @@ pub async fn create_request(
         return Err(Error::unsupported(format!("column {column}: DEFAULT is not offered; give the value in INSERT")));
     }
     let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
+    let input = result_types::resolve(input, session)?;
     let declared = input.schema().as_arrow().clone();
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
     {
@@ -126,7 +131,7 @@ pub(super) fn options(list: Vec<SqlOption>) -> Result<BTreeMap<String, String>> 
             return Err(Error::unsupported(format!("table option {option} is not offered; write key = value")));
         };
         let key = key.value.to_lowercase();
-        if params.insert(key.clone(), value.to_string().trim_matches('\'').to_owned()).is_some() {
+        if params.insert(key.clone(), value.to_string().trim_matches('\'').trim().to_owned()).is_some() {
             return Err(Error::invalid(format!("table option {key} is given twice; give it once")));
         }
     }

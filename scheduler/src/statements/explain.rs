@@ -5,7 +5,7 @@ use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, lookup::existing};
 use ancho_frontend::service::QueryStream;
 use ancho_planner::{attempt::Attempt, explain};
-use ancho_sql::passes::of_query;
+use ancho_sql::{logical::result_types, passes::of_query};
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
 
@@ -63,7 +63,7 @@ pub(super) async fn logical(
         Statement::Query(statement) => attempt.logical(statement.clone(), parameters).await?,
         Statement::Insert(statement) => {
             let (table, input, kind) = inserted(state, attempt.logical(statement.clone(), parameters).await?)?;
-            planned(state, &table, input, kind)?
+            planned(state, &table, result_types::resolve(input, attempt.session())?, kind)?
         }
         Statement::Change(change) => {
             let table = existing(state, &change.table()?)?;
@@ -71,7 +71,7 @@ pub(super) async fn logical(
                 Planned::Clear => return Ok(None),
                 Planned::Changes(form, query) => {
                     let plan = with_typed_parameters(attempt.logical(of_query(query)?, parameters).await?, &table)?;
-                    planned(state, &table, plan, WriteKind::Change(form))?
+                    planned(state, &table, result_types::resolve(plan, attempt.session())?, WriteKind::Change(form))?
                 }
             }
         }

@@ -1,17 +1,25 @@
 //! Conditions that SQL has a code of its own for, finer than the kinds.
 
 macro_rules! conditions {
-    ($($(#[$doc:meta])* $name:ident = $state:literal,)*) => {
+    ($($name:ident = $state:literal: $meaning:literal,)*) => {
         /// What is wrong, where SQL tells it apart from other errors of the kind. What the caller should do depends on the
         /// kind alone.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Condition {
-            $($(#[$doc])* $name,)*
+            $(#[doc = $meaning] $name,)*
         }
 
         impl Condition {
             /// All of them.
             pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// What it tells a user, as Markdown for the reference page.
+            #[must_use]
+            pub fn meaning(self) -> &'static str {
+                match self {
+                    $(Self::$name => $meaning,)*
+                }
+            }
 
             /// Its SQLSTATE, five characters.
             #[must_use]
@@ -25,56 +33,32 @@ macro_rules! conditions {
 }
 
 conditions! {
-    /// A subquery with more rows than one, or a row that a statement would change twice.
-    TooManyRows = "21000",
-    /// A text that is no date or time.
-    BadDateTime = "22007",
-    /// A division by zero, or a remainder.
-    DivisionByZero = "22012",
-    /// A text that the type it is cast to cannot be read from.
-    BadCast = "22018",
-    /// An argument that the function does not take, of the right type.
-    BadArgument = "22023",
-    /// A LIMIT or OFFSET that is no number of rows.
-    BadLimit = "2201W",
-    /// A pattern that is no regular expression.
-    BadPattern = "2201B",
-    /// NULL in a column that takes none.
-    NotNull = "23502",
-    /// A key that another row has.
-    DuplicateKey = "23505",
-    /// A text that is no SQL.
-    Syntax = "42601",
-    /// A column that is named or declared twice.
-    DuplicateColumn = "42701",
-    /// A name that more than one column has.
-    AmbiguousColumn = "42702",
-    /// A column that is not there.
-    UnknownColumn = "42703",
-    /// A type that is not there.
-    UnknownType = "42704",
-    /// Two tables of a query that go by one name.
-    DuplicateAlias = "42712",
-    /// A column beside aggregates that is not grouped by, or an aggregate where none may be.
-    Grouping = "42803",
-    /// Types that do not go together.
-    TypeMismatch = "42804",
-    /// Types that cannot be cast to one another.
-    NoCast = "42846",
-    /// A function that is not there, or not for these arguments.
-    UnknownFunction = "42883",
-    /// A position that is none of the result's columns.
-    BadPosition = "42P10",
-    /// A parameter without a value.
-    UnboundParameter = "42P02",
-    /// A value or a statement beyond a size limit.
-    LimitExceeded = "54000",
-    /// Expressions nested too deep.
-    TooComplex = "54001",
-    /// A window's input is not known to be sorted by its partition; the scheduler plans the statement again.
-    UnorderedWindowInput = "XXA01",
-    /// DataFusion estimates from column bounds that a filter adds rows; the scheduler plans the statement again.
-    BadSelectivity = "XXA02",
+    TooManyRows = "21000": "a scalar subquery returned several rows, or a statement would change a row twice",
+    BadDateTime = "22007": "a string is not a date or time",
+    DivisionByZero = "22012": "division by zero",
+    BadCast = "22018": "a string cannot be cast to the type",
+    BadArgument = "22023": "invalid argument value",
+    BadLimit = "2201W": "invalid `LIMIT` or `OFFSET`",
+    BadPattern = "2201B": "invalid regular expression",
+    NotNull = "23502": "NULL in a `NOT NULL` column",
+    DuplicateKey = "23505": "duplicate primary key",
+    Syntax = "42601": "syntax error",
+    DuplicateColumn = "42701": "duplicate column name",
+    AmbiguousColumn = "42702": "ambiguous column name",
+    UnknownColumn = "42703": "unknown column",
+    UnknownType = "42704": "unknown type",
+    DuplicateAlias = "42712": "duplicate table alias",
+    Grouping = "42803": "a column is not grouped, or an aggregate is misplaced",
+    TypeMismatch = "42804": "type mismatch",
+    NoCast = "42846": "no cast between the types",
+    UnknownFunction = "42883": "unknown function, or none for these arguments",
+    BadPosition = "42P10": "a column position is not in the select list",
+    UnboundParameter = "42P02": "a parameter has no value",
+    LimitExceeded = "54000": "a value or statement exceeds a [size limit](limits.md)",
+    TooComplex = "54001": "a statement is [too complex](limits.md)",
+    DataLost = "XX001": "the directory of a partition is gone, and no snapshot has its rows",
+    UnorderedWindowInput = "XXA01": "internal: the input of a window is not known to be sorted; the scheduler replans the statement",
+    BadSelectivity = "XXA02": "internal: a filter is estimated to add rows; the scheduler replans the statement",
 }
 
 impl Condition {

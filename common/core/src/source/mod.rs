@@ -444,7 +444,6 @@ fn check_auth(params: &mut Fields<'_>, has_key: bool, has_secret: bool, problems
 
 /// A whole number of `ms`, `s`, `m` or `h`, above zero.
 fn is_duration(text: &str) -> bool {
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    number.parse::<u32>().is_ok_and(|n| n > 0) && matches!(unit, "ms" | "s" | "m" | "h")
+    !text.contains(char::is_whitespace)
+        && crate::duration::parse_with(text, &["ms", "s", "m", "h"], false).is_some_and(|time| !time.is_zero())
 }

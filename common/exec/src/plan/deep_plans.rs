@@ -9,7 +9,7 @@ use datafusion_distributed::DistributedExt;
 
 use arrow::datatypes::Schema;
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion_distributed::MaybeEncoded;
+use datafusion_distributed::{DistributedCodec, MaybeEncoded};
 use std::sync::Arc;
 
 use crate::plan::codec::AnchoCodec;

@@ -22,7 +22,7 @@ use datafusion::{
 };
 use futures::{
     FutureExt, StreamExt, TryStreamExt,
-    future::{join_all, try_join_all},
+    future::{BoxFuture, join_all, try_join_all},
     stream,
 };
 use glob::{MatchOptions, Pattern};
@@ -30,6 +30,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use url::Url;
 
 use self::csv_format::WholeCsvFormat;
+use crate::connector::{Connector, Declare};
 
 /// A star or a question mark stands for characters of one name; only `**` goes through folders.
 const MATCHING: MatchOptions =
@@ -37,6 +38,19 @@ const MATCHING: MatchOptions =
 
 /// Folders listed at the same time.
 const AT_ONCE: usize = 16;
+
+/// Parquet or CSV files, local or in S3.
+pub(crate) struct Files<'a>(pub &'a SourceSpec);
+
+impl Connector for Files<'_> {
+    fn open<'a>(
+        &'a self,
+        session: &'a SessionState,
+        declare: Declare<'a>,
+    ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
+        Box::pin(table_as(session, self.0, declare))
+    }
+}
 
 /// The files of a source as a table whose columns are those of all files together. The library's own listing is not
 /// used: it remembers old listings, and its patterns match single names only.

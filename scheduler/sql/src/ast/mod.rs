@@ -1,5 +1,6 @@
 //! Rewrites of syntax trees into forms that DataFusion plans correctly.
 pub mod calls;
+pub mod case_in_values;
 pub mod casts;
 pub mod clauses;
 pub mod duplicate_columns;

@@ -1,5 +1,6 @@
 //! Long chains and deep nests are flattened while a query is parsed.
 use super::parse_query;
+use crate::limits::balanced;
 
 fn joined(count: usize, term: &str, separator: &str) -> String {
     (0..count).map(|i| term.replace('@', &i.to_string())).collect::<Vec<_>>().join(separator)

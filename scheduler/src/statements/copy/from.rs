@@ -6,7 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     spec::source::FileFormat,
 };
-use ancho_connectors::file;
+use ancho_connectors::connector_for;
 use ancho_control::state::{Table, lookup::existing};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, catalog::object_name};
@@ -55,7 +55,9 @@ async fn rows(attempt: &Attempt, copy: &Copy, table: &Table, columns: &[String])
         [] => schema.fields().iter().map(|field| field.name().clone()).collect(),
         some => some.to_vec(),
     };
-    let files = file::table_as(attempt.session(), &copy.files, |found| declared(found, copy, table, &named)).await?;
+    let files = connector_for(&copy.files)
+        .open(attempt.session(), Box::new(|found| declared(found, copy, table, &named)))
+        .await?;
     let given = files.schema();
     if let Some(unknown) = given.fields().iter().find(|field| !named.contains(field.name())) {
         return Err(Error::invalid(format!(

@@ -1,4 +1,7 @@
 //! Rules for the source tree that no compiler checks.
+mod imports;
+mod layers;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -37,6 +40,14 @@ fn all_files() -> Vec<PathBuf> {
     found
 }
 
+/// The directories of the workspace's crates.
+fn members() -> Vec<String> {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let (_, list) = manifest.split_once("\nmembers = [").expect("the workspace's members");
+    let (list, _) = list.split_once(']').unwrap();
+    list.split('"').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
 fn top_level_folders() -> Vec<String> {
     let entries = fs::read_dir(root()).unwrap().map(Result::unwrap).filter(|e| e.file_type().unwrap().is_dir());
     let mut names: Vec<String> = entries.map(|e| e.file_name().to_string_lossy().into_owned()).collect();
@@ -65,9 +76,7 @@ fn the_architecture_names_what_exists_and_nothing_else() {
         top_level_folders().into_iter().filter(|name| !named.iter().any(|n| n.trim_end_matches('/') == name)).collect();
     assert!(missing.is_empty(), "ARCHITECTURE.md does not name these folders as `name/`: {missing:?}");
 
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
-    let members = manifest.lines().find_map(|line| line.strip_prefix("members = ")).expect("the workspace's members");
-    for member in members.split('"').skip(1).step_by(2) {
+    for member in members() {
         let manifest = fs::read_to_string(root().join(member).join("Cargo.toml")).unwrap();
         let name = manifest.lines().find_map(|line| line.strip_prefix("name = ")).expect("a name").trim_matches('"');
         assert!(named.contains(&name), "ARCHITECTURE.md does not name the crate `{name}`");
