@@ -32,7 +32,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(20);
 const LOG_TAIL: usize = 60;
 
 /// What a cluster is made of.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ProcessBuilder {
     options: ClusterOptions,
     network: Option<Arc<Network>>,
@@ -40,19 +40,6 @@ pub struct ProcessBuilder {
     executor_flags: Vec<String>,
     clock_library: Option<PathBuf>,
     environment: Vec<(String, String)>,
-}
-
-impl Default for ProcessBuilder {
-    fn default() -> Self {
-        Self {
-            options: ClusterOptions::default(),
-            network: None,
-            scheduler_flags: Vec::new(),
-            executor_flags: Vec::new(),
-            clock_library: None,
-            environment: Vec::new(),
-        }
-    }
 }
 
 impl ProcessBuilder {

@@ -1,6 +1,6 @@
 //! Casts operands where numbers of several types meet, before DataFusion picks a common type that loses values.
 //!
-//! It also keeps the declared types of numbers true. Until type coercion DataFusion gives a `CASE` or a `UNION` the type of
+//! It also keeps the declared types of numbers and dates true. Until type coercion DataFusion gives a `CASE` or a `UNION` the type of
 //! its first branch, and a subquery's reference to such a column keeps that type even then.
 use std::sync::Arc;
 
@@ -153,11 +153,16 @@ impl Converter {
     }
 }
 
-/// Casts a number in the first branch as type coercion will, if that changes its type.
+/// Whether type coercion may replace it by a type with more values.
+fn widens(data_type: &DataType) -> bool {
+    data_type.is_numeric() || matches!(data_type, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..))
+}
+
+/// Casts a number or a date in the first branch as type coercion will, if that changes its type.
 fn widen_first_branch(case: &mut Case, schema: &DFSchema) -> Option<()> {
     let types: Vec<DataType> =
         case.when_then_expr.iter().map(|(_, then)| then.get_type(schema).ok()).collect::<Option<_>>()?;
-    let first = types.iter().position(|own| !own.is_null()).filter(|first| types[*first].is_numeric())?;
+    let first = types.iter().position(|own| !own.is_null()).filter(|first| widens(&types[*first]))?;
     let otherwise = case.else_expr.as_ref().map(|otherwise| otherwise.get_type(schema)).transpose().ok()?;
     // Their common type is not known before they are widened.
     if types.iter().chain(&otherwise).any(|own| matches!(own, DataType::Decimal32(..) | DataType::Decimal64(..))) {
@@ -249,10 +254,8 @@ fn in_union(Union { inputs, schema }: Union, target: Target) -> Result<Transform
         // Until type coercion a union has the types of its first branch, which would mislead the operators above it.
         let types = branches.iter().zip(&inputs).map(|(row, input)| row.get(index)?.get_type(input.schema()).ok());
         let common = types.reduce(|a, b| type_union_coercion(&a?, &b?)).flatten();
-        let has_numbers = converted || field.data_type().is_numeric();
-        if let Some(common) =
-            common.filter(|common| (has_numbers || common.is_numeric()) && common != field.data_type())
-        {
+        let may_widen = converted || widens(field.data_type());
+        if let Some(common) = common.filter(|common| (may_widen || widens(common)) && common != field.data_type()) {
             *field = Arc::new(field.as_ref().clone().with_data_type(common));
             changed = true;
         }

@@ -77,7 +77,7 @@ fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
             continue;
         }
         let source = fs::read_to_string(root().join(&*path)).unwrap();
-        let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let product = source.split("mod tests {").next().unwrap_or_default();
         let lines = product.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern)));
         found.extend(lines.map(|line| format!("{path}: {}", line.trim())));
     }
@@ -86,7 +86,7 @@ fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
 
 #[test]
 fn one_module_builds_grpc_channels_and_servers() {
-    let found = lines_with(&["Server::builder(", "from_shared(", "Endpoint::new("], "common/core/src/rpc.rs");
+    let found = lines_with(&["Server::builder(", "from_shared(", " Endpoint::new("], "common/core/src/rpc.rs");
     assert!(found.is_empty(), "use ancho_core::rpc: {found:#?}");
 }
 

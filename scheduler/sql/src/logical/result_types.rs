@@ -1,7 +1,7 @@
 //! The types of a plan's columns, for a write, which relies on them before the analyzer has run.
 //!
 //! Until type coercion DataFusion gives a `CASE` or a `UNION` the type of its first branch, and until constants are folded
-//! it does not know the scale of `round(x, 0 + 1)`. The pass `unify_numbers` mends the former for numbers only. No report
+//! it does not know the scale of `round(x, 0 + 1)`. The pass `unify_numbers` mends the former for numbers and dates only. No report
 //! is known.
 use std::sync::Arc;
 

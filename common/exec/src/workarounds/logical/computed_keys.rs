@@ -116,7 +116,7 @@ fn drop_repeated_keys(call: &mut Expr) -> bool {
     let Some(keys) = order_of(call) else { return false };
     let mut first: Vec<SortExpr> = Vec::new();
     for key in keys.iter() {
-        if !first.iter().any(|earlier| earlier.expr == key.expr) {
+        if !first.iter().any(|earlier| unaliased(&earlier.expr) == unaliased(&key.expr)) {
             first.push(key.clone());
         }
     }
@@ -129,6 +129,11 @@ fn drop_repeated_keys(call: &mut Expr) -> bool {
     }
     *call = name.restore(std::mem::take(call));
     true
+}
+
+/// Simplification leaves the former name on a key of `DISTINCT ON`.
+fn unaliased(key: &Expr) -> &Expr {
+    if let Expr::Alias(alias) = key { unaliased(&alias.expr) } else { key }
 }
 
 fn order_of(call: &mut Expr) -> Option<&mut Vec<SortExpr>> {
@@ -157,7 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn canary_keys_of_an_aggregate_become_equal() {
-        let query = "SELECT array_agg(id ORDER BY 1 + 1, 3 - 1, id) FROM u";
+        let query = "SELECT DISTINCT ON (k) id FROM u ORDER BY k, id, id DESC";
         // Depending on the plan it fails or panics.
         let outcome = tokio::spawn(async move {
             let context = context();
