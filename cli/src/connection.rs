@@ -2,8 +2,9 @@
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, ErrorKind, Result, is_not_grpc},
     rpc,
+    sql_text::{Kind, Scanner, Token},
 };
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
@@ -238,15 +239,10 @@ pub(crate) fn is_command(sql: &str) -> bool {
 }
 
 /// The text behind the comments at its start.
-fn without_comments(mut sql: &str) -> &str {
-    loop {
-        sql = sql.trim();
-        sql = match (sql.strip_prefix("--"), sql.strip_prefix("/*")) {
-            (Some(line), _) => line.split_once('\n').map_or("", |(_, rest)| rest),
-            (_, Some(block)) => block.split_once("*/").map_or("", |(_, rest)| rest),
-            _ => return sql,
-        };
-    }
+fn without_comments(sql: &str) -> &str {
+    let is_blank =
+        |token: &Token| matches!(token.kind, Kind::LineComment | Kind::BlockComment) || token.text.trim().is_empty();
+    Scanner::DEFAULT.tokens(sql).find(|token| !is_blank(token)).map_or("", |token| sql[token.start..].trim_end())
 }
 
 impl Rows {
@@ -307,9 +303,7 @@ async fn answers(url: &str, client: &mut FlightServiceClient<Channel>) -> Result
 /// Whether an answer comes from something else than Flight: from a server that speaks HTTP only, or one of other gRPC services, which
 /// gives no reason. A Flight server without the list of actions gives one.
 fn is_no_flight(status: &Status) -> bool {
-    let text = status.message();
-    let unframed = ["grpc-status header missing", "invalid compression flag"];
-    (status.code() == Code::Unimplemented && text.is_empty()) || unframed.iter().any(|sign| text.contains(sign))
+    (status.code() == Code::Unimplemented && status.message().is_empty()) || is_not_grpc(status)
 }
 
 fn http_form(url: &str) -> Result<String> {

@@ -235,6 +235,23 @@ def parameters_decide_columns():
     update("DROP TABLE s_made")
 
 
+def parameters_keep_their_fractions():
+    """In arithmetic and in VALUES the other operands and rows do not decide their type."""
+    same(rows("SELECT 10 / ?", (4.0,)), [(2.5,)], "a division by a whole double")
+    same(rows("SELECT * FROM (VALUES (?), (2)) z ORDER BY 1", (2.5,)), [(2.0,), (2.5,)], "beside an integer")
+    same(rows("SELECT * FROM (VALUES (?), (0.5)) z ORDER BY 1", (1e-20,)), [(1e-20,), (0.5,)], "beside a decimal")
+    same(rows("SELECT * FROM (VALUES (CASE WHEN false THEN 1 ELSE ? END), (1)) z ORDER BY 1", (2.5,)), [(1.0,), (2.5,)], "in a CASE")
+    same(rows("SELECT ? AS src UNION ALL SELECT 'b' ORDER BY 1", ("a",)), [("a",), ("b",)], "in the first branch of a UNION")
+    update("CREATE TABLE s_fractions (id BIGINT, a DECIMAL(10,2), f DOUBLE)")
+    with connect(URL) as connection, connection.cursor() as cursor:
+        cursor.execute("INSERT INTO s_fractions VALUES (1, 100, ? / 2), (? * 2, 0, 0)", (3.0, 1.0))
+        cursor.execute("UPDATE s_fractions SET a = a * ?", (1.055,))
+        merge = "MERGE INTO s_fractions s USING (VALUES (2, ?), (3, 0)) z(id, v) ON s.id = z.id WHEN MATCHED THEN UPDATE SET a = v"
+        cursor.execute(merge, (19.99,))
+    same(rows("SELECT id, CAST(a AS TEXT), f FROM s_fractions ORDER BY id"), [(1, "105.50", 1.5), (2, "19.99", 0.0)], "stored values")
+    update("DROP TABLE s_fractions")
+
+
 def errors_are_typed():
     error = fails(lambda: rows("SELEC 1"), "ancho[invalid/42601]")
     check(isinstance(error, adbc_driver_manager.ProgrammingError), f"a wrong statement is a {type(error)}")
@@ -323,6 +340,7 @@ run(
         columns_of_one_name,
         numbers_that_do_not_fit,
         parameters_decide_columns,
+        parameters_keep_their_fractions,
         errors_are_typed,
         long_error_texts,
         many_batches_read_partly,

@@ -1,4 +1,4 @@
-//! The public paths of release 0.1.0 whose items are defined elsewhere. Nothing in the workspace uses them.
+//! The public paths of release 0.1.0 whose items are defined elsewhere. The test `released::api` imports them.
 
 pub mod planner {
     pub mod catalog {

@@ -1,9 +1,10 @@
 //! `ancho snapshot`: snapshots of tables in an object store.
 use std::{
     io::{self, Write},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
+use ancho_common::clock::now_ms;
 use anyhow::Context;
 use clap::Subcommand;
 use serde::Deserialize;
@@ -186,9 +187,7 @@ fn chosen(table: &str, chosen: &Chosen) -> String {
 }
 
 fn age(published_ms: u64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let age = now.saturating_sub(Duration::from_millis(published_ms));
-    time(Duration::from_secs(age.as_secs()))
+    time(Duration::from_secs(now_ms().saturating_sub(published_ms) / 1000))
 }
 
 fn print(name: &str, listed: &Listed, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -221,6 +220,7 @@ fn print(name: &str, listed: &Listed, out: &mut dyn Write) -> anyhow::Result<()>
     match newest.map(|s| listed.version.saturating_sub(s.version)) {
         None => writeln!(out, "all are of a table {name} that was dropped, made anew, or another cluster's")?,
         Some(0) => writeln!(out, "the newest holds what table {name} holds now{place}")?,
+        Some(1) => writeln!(out, "1 commit of table {name} is newer{place}")?,
         Some(missing) => writeln!(out, "{missing} commits of table {name} are newer{place}")?,
     }
     if listed.pinned_snapshot_id.is_some() {

@@ -1,8 +1,7 @@
 //! Splits a text into statements at semicolons that stand outside of quotes and comments.
 use ancho_common::sql_text::{Kind, Scanner};
 
-const SCANNER: Scanner =
-    Scanner { is_word: |c| c.is_alphanumeric() || c == '_', escape_strings: false, ..Scanner::DEFAULT };
+const SCANNER: Scanner = Scanner { is_word: |c| c.is_alphanumeric() || c == '_', ..Scanner::DEFAULT };
 
 /// A statement and where it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +84,7 @@ mod tests {
     fn semicolons_end_statements_unless_they_are_quoted_or_commented() {
         for (text, expected) in [
             ("select 1; select 2", &["select 1", "select 2"][..]),
+            (r"select E'a\';b'; select 2", &[r"select E'a\';b'", "select 2"]),
             ("select ';'; select \"a;b\"; select `c;d`;", &["select ';'", "select \"a;b\"", "select `c;d`"]),
             ("select 'it''s; fine'; x", &["select 'it''s; fine'", "x"]),
             ("select 1 -- a; b\n; select 2", &["select 1", "select 2"]),

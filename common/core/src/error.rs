@@ -21,7 +21,11 @@ use variant::Variant;
 
 pub use condition::Condition;
 pub use panics::panic_text;
-pub use texts::{library_phrases, store::StoreResponse};
+pub use texts::{
+    library_phrases,
+    questions::{is_not_grpc, unknown_explain_format},
+    store::StoreResponse,
+};
 
 /// What went wrong, as far as the caller's next step depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

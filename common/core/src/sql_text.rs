@@ -38,8 +38,6 @@ pub struct Token<'a> {
 pub struct Scanner {
     /// The characters of words and of the tags of `$tag$ … $tag$`.
     pub is_word: fn(char) -> bool,
-    /// A backslash escapes the next character in `E'…'`.
-    pub escape_strings: bool,
     /// A tag may start with a digit.
     pub digit_tags: bool,
     /// `$` continues a word.
@@ -52,7 +50,6 @@ impl Scanner {
     /// The rules that most callers share.
     pub const DEFAULT: Self = Self {
         is_word: |c| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii(),
-        escape_strings: true,
         digit_tags: false,
         dollars_in_words: false,
         bang_comments: true,
@@ -77,9 +74,7 @@ impl Scanner {
         let first = text.chars().next()?;
         let bytes = text.as_bytes();
         Some(match bytes {
-            [b'e' | b'E', b'\'', ..] if self.escape_strings => {
-                (Kind::Quoted, quoted_len(&bytes[1..], true).map(|length| length + 1))
-            }
+            [b'e' | b'E', b'\'', ..] => (Kind::Quoted, quoted_len(&bytes[1..], true).map(|length| length + 1)),
             [b'\'' | b'"' | b'`', ..] => (Kind::Quoted, quoted_len(bytes, false)),
             [b'-', b'-', ..] => (Kind::LineComment, Some(text.find('\n').unwrap_or(text.len()))),
             [b'/', b'*', ..] if self.bang_comments || !text.starts_with("/*!") => {
@@ -159,7 +154,6 @@ mod tests {
     fn each_rule_changes_its_own_tokens() {
         let default = Scanner::DEFAULT;
         assert_eq!(texts(default, r"E'\''"), [r"E'\''"]);
-        assert_eq!(texts(Scanner { escape_strings: false, ..default }, r"E'\';"), ["E", r"'\'", ";"]);
         assert_eq!(texts(default, "$1$a"), ["$", "1", "$", "a"]);
         assert_eq!(texts(Scanner { digit_tags: true, ..default }, "$1$a$1$;"), ["$1$a$1$", ";"]);
         assert_eq!(texts(Scanner { dollars_in_words: true, ..default }, "ä$b c"), ["ä$b", " ", "c"]);

@@ -5,6 +5,8 @@
 //!
 //! A value goes into the wanted type if nothing of it is lost. If it does not fit, a query keeps the value as it came,
 //! and the planner compares in a type that holds both (`id = 1.5` finds nothing); an update refuses it.
+//!
+//! An operand of arithmetic differs: its type decides what the operator does, so `x / 4.0` must not become `x / 4`.
 use std::sync::Arc;
 
 use ancho_core::error::{Error, Result};
@@ -17,12 +19,22 @@ use arrow::{
 
 use super::{edge::edge_schema, service::StatementKind};
 
+/// Key of the metadata that marks a parameter as an operand of arithmetic.
+const OPERAND: &str = "ancho.operand";
+
+/// Marks a parameter as an operand of arithmetic.
+#[must_use]
+pub fn as_operand(parameter: Field) -> Field {
+    parameter.with_metadata([(OPERAND.to_owned(), String::new())].into())
+}
+
 /// The parameters as clients see them: in edge types, those without a type as text, which every driver can bind.
 #[must_use]
 pub fn announced_parameters(wanted: &Schema) -> SchemaRef {
-    let fields = wanted.fields().iter().map(|field| match field.data_type() {
-        DataType::Null => Arc::new(field.as_ref().clone().with_data_type(DataType::Utf8)),
-        _ => Arc::clone(field),
+    let fields = wanted.fields().iter().map(|field| {
+        let mut field = field.as_ref().clone();
+        field.metadata_mut().remove(OPERAND);
+        if field.data_type().is_null() { field.with_data_type(DataType::Utf8) } else { field }
     });
     edge_schema(&Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -44,7 +56,12 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     for (index, (column, field)) in given.columns().iter().zip(wanted.fields()).enumerate() {
         // A number compared with text stays a number: which side gives way is the planner's to say.
         let keep = kind == StatementKind::Query && is_text(field.data_type()) && !is_text(column.data_type());
+        let is_operand = field.metadata().contains_key(OPERAND) && column.data_type().is_numeric();
+        // An exact decimal is kept exact; any other fraction would change the arithmetic by changing its type.
+        let is_fraction = is_operand && !column.data_type().is_integer() && !field.data_type().is_decimal();
         let fitted = match (fit(column, field.data_type()), kind) {
+            _ if is_fraction => Arc::clone(column),
+            (Err(_), _) if is_operand => Arc::clone(column),
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
             (Ok(fitted), StatementKind::Update) => fitted,
@@ -106,6 +123,23 @@ mod tests {
         let given = RecordBatch::try_from_iter_with_nullable([("x", column, true)]).unwrap();
         let wanted = Schema::new(vec![Field::new("$1", wanted.clone(), true)]);
         fit_parameters(&given, &wanted, kind).map(|batch| batch.column(0).data_type().clone())
+    }
+
+    #[test]
+    fn an_operand_of_arithmetic_keeps_its_fraction() {
+        let money = DataType::Decimal128(10, 2);
+        for (value, wanted, expected) in [
+            (4.0, DataType::Int32, DataType::Float64),
+            (1.055, money.clone(), DataType::Float64),
+            (1.5, money.clone(), money),
+        ] {
+            let given = RecordBatch::try_from_iter([("x", Arc::new(Float64Array::from(vec![value])) as _)]).unwrap();
+            let wanted = Schema::new(vec![as_operand(Field::new("$1", wanted, true))]);
+            assert!(announced_parameters(&wanted).field(0).metadata().is_empty());
+            for kind in [StatementKind::Query, StatementKind::Update] {
+                assert_eq!(*fit_parameters(&given, &wanted, kind).unwrap().column(0).data_type(), expected);
+            }
+        }
     }
 
     #[test]

@@ -35,6 +35,7 @@ use crate::{
     refusal::{PlanError, PlanResult},
     session, subqueries,
 };
+use ancho_sql::ast::parameters_in_values;
 
 /// A session that sees one state of the cluster.
 pub struct Attempt {
@@ -97,7 +98,8 @@ impl Attempt {
     ///
     /// # Errors
     /// The statement is wrong or does not fit the parameters.
-    pub async fn logical(&self, statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+    pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+        parameters_in_values::rewrite(&mut statement, parameters);
         bind(passes::run_on_plan(passes::plan(&self.session, statement).await?)?, parameters)
     }
 

@@ -1,7 +1,14 @@
-//! Every SQL rewrite, by name, in the order in which it runs.
+//! The SQL rewrites, by name, in the order in which they run.
+//!
+//! Two more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and
+//! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
+//! once parameters have values, and `logical::result_types` only for writes.
 use ancho_common::{
     error::Result,
-    exact::{literals::mark_doubles, unify_numbers},
+    exact::{
+        literals::{mark_double_columns, mark_doubles},
+        unify_numbers,
+    },
     workarounds::{
         any_of_list, array_literal, group_by, sort_keys, subquery_order, time::widening::widen, volatile_ctes,
     },
@@ -31,8 +38,10 @@ use crate::{
 /// A rewrite or a check, by what it works on.
 #[derive(Debug, Clone, Copy)]
 pub enum Pass {
-    /// A statement that was just parsed.
+    /// A statement that was just parsed. SQL that Ancho writes itself gets the first three, in `parse_query`.
     Statement(fn(&mut Sql) -> Result<()>),
+    /// A query whose columns keep their own types, since no table declares others.
+    Result(fn(&mut Query)),
     /// The query of a statement, or the one that DML is turned into.
     Query(fn(&mut Box<Query>) -> Result<()>),
     /// A statement, with the tables and functions that it can refer to.
@@ -51,6 +60,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("positions", Pass::Statement(positions::resolve)),
     ("statement_clauses", Pass::Statement(clauses::resolve)),
     ("volatile_ctes", Pass::Statement(|sql| volatile_ctes::check(sql))),
+    ("double_columns", Pass::Result(mark_double_columns)),
     ("query_clauses", Pass::Query(clauses::resolve)),
     ("forms", Pass::Query(forms::simplify)),
     ("calls", Pass::Query(calls::rewrite)),
@@ -58,11 +68,11 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("row_values", Pass::Query(row_values::take_apart)),
     // Before casts are named: clients see the text that they wrote.
     (DUPLICATE_COLUMNS, Pass::Query(|query| done(|| duplicate_columns::mark_duplicates(query)))),
-    ("case_in_values", Pass::Query(|query| done(|| case_in_values::rewrite(query)))),
     ("time_forms", Pass::Query(|query| done(|| time_forms::rewrite(query)))),
     ("name_casts", Pass::Query(|query| done(|| casts::name_casts(query)))),
     ("double_literals", Pass::Query(|query| done(|| mark_doubles(query)))),
     ("join_using", Pass::Bound(join_using::separate)),
+    ("case_in_values", Pass::Bound(|sql, _| done(|| case_in_values::rewrite(sql)))),
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("sort_keys", Pass::Bound(separate_sort_keys)),
@@ -104,6 +114,15 @@ fn separate_sort_keys(sql: &mut Sql, session: &SessionState) -> Result<()> {
 /// It is beyond a limit, or has a clause that is not supported.
 pub fn run_on_statement(sql: &mut Sql) -> Result<()> {
     PASSES.iter().try_for_each(|(_, pass)| if let Pass::Statement(run) = pass { run(sql) } else { Ok(()) })
+}
+
+/// Runs the passes over a query whose columns keep their own types.
+pub fn run_on_result(query: &mut Query) {
+    for (_, pass) in PASSES {
+        if let Pass::Result(run) = pass {
+            run(query);
+        }
+    }
 }
 
 /// Runs the passes over a query.

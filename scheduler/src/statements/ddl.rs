@@ -12,7 +12,7 @@ use ancho_planner::catalog::{
     table_name,
 };
 use ancho_sql::{
-    ast::duplicate_columns,
+    ast::{duplicate_columns, parameters_in_values},
     logical::{parameters::bind, result_types},
     passes,
 };
@@ -58,7 +58,8 @@ pub async fn create_request(
         return Err(Error::invalid(format!("table option {option}: {problem}")));
     }
     let has_query = create.query.is_some();
-    let statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
+    let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
+    parameters_in_values::rewrite(&mut statement, parameters);
     let plan = passes::plan(session, statement).await?;
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));

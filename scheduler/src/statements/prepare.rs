@@ -3,9 +3,13 @@ use std::sync::Arc;
 
 use ancho_common::error::Result;
 use ancho_control::state::lookup::existing;
-use ancho_frontend::service::PreparedStatement;
+use ancho_frontend::{binding::as_operand, service::PreparedStatement};
 use ancho_planner::{explain, options::PlanOptions};
-use ancho_sql::{logical::parameters::bind, passes::of_query};
+use ancho_sql::{
+    ast::parameters_in_values,
+    logical::parameters::{bind, operands_of_arithmetic, without_aliased},
+    passes::of_query,
+};
 use arrow::{
     array::RecordBatch,
     datatypes::{DataType, Field, Schema, SchemaRef},
@@ -34,8 +38,15 @@ impl QueryEngine {
             Statement::Query(statement) => {
                 let unbound = attempt.logical(statement.clone(), None).await?;
                 let wanted = parameter_schema(&unbound)?;
-                let plan = bind(unbound, parameters)?;
-                let schema = attempt.announced(&plan)?;
+                let plan =
+                    match parameters.is_some() && parameters_in_values::rewrite(&mut statement.clone(), parameters) {
+                        true => attempt.logical(statement.clone(), parameters).await?,
+                        false => bind(unbound, parameters)?,
+                    };
+                let schema = match parameters.is_none() && !wanted.fields().is_empty() {
+                    true => attempt.announced(&without_aliased(plan.clone())?)?,
+                    false => attempt.announced(&plan)?,
+                };
                 let planned = Planned { state: Arc::clone(&state), plan, schema: Arc::clone(&schema) };
                 self.recent.put(sql, parameters, planned);
                 (schema, wanted)
@@ -81,7 +92,11 @@ fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
         .map(|(name, data_type)| (name.trim_start_matches('$').parse().unwrap_or(0), name, data_type))
         .collect();
     types.sort();
-    let fields: Vec<Field> =
-        types.into_iter().map(|(_, name, t)| Field::new(name, t.unwrap_or(DataType::Null), true)).collect();
+    let operands = operands_of_arithmetic(plan)?;
+    let fields = types.into_iter().map(|(_, name, data_type)| {
+        let field = Field::new(name, data_type.unwrap_or(DataType::Null), true);
+        if operands.contains(field.name()) { as_operand(field) } else { field }
+    });
+    let fields: Vec<Field> = fields.collect();
     Ok(Arc::new(Schema::new(fields)))
 }

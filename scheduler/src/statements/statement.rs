@@ -1,8 +1,5 @@
 //! What a text asks for.
-use ancho_common::{
-    error::{Error, Result},
-    exact::literals::mark_double_columns,
-};
+use ancho_common::error::{Error, Result, unknown_explain_format};
 use ancho_frontend::service::StatementKind;
 use ancho_sql::{
     parse::{after_word, as_of, parse_query, parse_with},
@@ -120,7 +117,7 @@ impl Statement {
             Sql::CreateTable(mut create) => {
                 if let Some(query) = &mut create.query {
                     if create.columns.is_empty() {
-                        mark_double_columns(query);
+                        passes::run_on_result(query);
                     }
                     passes::run_on_table_query(query)?;
                 }
@@ -188,7 +185,7 @@ impl Statement {
             query.body.as_ref(),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
         ) {
-            mark_double_columns(&mut query);
+            passes::run_on_result(&mut query);
             return Ok(Self::Query(of_query(query)?));
         }
         let with = query.with.take();
@@ -251,13 +248,7 @@ fn unknown_format(name: impl std::fmt::Display) -> Error {
 
 /// The parser's error, except where it would suggest formats of `EXPLAIN` that are refused, too.
 fn unreadable(error: DataFusionError) -> Error {
-    if let DataFusionError::Configuration(text) = error.find_root()
-        && text.starts_with("Invalid explain format")
-        && let Some((_, name)) = text.split_once("Got ")
-    {
-        return unknown_format(name.trim_matches('\''));
-    }
-    error.into()
+    unknown_explain_format(&error).map(unknown_format).unwrap_or_else(|| error.into())
 }
 
 /// The query where these tables are defined, too; its own definitions hide them.

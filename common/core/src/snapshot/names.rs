@@ -124,7 +124,7 @@ pub fn escaped(text: &str) -> String {
     if out.len() <= LONGEST {
         return out;
     }
-    let hash: String = Sha256::digest(text.as_bytes()).iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&Sha256::digest(text.as_bytes())[..16]);
     let cut = out[..LONGEST - 40].trim_end_matches('%');
     format!("{cut}%H{hash}")
 }

@@ -89,7 +89,8 @@ fn membership(condition: InSubquery, place: Place, schema: &DFSchema) -> Result<
     }
     if keeps || known {
         let is_cast = correlated && condition.expr.get_type(schema)? != *field.data_type();
-        return if is_cast || place != Place::Alone {
+        let is_values = subquery.head_output_expr()?.is_none();
+        return if is_cast || is_values || place != Place::Alone {
             named_apart(condition).map(Transformed::yes)
         } else {
             Ok(Transformed::no(Expr::InSubquery(condition)))
@@ -138,10 +139,11 @@ const COMPARED: &str = "__ancho_in";
 /// Its name one projection below.
 const RENAMED: &str = "__ancho_in_value";
 
-/// Gives the subquery's column a name that neither operand mentions. No report is known for these two faults:
+/// Gives the subquery's column a name that neither operand mentions. No report is known for these faults:
 ///
 /// * A mark join looks for the columns of both operands in the subquery, and finds an unqualified one a second time.
 /// * A column that is cast to be compared has the name of the same column that ties the subquery to the outer query.
+/// * The join finds no column to compare in a bare `VALUES`.
 fn named_apart(mut condition: InSubquery) -> Result<Expr> {
     let subquery = Arc::clone(&condition.subquery.subquery);
     let column = Expr::Column(Column::from(subquery.schema().qualified_field(0)));

@@ -72,8 +72,10 @@ fn crates_depend_only_on_the_layers_below() {
 fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
     let mut found = Vec::new();
     for path in all_files().iter().map(|path| path.to_string_lossy()) {
-        let is_product = ["common/", "scheduler/", "executor/", "cli/src/"].iter().any(|dir| path.starts_with(dir));
-        if !is_product || !path.ends_with(".rs") || path.contains("test") || path.starts_with(allowed) {
+        let is_product =
+            ["common/", "scheduler/", "executor/", "cli/src/", "cayenne/src/"].iter().any(|dir| path.starts_with(dir));
+        let is_test = path.contains("/tests/") || path.ends_with("tests.rs");
+        if !is_product || !path.ends_with(".rs") || is_test || path.starts_with(allowed) {
             continue;
         }
         let source = fs::read_to_string(root().join(&*path)).unwrap();
@@ -86,13 +88,31 @@ fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
 
 #[test]
 fn one_module_builds_grpc_channels_and_servers() {
-    let found = lines_with(&["Server::builder(", "from_shared(", " Endpoint::new("], "common/core/src/rpc.rs");
+    let found = lines_with(
+        &[
+            "Server::builder(",
+            "from_shared(",
+            " Endpoint::new(",
+            "Endpoint::try_from(",
+            "Endpoint::from_static(",
+            "Channel::from_static(",
+        ],
+        "common/core/src/rpc.rs",
+    );
     assert!(found.is_empty(), "use ancho_core::rpc: {found:#?}");
 }
 
 #[test]
 fn one_module_matches_the_text_of_errors() {
-    let patterns = ["message.contains(", "message.starts_with(", "message.ends_with(", "to_string().contains("];
+    let patterns = [
+        "message.contains(",
+        "message.starts_with(",
+        "message.ends_with(",
+        "to_string().contains(",
+        "message().contains(",
+        "message().starts_with(",
+        "= status.message()",
+    ];
     let found = lines_with(&patterns, "common/core/src/error/");
     assert!(found.is_empty(), "branch on the error's type: {found:#?}");
 }

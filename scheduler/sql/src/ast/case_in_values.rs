@@ -5,25 +5,45 @@
 //! upstream report is known.
 use std::ops::ControlFlow;
 
-use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Query, SetExpr, Value, VisitMut, VisitorMut};
+use datafusion::logical_expr::sqlparser::ast::{
+    CaseWhen, Expr, Query, SetExpr, Value, Values, VisitMut, VisitorMut, visit_expressions_mut,
+};
 
 use crate::syntax::function;
 
-/// Types the outermost `CASE`s of all `VALUES` in a query.
-pub fn rewrite(query: &mut Query) {
-    let _ = query.visit(&mut Lists);
+/// Types the `CASE`s of all `VALUES` in a statement.
+pub fn rewrite(statement: &mut impl VisitMut) {
+    each_list(statement, |list| {
+        let _ = visit_expressions_mut(list, |expr| {
+            if let Expr::Case { operand, conditions, else_result, .. } = expr {
+                let results = conditions.iter().map(|when| &when.result).chain(else_result.as_deref());
+                let typed: Vec<Expr> = results.filter(|result| has_own_type(result)).map(of_same_type).collect();
+                if typed.len() > 1 {
+                    let never = if operand.is_some() { Value::Null } else { Value::Boolean(false) };
+                    conditions
+                        .insert(0, CaseWhen { condition: Expr::value(never), result: function("coalesce", typed) });
+                }
+            }
+            ControlFlow::<()>::Continue(())
+        });
+    });
 }
 
-struct Lists;
+/// Calls `visit` with each `VALUES` of a statement, outer ones last.
+pub(super) fn each_list(statement: &mut impl VisitMut, visit: impl FnMut(&mut Values)) {
+    let _ = statement.visit(&mut Lists(visit));
+}
 
-impl VisitorMut for Lists {
+struct Lists<F>(F);
+
+impl<F: FnMut(&mut Values)> VisitorMut for Lists<F> {
     type Break = ();
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         let mut bodies = vec![query.body.as_mut()];
         while let Some(body) = bodies.pop() {
             match body {
-                SetExpr::Values(values) => values.visit(&mut Outermost { depth: 0 })?,
+                SetExpr::Values(values) => self.0(values),
                 SetExpr::SetOperation { left, right, .. } => bodies.extend([left.as_mut(), right.as_mut()]),
                 _ => {}
             }
@@ -32,42 +52,28 @@ impl VisitorMut for Lists {
     }
 }
 
-/// Copying the branches at every level would double the expression with each.
-struct Outermost {
-    depth: usize,
+/// Strings, NULLs and parameters take their type from the other branches.
+fn has_own_type(result: &Expr) -> bool {
+    !matches!(result, Expr::Value(literal) if !matches!(literal.value, Value::Number(..)))
 }
 
-impl VisitorMut for Outermost {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        self.depth += usize::from(matches!(expr, Expr::Case { .. }));
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        self.depth -= usize::from(matches!(expr, Expr::Case { .. }));
-        if self.depth == 0 && matches!(expr, Expr::Case { .. }) {
-            let typed = typed_results(expr);
-            if let (Expr::Case { operand, conditions, .. }, 2..) = (expr, typed.len()) {
-                let never = if operand.is_some() { Value::Null } else { Value::Boolean(false) };
-                conditions.insert(0, CaseWhen { condition: Expr::value(never), result: function("coalesce", typed) });
-            }
+/// A copy in which each `CASE`, being typed already, is only its first typed branch. A whole copy would double the
+/// expression with each level.
+fn of_same_type(result: &Expr) -> Expr {
+    let mut copy = result.clone();
+    let _ = visit_expressions_mut(&mut copy, |expr| {
+        if let Expr::Case { conditions, else_result, .. } = expr
+            && let Some(first) = conditions
+                .iter()
+                .map(|when| &when.result)
+                .chain(else_result.as_deref())
+                .find(|result| has_own_type(result))
+        {
+            *expr = Expr::Nested(Box::new(first.clone()));
         }
-        ControlFlow::Continue(())
-    }
-}
-
-/// What an expression can result in, apart from the literals and parameters that take their type from the others.
-fn typed_results(expr: &Expr) -> Vec<Expr> {
-    match expr {
-        Expr::Case { conditions, else_result, .. } => {
-            conditions.iter().map(|when| &when.result).chain(else_result.as_deref()).flat_map(typed_results).collect()
-        }
-        Expr::Nested(inner) => typed_results(inner),
-        Expr::Value(literal) if !matches!(literal.value, Value::Number(..)) => Vec::new(),
-        other => vec![other.clone()],
-    }
+        ControlFlow::<()>::Continue(())
+    });
+    copy
 }
 
 #[cfg(test)]

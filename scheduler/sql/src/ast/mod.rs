@@ -8,6 +8,7 @@ pub mod forms;
 pub mod inner_values;
 pub mod join_using;
 pub mod named_windows;
+pub mod parameters_in_values;
 pub mod row_values;
 pub mod sampling;
 pub mod time_forms;

@@ -1,16 +1,16 @@
-//! Parameters that are points in time.
+//! The types and values of parameters.
 //!
 //! The planner gives a parameter the type of the operand beside it: in `ts > ? - INTERVAL '1' DAY` that of the interval. What
 //! is compared with a date or a timestamp is one itself, so the parameter gets that type instead.
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
-use ancho_common::{error::Error, workarounds::time::widening::widen};
+use ancho_common::{error::Error, limits::chain_sql, workarounds::time::widening::widen};
 use arrow::record_batch::RecordBatch;
 use datafusion::{
     arrow::datatypes::{DataType, Field},
     common::{
         DFSchema, ScalarValue,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
     logical_expr::{Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, utils::merge_schema},
@@ -94,6 +94,45 @@ fn typed(operand: &mut Expr, wanted: &DataType) -> bool {
         placeholder.field = Some(Arc::new(Field::new("", wanted.clone(), true)));
     }
     is_interval
+}
+
+/// The names of the parameters that are an operand of `+`, `-`, `*`, `/` or `%`.
+///
+/// # Errors
+/// Only what walking a plan can raise.
+pub fn operands_of_arithmetic(plan: &LogicalPlan) -> Result<HashSet<String>> {
+    let mut names = HashSet::new();
+    let mut note = |expr: &Expr| {
+        let operands: Vec<&Expr> = match expr {
+            Expr::BinaryExpr(binary) if binary.op.is_numerical_operators() => vec![&binary.left, &binary.right],
+            Expr::ScalarFunction(call) if call.name() == chain_sql::NAME => call.args.iter().collect(),
+            _ => Vec::new(),
+        };
+        names.extend(operands.into_iter().filter_map(|operand| match operand {
+            Expr::Placeholder(parameter) => Some(parameter.id.clone()),
+            _ => None,
+        }));
+        Ok(TreeNodeRecursion::Continue)
+    };
+    plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut note)))?;
+    Ok(names)
+}
+
+/// The plan with NULL for each parameter that has an alias and no type, to find its columns before values are bound.
+/// DataFusion looks for the type of such a parameter in an input column of the alias's name.
+///
+/// # Errors
+/// Only what rewriting a plan can raise.
+pub fn without_aliased(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let replace = |mut expr: Expr| {
+        let Expr::Alias(alias) = &mut expr else { return Ok(Transformed::no(expr)) };
+        let is_untyped = matches!(alias.expr.as_ref(), Expr::Placeholder(parameter) if parameter.field.is_none());
+        if is_untyped {
+            *alias.expr = Expr::Literal(ScalarValue::Null, None);
+        }
+        Ok(Transformed::new_transformed(expr, is_untyped))
+    };
+    plan.transform_up_with_subqueries(|node| node.map_expressions(replace)).data()
 }
 
 /// Puts the values of a one-row batch in place of `$1`, `$2`, ….

@@ -1,4 +1,5 @@
 //! Positions inside of `GROUPING SETS`, `ROLLUP` and `CUBE` are columns of the SELECT, as they are in a plain `GROUP BY`.
+//! So are those in `DISTINCT ON`, and those in parentheses in `ORDER BY`.
 //!
 //! The engine would group by the number itself, which is one group, without a word.
 use std::ops::ControlFlow;
@@ -8,8 +9,8 @@ use ancho_common::{
     error::{Error, Result},
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    CastKind, DataType, Expr, Function, FunctionArgumentClause, FunctionArguments, GroupByExpr, Select, SelectItem,
-    Value, VisitMut, VisitorMut,
+    CastKind, DataType, Distinct, Expr, Function, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident,
+    OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query, Select, SelectItem, SetExpr, Value, VisitMut, VisitorMut,
 };
 
 /// Puts the columns in place of their positions.
@@ -28,7 +29,26 @@ struct Resolve;
 impl VisitorMut for Resolve {
     type Break = Error;
 
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        let Some(OrderBy { kind: OrderByKind::Expressions(keys), .. }) = &mut query.order_by else {
+            return ControlFlow::Continue(());
+        };
+        keys.iter_mut().for_each(|key| drop_parentheses(&mut key.expr));
+        if let SetExpr::Select(select) = query.body.as_mut()
+            && let Select { distinct: Some(Distinct::On(on)), projection, .. } = select.as_mut()
+        {
+            on.iter_mut().try_for_each(|key| name_output(key, projection))?;
+            // DataFusion resolves the positions that follow a `*`.
+            keys.iter_mut().for_each(|key| drop(name_output(&mut key.expr, projection)));
+            align(on, keys);
+        }
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        if let Some(Distinct::On(on)) = &mut select.distinct {
+            on.iter_mut().try_for_each(|key| name_output(key, &select.projection))?;
+        }
         let Select { group_by: GroupByExpr::Expressions(groups, _), projection, .. } = select else {
             return ControlFlow::Continue(());
         };
@@ -45,8 +65,8 @@ impl VisitorMut for Resolve {
         for group in groups {
             let (Expr::GroupingSets(sets) | Expr::Rollup(sets) | Expr::Cube(sets)) = group else { continue };
             for expr in sets.iter_mut().flatten() {
-                match column(expr, projection) {
-                    Ok(Some(column)) => *expr = column,
+                match item(expr, projection, "GROUP BY") {
+                    Ok(Some((column, _))) => *expr = column.clone(),
                     Ok(None) => {}
                     Err(error) => return ControlFlow::Break(error),
                 }
@@ -76,18 +96,53 @@ fn is_integer(expr: &Expr) -> bool {
     }
 }
 
-/// What an expression stands for if it is a position.
-fn column(expr: &Expr, projection: &[SelectItem]) -> Result<Option<Expr>> {
+fn drop_parentheses(key: &mut Expr) {
+    while let Expr::Nested(inner) = key
+        && is_integer(inner)
+    {
+        *key = inner.as_ref().clone();
+    }
+}
+
+/// Replaces a position by the name or the expression of that output column.
+fn name_output(key: &mut Expr, projection: &[SelectItem]) -> ControlFlow<Error> {
+    drop_parentheses(key);
+    match item(key, projection, "DISTINCT ON") {
+        Ok(Some((_, Some(alias)))) => *key = Expr::Identifier(alias.clone()),
+        // A constant would be read as another position.
+        Ok(Some((column, None))) if !is_integer(column) => *key = column.clone(),
+        Ok(_) => {}
+        Err(error) => return ControlFlow::Break(error),
+    }
+    ControlFlow::Continue(())
+}
+
+/// DataFusion wants the sort keys to begin with all keys of `DISTINCT ON`, in their order. PostgreSQL takes them in any
+/// order, or only some.
+fn align(on: &mut [Expr], keys: &mut Vec<OrderByExpr>) {
+    for at in 0..on.len() {
+        let Some(key) = keys.get(at) else {
+            keys.push(OrderByExpr { expr: on[at].clone(), options: OrderByOptions::default(), with_fill: None });
+            continue;
+        };
+        let Some(found) = on[at..].iter().position(|expr| *expr == key.expr) else { return };
+        on.swap(at, at + found);
+    }
+}
+
+/// The expression and the alias of the output column, if `expr` is a position.
+fn item<'a>(expr: &Expr, projection: &'a [SelectItem], clause: &str) -> Result<Option<(&'a Expr, Option<&'a Ident>)>> {
     let Expr::Value(value) = expr else { return Ok(None) };
     let Value::Number(text, _) = &value.value else { return Ok(None) };
-    let wrong = |why: &str| Error::invalid(format!("position {text} in GROUP BY {why}"));
+    let wrong = |why: &str| Error::invalid(format!("position {text} in {clause} {why}"));
     let place = text.parse::<usize>().ok().and_then(|place| place.checked_sub(1));
     let before = &projection[..place.map_or(0, |place| place.min(projection.len()))];
     if before.iter().any(|item| !matches!(item, SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. })) {
         return Err(wrong("comes after a `*`; write the column's name"));
     }
     match place.and_then(|place| projection.get(place)) {
-        Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) => Ok(Some(expr.clone())),
+        Some(SelectItem::UnnamedExpr(expr)) => Ok(Some((expr, None))),
+        Some(SelectItem::ExprWithAlias { expr, alias }) => Ok(Some((expr, Some(alias)))),
         Some(_) => Err(wrong("is that of a `*`; write the column's name")),
         None => Err(wrong(&format!("is not between 1 and {}, the number of columns", projection.len()))),
     }

@@ -1,0 +1,45 @@
+//! Library errors that one caller answers in its own words.
+use datafusion::error::DataFusionError;
+use tonic::Status;
+
+/// The format that an `EXPLAIN` names, if the error is that the parser does not know it.
+#[must_use]
+pub fn unknown_explain_format(error: &DataFusionError) -> Option<&str> {
+    let DataFusionError::Configuration(text) = error.find_root() else { return None };
+    Some(text.strip_prefix("Invalid explain format")?.split_once("Got ")?.1.trim_matches('\''))
+}
+
+/// Whether the answer to a call came from a server that speaks HTTP but not gRPC.
+#[must_use]
+pub fn is_not_grpc(status: &Status) -> bool {
+    ["grpc-status header missing", "invalid compression flag"].iter().any(|sign| status.message().contains(sign))
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
+    use axum::{Router, http::StatusCode};
+    use datafusion::sql::parser::DFParser;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn the_parser_names_an_unknown_format() {
+        let error = DFParser::parse_sql("EXPLAIN FORMAT json SELECT 1").unwrap_err();
+        assert_eq!(unknown_explain_format(&error).map(str::to_lowercase).as_deref(), Some("json"));
+        assert_eq!(unknown_explain_format(&DFParser::parse_sql("EXPLAIN").unwrap_err()), None);
+    }
+
+    #[tokio::test]
+    async fn an_http_server_is_told_from_a_grpc_server() {
+        for answer in [(StatusCode::NOT_FOUND, ""), (StatusCode::OK, "a web page")] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            tokio::spawn(axum::serve(listener, Router::new().fallback(async move || answer)).into_future());
+            let status = SchedulerClient::connect(url).await.unwrap().probe(ProbeRequest::default()).await.unwrap_err();
+            assert!(is_not_grpc(&status), "{status}");
+        }
+        assert!(!is_not_grpc(&Status::unimplemented("no such method")));
+    }
+}

@@ -1,0 +1,94 @@
+//! Gives the parameters inside `VALUES` the types of their values before the list is planned.
+//!
+//! DataFusion types a column by its other rows and casts the parameter to that: `VALUES ($1), (2)` would turn 2.5 into 2.
+//! No upstream report is known.
+use std::ops::ControlFlow;
+
+use ancho_common::exact::literals::mark_double_columns;
+use arrow::{array::RecordBatch, datatypes::DataType};
+use datafusion::{
+    logical_expr::sqlparser::ast::{
+        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, VisitMut, VisitorMut,
+        visit_expressions_mut,
+    },
+    sql::parser::Statement,
+};
+
+use super::case_in_values::each_list;
+use crate::syntax::function;
+
+/// Casts each such parameter to the type of its value, and tells whether there was one. Strings and NULLs stay: they take
+/// the type of the other rows.
+pub fn rewrite(statement: &mut Statement, parameters: Option<&RecordBatch>) -> bool {
+    let (Statement::Statement(sql), Some(parameters)) = (statement, parameters) else { return false };
+    // The rows of `INSERT … VALUES` have the types of the table.
+    if matches!(sql.as_ref(), Sql::Insert(insert) if insert.source.as_ref().is_some_and(|rows| matches!(*rows.body, SetExpr::Values(_))))
+    {
+        return false;
+    }
+    let mut changed = false;
+    each_list(sql, |list| {
+        let _ = visit_expressions_mut(list, |expr| {
+            if let Some(data_type) = type_of(expr, parameters) {
+                *expr = cast(expr.clone(), data_type);
+                changed = true;
+            }
+            ControlFlow::<()>::Continue(())
+        });
+    });
+    if changed {
+        let _ = sql.visit(&mut DoubleColumns);
+    }
+    changed
+}
+
+/// Decimals become doubles beside a parameter that is one, as they do beside a written one.
+struct DoubleColumns;
+
+impl VisitorMut for DoubleColumns {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        mark_double_columns(query);
+        ControlFlow::Continue(())
+    }
+}
+
+fn cast(parameter: Expr, to: &DataType) -> Expr {
+    if !to.is_floating() {
+        return function("arrow_cast", vec![parameter, Expr::value(Value::SingleQuotedString(to.to_string()))]);
+    }
+    let (kind, data_type) = (CastKind::Cast, SqlType::DoublePrecision);
+    Expr::Cast { kind, expr: Box::new(parameter), data_type, array: false, format: None }
+}
+
+fn type_of<'a>(expr: &Expr, parameters: &'a RecordBatch) -> Option<&'a DataType> {
+    let Expr::Value(value) = expr else { return None };
+    let Value::Placeholder(name) = &value.value else { return None };
+    let index = name.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
+    let data_type = parameters.columns().get(index)?.data_type();
+    (data_type.is_numeric() || data_type.is_temporal()).then_some(data_type)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::Float64Array;
+    use datafusion::{prelude::SessionContext, sql::parser::DFParser};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn canary_the_other_rows_type_a_parameter() {
+        let session = SessionContext::new().state();
+        let column = async |statement: &Statement| {
+            session.statement_to_plan(statement.clone()).await.unwrap().schema().field(0).data_type().clone()
+        };
+        let mut statement = DFParser::parse_sql("VALUES ($1), (2)").unwrap().remove(0).unwrap();
+        assert_eq!(column(&statement).await, DataType::Int64, "remove the workaround");
+        let parameters = RecordBatch::try_from_iter([("$1", Arc::new(Float64Array::from(vec![2.5])) as _)]).unwrap();
+        assert!(rewrite(&mut statement, Some(&parameters)));
+        assert_eq!(column(&statement).await, DataType::Float64);
+    }
+}
