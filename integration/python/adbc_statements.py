@@ -242,13 +242,16 @@ def parameters_keep_their_fractions():
     same(rows("SELECT * FROM (VALUES (?), (0.5)) z ORDER BY 1", (1e-20,)), [(1e-20,), (0.5,)], "beside a decimal")
     same(rows("SELECT * FROM (VALUES (CASE WHEN false THEN 1 ELSE ? END), (1)) z ORDER BY 1", (2.5,)), [(1.0,), (2.5,)], "in a CASE")
     same(rows("SELECT ? AS src UNION ALL SELECT 'b' ORDER BY 1", ("a",)), [("a",), ("b",)], "in the first branch of a UNION")
+    same(rows("SELECT 10 IN (SELECT ?)", (10.4,)), [(False,)], "in a subquery")
+    same(rows("SELECT CAST(1.25 AS DECIMAL(10,2)) / ?", (30000.0,)), [(1.25 / 30000,)], "as the divisor of a decimal")
     update("CREATE TABLE s_fractions (id BIGINT, a DECIMAL(10,2), f DOUBLE)")
     with connect(URL) as connection, connection.cursor() as cursor:
         cursor.execute("INSERT INTO s_fractions VALUES (1, 100, ? / 2), (? * 2, 0, 0)", (3.0, 1.0))
         cursor.execute("UPDATE s_fractions SET a = a * ?", (1.055,))
+        cursor.execute("INSERT INTO s_fractions VALUES (5, 0, (SELECT max(c) FROM (VALUES (?), (2)) v(c)))", (2.5,))
         merge = "MERGE INTO s_fractions s USING (VALUES (2, ?), (3, 0)) z(id, v) ON s.id = z.id WHEN MATCHED THEN UPDATE SET a = v"
         cursor.execute(merge, (19.99,))
-    same(rows("SELECT id, CAST(a AS TEXT), f FROM s_fractions ORDER BY id"), [(1, "105.50", 1.5), (2, "19.99", 0.0)], "stored values")
+    same(rows("SELECT id, CAST(a AS TEXT), f FROM s_fractions ORDER BY id"), [(1, "105.50", 1.5), (2, "19.99", 0.0), (5, "0.00", 2.5)], "stored values")
     update("DROP TABLE s_fractions")
 
 

@@ -304,8 +304,7 @@ impl From<tonic::Status> for Error {
         let header = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
         match header("x-ancho-code").and_then(ErrorKind::from_code) {
             Some(kind) => {
-                let specific = header("x-ancho-sqlstate").filter(|state| *state != kind.sqlstate());
-                Self { kind, condition: specific.and_then(Condition::from_sqlstate), ..error }
+                Self { kind, condition: header("x-ancho-sqlstate").and_then(Condition::from_sqlstate), ..error }
             }
             None => error,
         }

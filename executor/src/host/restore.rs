@@ -138,12 +138,9 @@ impl PartitionHost {
             |version| format!("the newest snapshot has version {version}"),
         );
         Error::corrupt(format!(
-            "{place} is lost: committed version {} has no data on executor {}: its directory was lost, and {found}; \
-             put it back, or `ancho partition recover {} --accept-loss`",
+            "{place} is lost: committed version {} has no data on executor {}: its directory was lost, and {found}",
             slot.committed(),
-            self.executor_id,
-            slot.id
+            self.executor_id
         ))
-        .with(ancho_common::error::Condition::DataLost)
     }
 }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use ancho_core::error::{Error, Result};
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
-    compute::{CastOptions, cast_with_options},
-    datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
+    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions},
+    compute::{CastOptions, cast, cast_with_options},
+    datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Schema, SchemaRef, TimeUnit},
     error::ArrowError,
 };
 
@@ -21,11 +21,14 @@ use super::{edge::edge_schema, service::StatementKind};
 
 /// Key of the metadata that marks a parameter as an operand of arithmetic.
 const OPERAND: &str = "ancho.operand";
+/// Its value for an operand of a division.
+const DIVISION: &str = "/";
 
 /// Marks a parameter as an operand of arithmetic.
 #[must_use]
-pub fn as_operand(parameter: Field) -> Field {
-    parameter.with_metadata([(OPERAND.to_owned(), String::new())].into())
+pub fn as_operand(parameter: Field, of_division: bool) -> Field {
+    let operator = if of_division { DIVISION } else { "" };
+    parameter.with_metadata([(OPERAND.to_owned(), operator.to_owned())].into())
 }
 
 /// The parameters as clients see them: in edge types, those without a type as text, which every driver can bind.
@@ -54,14 +57,18 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let mut fields = Vec::with_capacity(given.num_columns());
     let mut columns = Vec::with_capacity(given.num_columns());
     for (index, (column, field)) in given.columns().iter().zip(wanted.fields()).enumerate() {
+        let column = &without_loss(column, field.data_type());
         // A number compared with text stays a number: which side gives way is the planner's to say.
         let keep = kind == StatementKind::Query && is_text(field.data_type()) && !is_text(column.data_type());
-        let is_operand = field.metadata().contains_key(OPERAND) && column.data_type().is_numeric();
-        // An exact decimal is kept exact; any other fraction would change the arithmetic by changing its type.
-        let is_fraction = is_operand && !column.data_type().is_integer() && !field.data_type().is_decimal();
+        let operator = field.metadata().get(OPERAND).filter(|_| column.data_type().is_numeric());
+        // A fraction would change the arithmetic by changing its type, unless a decimal holds it and nothing is divided.
+        let is_fraction = !column.data_type().is_integer()
+            && operator.is_some_and(|operator| operator == DIVISION || !field.data_type().is_decimal());
+        // The plan compares them exactly, and rounds one that is stored, as it does a literal.
+        let are_decimals = column.data_type().is_decimal() && field.data_type().is_decimal();
         let fitted = match (fit(column, field.data_type()), kind) {
             _ if is_fraction => Arc::clone(column),
-            (Err(_), _) if is_operand => Arc::clone(column),
+            (Err(_), _) if operator.is_some() || are_decimals => Arc::clone(column),
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
             (Ok(fitted), StatementKind::Update) => fitted,
@@ -79,13 +86,40 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
 }
 
+/// The values in a form that a cast to `wanted` can be checked from. A cast would round strings silently, and a plan would
+/// read a timestamp without a zone in the zone of the value that it meets.
+pub(crate) fn without_loss(given: &ArrayRef, wanted: &DataType) -> ArrayRef {
+    let exact = match given.data_type() {
+        DataType::Timestamp(unit, Some(_)) => Some(DataType::Timestamp(*unit, Some("+00:00".into()))),
+        text if is_text(text) && wanted.is_decimal() => type_of_digits(given),
+        _ => None,
+    };
+    let strict = CastOptions { safe: false, ..CastOptions::default() };
+    exact.and_then(|exact| cast_with_options(given, &exact, &strict).ok()).unwrap_or_else(|| Arc::clone(given))
+}
+
+/// The type that holds every digit of the numbers in these strings; `None` if no decimal does.
+fn type_of_digits(strings: &ArrayRef) -> Option<DataType> {
+    let (mut whole, mut scale) = (1, 0);
+    for number in cast(strings, &DataType::Utf8).ok()?.as_string::<i32>().iter().flatten() {
+        if number.contains(['e', 'E']) {
+            return Some(DataType::Float64);
+        }
+        let (before, after) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
+        whole = whole.max(before.trim_start_matches(['+', '-', '0']).len());
+        scale = scale.max(after.trim_end_matches('0').len());
+    }
+    let precision = u8::try_from(whole + scale).ok().filter(|digits| *digits <= DECIMAL128_MAX_PRECISION)?;
+    Some(DataType::Decimal128(precision, i8::try_from(scale).ok()?))
+}
+
 /// Whether a value that does not fit a timestamp in nanoseconds fits one in microseconds.
 fn fits_microseconds(given: &ArrayRef, wanted: &DataType) -> bool {
     let DataType::Timestamp(TimeUnit::Nanosecond, zone) = wanted else { return false };
     fit(given, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone())).is_ok()
 }
 
-fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError> {
+pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError> {
     if given.data_type() == wanted || *wanted == DataType::Null {
         return Ok(Arc::clone(given));
     }
@@ -134,11 +168,27 @@ mod tests {
             (1.5, money.clone(), money),
         ] {
             let given = RecordBatch::try_from_iter([("x", Arc::new(Float64Array::from(vec![value])) as _)]).unwrap();
-            let wanted = Schema::new(vec![as_operand(Field::new("$1", wanted, true))]);
+            let wanted = Schema::new(vec![as_operand(Field::new("$1", wanted, true), false)]);
             assert!(announced_parameters(&wanted).field(0).metadata().is_empty());
             for kind in [StatementKind::Query, StatementKind::Update] {
                 assert_eq!(*fit_parameters(&given, &wanted, kind).unwrap().column(0).data_type(), expected);
             }
+        }
+    }
+
+    #[test]
+    fn a_string_keeps_its_digits_and_a_timestamp_its_instant() {
+        let money = DataType::Decimal128(10, 2);
+        let text = |number: &str| Arc::new(StringArray::from(vec![number])) as ArrayRef;
+        for kind in [StatementKind::Query, StatementKind::Update] {
+            assert_eq!(fitted(text("1.250"), &money, kind).unwrap(), money);
+            assert_eq!(fitted(text("-1.075"), &money, kind).unwrap(), DataType::Decimal128(4, 3));
+
+            let zoned = Arc::new(TimestampMicrosecondArray::from(vec![7]).with_timezone("+02:00"));
+            let given = RecordBatch::try_from_iter([("x", zoned as _)]).unwrap();
+            let wanted = Field::new("$1", DataType::Timestamp(TimeUnit::Microsecond, None), true);
+            let row = fit_parameters(&given, &Schema::new(vec![wanted]), kind).unwrap();
+            assert_eq!(row.column(0).to_data(), TimestampMicrosecondArray::from(vec![7]).to_data());
         }
     }
 

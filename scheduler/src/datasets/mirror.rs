@@ -40,6 +40,23 @@ async fn mirror(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Value> {
     Applier::new(engine).mirror(spec, false).await
 }
 
+/// As [`mirrored`], for a spec that was read from the table a while ago. `None` if another one was applied since: going on
+/// would put the former settings back.
+pub(super) fn mirrored_if_current<'a>(
+    engine: &'a QueryEngine,
+    spec: &'a DatasetSpec,
+) -> BoxFuture<'a, Result<Option<Value>>> {
+    Box::pin(async move {
+        let state = engine.node().linearizable().await?;
+        if let Some(table) = state.table(&TableName::of_dataset(&spec.name))
+            && declared(table)?.spec()? != *spec
+        {
+            return Ok(None);
+        }
+        Applier::new(engine).mirror_on(&state, spec, false).await.map(Some)
+    })
+}
+
 /// What is published of a table.
 struct Published<'a> {
     location: &'a SnapshotLocation,
@@ -54,10 +71,13 @@ impl Applier<'_> {
     /// # Errors
     /// The store does not answer, or what it has cannot be used; the table has the rows that it had.
     pub async fn mirror(&self, spec: &DatasetSpec, lost: bool) -> Result<Value> {
+        self.mirror_on(&*self.engine().node().linearizable().await?, spec, lost).await
+    }
+
+    async fn mirror_on(&self, state: &ClusterState, spec: &DatasetSpec, lost: bool) -> Result<Value> {
         let name = TableName::of_dataset(&spec.name);
         let location = SnapshotLocation::of(&spec.source).map_err(Error::invalid)?;
         let (store, folder) = (location.open()?, names::dataset_folder(&name.table));
-        let state = self.engine().node().linearizable().await?;
         let former = state.table(&name).map(Arc::as_ref);
         let dataset = former.map(declared).transpose()?;
         if former.is_some_and(|table| table.load.is_some()) {
@@ -80,7 +100,7 @@ impl Applier<'_> {
         let served = served.and_then(|dataset| dataset.served.as_ref());
         let Some((head, entry)) = head.as_ref().and_then(|head| Some((head, wanted(&name, head, served)?))) else {
             return match former {
-                None => self.wait_for(&state, spec).await,
+                None => self.wait_for(state, spec).await,
                 Some(_) => Err(Error::not_found(format!(
                     "no usable head of snapshots of table {name} is in {location}; the table keeps its rows"
                 ))),

@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    mirror::mirrored,
+    mirror::mirrored_if_current,
     mirrors::{Look, Mirrors},
 };
 use crate::{context::QueryEngine, datasets};
@@ -85,9 +85,9 @@ async fn looked(engine: &QueryEngine, look: &Look) -> Result<Option<ObjectVersio
             Err(Error::not_found(format!("{}: {key} is gone; table {name} keeps the rows that it has", store.place())))
         }
         Found::Other(_, version) => {
-            let done = mirrored(engine, &look.spec).await?;
+            let done = mirrored_if_current(engine, &look.spec).await?;
             // One that still waits is looked at again whatever the head says.
-            Ok(Some(version).filter(|_| done["action"] != "waiting"))
+            Ok(Some(version).filter(|_| done.is_some_and(|done| done["action"] != "waiting")))
         }
     }
 }

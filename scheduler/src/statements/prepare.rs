@@ -95,7 +95,10 @@ fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
     let operands = operands_of_arithmetic(plan)?;
     let fields = types.into_iter().map(|(_, name, data_type)| {
         let field = Field::new(name, data_type.unwrap_or(DataType::Null), true);
-        if operands.contains(field.name()) { as_operand(field) } else { field }
+        match operands.get(field.name()) {
+            Some(divides) => as_operand(field, *divides),
+            None => field,
+        }
     });
     let fields: Vec<Field> = fields.collect();
     Ok(Arc::new(Schema::new(fields)))

@@ -56,7 +56,6 @@ conditions! {
     UnboundParameter = "42P02": "a parameter has no value",
     LimitExceeded = "54000": "a value or statement exceeds a [size limit](limits.md)",
     TooComplex = "54001": "a statement is [too complex](limits.md)",
-    DataLost = "XX001": "the directory of a partition is gone, and no snapshot has its rows",
     UnorderedWindowInput = "XXA01": "internal: the input of a window is not known to be sorted; the scheduler replans the statement",
     BadSelectivity = "XXA02": "internal: a filter is estimated to add rows; the scheduler replans the statement",
 }

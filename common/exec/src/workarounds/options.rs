@@ -1,6 +1,10 @@
 //! DataFusion features that are switched off.
 use datafusion::config::ConfigOptions;
 
+/// A physical optimizer rule that is left out. Above an aggregate with `FILTER` it answers with the statistics of the next
+/// aggregate below. Statistics of tables are estimates, so it could only answer for constants. No report is known.
+pub const DISABLED_RULE: &str = "aggregate_statistics";
+
 /// Applies the switches to a session's options.
 pub fn configure(options: &mut ConfigOptions) {
     // The filter that `min` and `max` hand to the scan skips rows that other aggregates need (apache/datafusion#24816),
@@ -35,6 +39,11 @@ mod tests {
         rows(&context, "CREATE EXTERNAL TABLE m STORED AS PARQUET LOCATION 'memory:///m/'").await.unwrap();
         let plan = rows(&context, "EXPLAIN SELECT min(v + 1), max(v) FROM m").await.unwrap().concat();
         assert!(plan.contains("DynamicFilter"), "DataFusion no longer filters this scan by max(v) alone: {plan}");
+    }
+
+    #[tokio::test]
+    async fn canary_filtered_aggregate_takes_the_value_of_the_one_below() {
+        still_wrong_on_tables("SELECT count(*) FILTER (WHERE c < 0) FROM (SELECT count(*) AS c FROM u)", &["0"]).await;
     }
 
     #[tokio::test]

@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use ancho_core::{
-    error::{Condition, Error, ErrorKind},
+    error::{Error, ErrorKind},
     ids::TableId,
     partition::Partitioner,
 };
@@ -97,11 +97,7 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
     let way_out = format!("`ancho partition recover {} --accept-loss`", partition.id);
     if damaged {
         // Waiting mends nothing.
-        let help = if reports_loss(state, partition) {
-            String::new()
-        } else {
-            format!("; put it back and run `ancho partition verify`, or {way_out}")
-        };
+        let help = format!("; put it back and run `ancho partition verify`, or {way_out}");
         return Error::corrupt(format!("{place} is damaged: {why}{help}"));
     }
     let help = if partition.journal.is_some() && partition.owners.iter().all(|id| state.reports_damage(id, partition)) {
@@ -116,13 +112,6 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
         String::new()
     };
     Error::unavailable(format!("{place} cannot be served now: {why}; try again{help}"))
-}
-
-/// Whether an owner says that the partition's rows are lost. Its message then has the way out.
-fn reports_loss(state: &ClusterState, partition: &Partition) -> bool {
-    let owners = partition.owners.iter().filter_map(|id| state.executors.get(id));
-    let mut reasons = owners.filter(|e| e.liveness == Liveness::Up).filter_map(|e| e.hindered.get(&partition.id));
-    reasons.any(|reason| Error::from_text(reason, ErrorKind::Unavailable).condition == Some(Condition::DataLost))
 }
 
 /// What keeps a partition from being served that no owner can serve now, and whether that is damage, which does not pass.

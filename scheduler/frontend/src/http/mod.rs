@@ -323,7 +323,7 @@ fn request(headers: &HeaderMap, body: &[u8]) -> Result<SqlRequest> {
 async fn prepared(statements: &Statements, request: SqlRequest) -> Result<Prepared> {
     let mut prepared = statements.prepare(&request.sql, None).await?;
     if !request.parameters.is_empty() {
-        let parameters = parameters::to_batch(&request.parameters, &prepared.parameters)?;
+        let parameters = parameters::to_row(&request.parameters, &prepared.parameters)?;
         prepared.handle = Statements::bind(prepared.handle, &parameters)?;
     }
     Ok(prepared)

@@ -12,6 +12,8 @@ use arrow::{
 };
 use serde_json::Value;
 
+use crate::binding::{fit, without_loss};
+
 /// One row with one column per value. `types` are the statement's parameters in order.
 ///
 /// # Errors
@@ -36,6 +38,15 @@ pub fn to_batch(values: &[Value], types: &Schema) -> Result<RecordBatch> {
         .map_err(|e| Error::internal(format!("parameters do not form a row: {e}")))
 }
 
+/// The same, except that a fraction for an integer stays a float. Binding decides whether the statement takes it.
+pub(super) fn to_row(values: &[Value], types: &Schema) -> Result<RecordBatch> {
+    let fields = types.fields().iter().enumerate().map(|(index, field)| {
+        let is_fraction = field.data_type().is_integer() && values.get(index).is_some_and(Value::is_f64);
+        if is_fraction { Arc::new(Field::new(field.name(), DataType::Float64, true)) } else { Arc::clone(field) }
+    });
+    to_batch(values, &Schema::new(fields.collect::<Vec<_>>()))
+}
+
 fn to_array(value: &Value, target: &DataType) -> Result<ArrayRef, String> {
     // Announced as text also stands for "any type": a number stays one then.
     let untyped = matches!(target, DataType::Null | DataType::Utf8);
@@ -53,6 +64,10 @@ fn to_array(value: &Value, target: &DataType) -> Result<ArrayRef, String> {
     };
     if untyped || given.data_type() == target {
         return Ok(given);
+    }
+    let exact = without_loss(&given, target);
+    if exact.data_type().is_numeric() {
+        return Ok(fit(&exact, target).unwrap_or(exact));
     }
     cast_with_options(&given, target, &CastOptions { safe: false, ..CastOptions::default() })
         .map_err(|e| format!("{value} does not fit {target}: {e}"))

@@ -124,6 +124,11 @@ async fn statements_as_text_and_as_json() {
     let (status, _, answer) = call(&router, post(body)).await;
     let answer: Value = serde_json::from_slice(&answer).unwrap();
     assert_eq!((status, answer), (StatusCode::OK, json!([{"name": "two", "x": 1.5}])));
+    for (condition, value) in [("CAST(id AS DECIMAL(10, 2)) = ?", 1.004), ("id = ?", 1.5)] {
+        let body = json!({"sql": format!("SELECT count(*) AS n FROM t WHERE {condition}"), "parameters": [value]});
+        let (_, _, answer) = call(&router, post(body)).await;
+        assert_eq!(serde_json::from_slice::<Value>(&answer).unwrap(), json!([{"n": 0}]), "{value} is not rounded");
+    }
     for wrong in [
         json!({"sql": "SELECT ?", "parameters": [1, 2]}),
         json!({"sql": "SELECT name FROM t WHERE id = ?", "parameters": ["x"]}),

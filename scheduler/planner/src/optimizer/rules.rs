@@ -1,6 +1,7 @@
 //! The rules of the physical optimizer: the engine's, in its order, with ours between, instead of, and after them.
 use std::sync::Arc;
 
+use ancho_common::workarounds::options::DISABLED_RULE;
 use ancho_common::workarounds::{barrier::InsertBarriers, operators::ReplaceFaultyOperators};
 use datafusion::{
     physical_optimizer::{
@@ -22,6 +23,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     let mut rules: Vec<Rule> = vec![Arc::new(InsertBarriers)];
     for rule in PhysicalOptimizer::new().rules {
         match rule.name() {
+            DISABLED_RULE => {}
             "join_selection" => {
                 rules.push(rule);
                 rules.push(Arc::new(SpreadJoins { colocate }));
@@ -53,8 +55,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 6);
-        assert_eq!(names(false).len(), engine + 4);
+        assert_eq!(names(true).len(), engine + 5);
+        assert_eq!(names(false).len(), engine + 3);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

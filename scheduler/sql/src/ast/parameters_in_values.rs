@@ -21,11 +21,16 @@ use crate::syntax::function;
 /// the type of the other rows.
 pub fn rewrite(statement: &mut Statement, parameters: Option<&RecordBatch>) -> bool {
     let (Statement::Statement(sql), Some(parameters)) = (statement, parameters) else { return false };
-    // The rows of `INSERT … VALUES` have the types of the table.
-    if matches!(sql.as_ref(), Sql::Insert(insert) if insert.source.as_ref().is_some_and(|rows| matches!(*rows.body, SetExpr::Values(_))))
+    if let Sql::Insert(insert) = sql.as_mut()
+        && let Some(SetExpr::Values(rows)) = insert.source.as_mut().map(|source| source.body.as_mut())
     {
-        return false;
+        // The rows themselves have the types of the table; the lists in their subqueries do not.
+        return cast_in_lists(rows, parameters);
     }
+    cast_in_lists(sql, parameters)
+}
+
+fn cast_in_lists(sql: &mut impl VisitMut, parameters: &RecordBatch) -> bool {
     let mut changed = false;
     each_list(sql, |list| {
         let _ = visit_expressions_mut(list, |expr| {

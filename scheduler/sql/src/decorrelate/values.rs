@@ -87,7 +87,12 @@ fn is_in(condition: InSubquery, outer: &DFSchema) -> Result<Transformed<Expr>> {
     let nulls_inside = field.is_nullable();
     // Timestamps of different units are compared exactly later; a cast could overflow.
     let is_timestamp = matches!(common, DataType::Timestamp(..));
-    let in_common = |e: Expr, own: &DataType| if *own == common || is_timestamp { e } else { cast(e, common.clone()) };
+    // A parameter's value may be of a wider type than the one inferred for it.
+    let has_parameters =
+        value.exists(|part| Ok(matches!(part, Expr::Placeholder(_))))? || !subquery.get_parameter_names()?.is_empty();
+    let in_common = |e: Expr, own: &DataType| {
+        if *own == common || is_timestamp || has_parameters { e } else { cast(e, common.clone()) }
+    };
     let inside = in_common(Expr::Column(Column::from((table, field))), field.data_type()).alias(VALUE);
     let values = Arc::new(LogicalPlanBuilder::from(Arc::clone(&subquery)).project([inside])?.build()?);
     let inside = Expr::Column(Column::from_name(VALUE));

@@ -2,7 +2,7 @@
 //!
 //! The planner gives a parameter the type of the operand beside it: in `ts > ? - INTERVAL '1' DAY` that of the interval. What
 //! is compared with a date or a timestamp is one itself, so the parameter gets that type instead.
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::{error::Error, limits::chain_sql, workarounds::time::widening::widen};
 use arrow::record_batch::RecordBatch;
@@ -96,22 +96,24 @@ fn typed(operand: &mut Expr, wanted: &DataType) -> bool {
     is_interval
 }
 
-/// The names of the parameters that are an operand of `+`, `-`, `*`, `/` or `%`.
+/// The names of the parameters that are an operand of `+`, `-`, `*`, `/` or `%`, each with whether it is one of `/`.
 ///
 /// # Errors
 /// Only what walking a plan can raise.
-pub fn operands_of_arithmetic(plan: &LogicalPlan) -> Result<HashSet<String>> {
-    let mut names = HashSet::new();
+pub fn operands_of_arithmetic(plan: &LogicalPlan) -> Result<HashMap<String, bool>> {
+    let mut names = HashMap::new();
     let mut note = |expr: &Expr| {
         let operands: Vec<&Expr> = match expr {
             Expr::BinaryExpr(binary) if binary.op.is_numerical_operators() => vec![&binary.left, &binary.right],
             Expr::ScalarFunction(call) if call.name() == chain_sql::NAME => call.args.iter().collect(),
             _ => Vec::new(),
         };
-        names.extend(operands.into_iter().filter_map(|operand| match operand {
-            Expr::Placeholder(parameter) => Some(parameter.id.clone()),
-            _ => None,
-        }));
+        for operand in operands {
+            if let Expr::Placeholder(parameter) = operand {
+                let divides = matches!(expr, Expr::BinaryExpr(binary) if binary.op == Operator::Divide);
+                *names.entry(parameter.id.clone()).or_default() |= divides;
+            }
+        }
         Ok(TreeNodeRecursion::Continue)
     };
     plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut note)))?;
