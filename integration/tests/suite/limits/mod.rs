@@ -20,10 +20,7 @@ use tokio::{
 };
 
 /// Longest time for a statement, in a debug build on a busy machine.
-fn time_limit() -> Duration {
-    Duration::from_secs(ancho_integration::gate::pick(180, 600))
-}
-
+const TIME_LIMIT: Duration = Duration::from_secs(180);
 /// Most resident memory of a process that has `--memory 512MiB`; the code of a debug build and what the
 /// allocator has not yet given back count, too.
 const RESIDENT_LIMIT_MIB: u64 = 1536;
@@ -52,21 +49,21 @@ impl Capped {
     }
 
     async fn answers(&self, sql: &str, expected: i64) -> anyhow::Result<()> {
-        let answer = timeout(time_limit(), self.client.query(sql)).await.with_context(|| shown(sql))?;
+        let answer = timeout(TIME_LIMIT, self.client.query(sql)).await.with_context(|| shown(sql))?;
         let found = single_integer(&answer.with_context(|| shown(sql))?)?;
         ensure!(found == expected, "{found} instead of {expected}: {}", shown(sql));
         Ok(())
     }
 
     async fn changes(&self, sql: &str, expected: i64) -> anyhow::Result<()> {
-        let rows = timeout(time_limit(), self.client.update(sql)).await.with_context(|| shown(sql))?;
+        let rows = timeout(TIME_LIMIT, self.client.update(sql)).await.with_context(|| shown(sql))?;
         let rows = rows.with_context(|| shown(sql))?;
         ensure!(rows == expected, "{rows} rows instead of {expected}: {}", shown(sql));
         Ok(())
     }
 
     async fn error(&self, sql: &str) -> anyhow::Result<Error> {
-        match timeout(time_limit(), self.client.query(sql)).await.with_context(|| shown(sql))? {
+        match timeout(TIME_LIMIT, self.client.query(sql)).await.with_context(|| shown(sql))? {
             Err(failure) if failure.from_server => Ok(failure.error),
             Err(failure) => bail!("{failure}: {}", shown(sql)),
             Ok(_) => bail!("answered: {}", shown(sql)),
@@ -90,7 +87,7 @@ impl Capped {
     /// The whole HTTP reply to a statement.
     async fn post(&self, sql: &str) -> anyhow::Result<String> {
         let mut reply = String::new();
-        timeout(time_limit(), self.send(sql).await?.read_to_string(&mut reply)).await.with_context(|| shown(sql))??;
+        timeout(TIME_LIMIT, self.send(sql).await?.read_to_string(&mut reply)).await.with_context(|| shown(sql))??;
         Ok(reply)
     }
 

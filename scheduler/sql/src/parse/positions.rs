@@ -42,6 +42,9 @@ impl VisitorMut for Resolve {
             keys.iter_mut().for_each(|key| drop(name_output(&mut key.expr, projection)));
             align(on, keys);
         }
+        if let SetExpr::Select(select) = query.body.as_ref() {
+            keys.iter_mut().for_each(|key| qualify(&mut key.expr, select));
+        }
         ControlFlow::Continue(())
     }
 
@@ -93,6 +96,23 @@ fn is_integer(expr: &Expr) -> bool {
         Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => is_integer(inner),
         Expr::Value(value) => matches!(&value.value, Value::Number(digits, _) if digits.parse::<i64>().is_ok()),
         _ => false,
+    }
+}
+
+/// Writes a sort key that names one output column `t.k` as that. Where a join has several `k`, DataFusion would rather
+/// take the `k` of an outer query.
+fn qualify(key: &mut Expr, select: &Select) {
+    let Expr::Identifier(name) = &*key else { return };
+    let is_name = |other: &Ident| folded(other) == folded(name);
+    let mut named = select.projection.iter().filter(|item| match item {
+        SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => parts.last().is_some_and(is_name),
+        SelectItem::UnnamedExpr(Expr::Identifier(alias)) | SelectItem::ExprWithAlias { alias, .. } => is_name(alias),
+        SelectItem::UnnamedExpr(_) => false,
+        _ => true,
+    });
+    let joins = select.from.len() > 1 || select.from.iter().any(|from| !from.joins.is_empty());
+    if let (true, Some(SelectItem::UnnamedExpr(column)), None) = (joins, named.next(), named.next()) {
+        *key = column.clone();
     }
 }
 
