@@ -5,6 +5,7 @@ pub mod alter;
 pub mod calendar;
 pub mod clock;
 pub mod compute;
+pub mod convert;
 pub mod csv;
 pub mod dialect;
 pub mod duration;

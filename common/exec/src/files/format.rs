@@ -1,0 +1,72 @@
+//! What the readers of all formats take and return.
+use std::ops::Range;
+
+use ancho_core::convert::Guess;
+use arrow::datatypes::{DataType, SchemaRef};
+use serde::{Deserialize, Serialize};
+
+/// What an inspection has to find out.
+#[derive(Debug, Clone, Default)]
+pub struct Inspect {
+    /// Whether the types of text columns are inferred. `COPY` has the table's.
+    pub types: bool,
+    /// The number of columns that the caller expects, if it knows.
+    pub columns: Option<usize>,
+}
+
+/// The columns of a file, and the parts of it that can be read independently.
+#[derive(Debug, Clone)]
+pub struct Inspection {
+    /// In the file's order. No name is empty or occurs twice.
+    pub columns: Vec<Column>,
+    /// In the file's order; none if it has no rows.
+    pub splits: Vec<Split>,
+    /// What the reader detected and needs again, in a form of its own choice.
+    pub layout: String,
+}
+
+/// A column of one file.
+#[derive(Debug, Clone)]
+pub struct Column {
+    /// As in the file, or made up where it has none.
+    pub name: String,
+    /// Its type, or what is known of it.
+    pub values: Values,
+}
+
+/// What a file says about the values of a column.
+#[derive(Debug, Clone)]
+pub enum Values {
+    /// The format has types. This is the storable one; `Null` if no value tells.
+    Typed { data_type: DataType, nullable: bool },
+    /// The type is inferred from text.
+    Text(Guess),
+}
+
+/// A part of a file that holds whole rows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Split {
+    /// Bytes of a text file, row groups of Parquet, rows of Vortex.
+    pub range: Range<u64>,
+    /// Number of the first line or row in the file, from 1.
+    pub first: u64,
+    /// Rows, if known.
+    pub rows: Option<u64>,
+    /// Stored size, by which work is distributed.
+    pub bytes: u64,
+}
+
+/// One split to read.
+#[derive(Debug, Clone)]
+pub struct ReadTask {
+    /// From the inspection.
+    pub split: Split,
+    /// From the inspection.
+    pub layout: String,
+    /// The batches to return. Without fields, they have only a row count.
+    pub schema: SchemaRef,
+    /// For each field of `schema`, its index in [`Inspection::columns`].
+    pub columns: Vec<usize>,
+    /// Most rows of a batch.
+    pub batch_size: usize,
+}
