@@ -25,6 +25,7 @@ pub mod subquery_order;
 pub mod time;
 pub mod unread_probe;
 pub mod volatile_ctes;
+mod wildcard_keys;
 
 use std::sync::Arc;
 

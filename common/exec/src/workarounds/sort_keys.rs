@@ -23,6 +23,8 @@ use datafusion::{
     },
 };
 
+use super::wildcard_keys;
+
 /// `name <this> value` is the input column of that name, or the value if there is none. Only the planner knows which.
 const COLUMN_OR: &str = "ancho_column_or";
 
@@ -40,9 +42,11 @@ pub fn separate(statement: &mut impl VisitMut, is_aggregate: IsAggregate<'_>) {
             }
             if let (SetExpr::Select(select), Some(order)) = (query.body.as_mut(), &mut query.order_by)
                 && let OrderByKind::Expressions(keys) = &mut order.kind
-                && let Some(outer) = rewrite(select, keys, self.0)
             {
-                *query.body = outer;
+                match rewrite(select, keys, self.0) {
+                    Some(outer) => *query.body = outer,
+                    None => wildcard_keys::mark(select, keys),
+                }
             }
             ControlFlow::Continue(())
         }
@@ -72,6 +76,9 @@ struct ColumnOr;
 
 impl ExprPlanner for ColumnOr {
     fn plan_binary_op(&self, raw: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
+        if let Some(key) = wildcard_keys::plan(&raw, schema) {
+            return Ok(PlannerResult::Planned(key));
+        }
         if !matches!(&raw.op, BinaryOperator::Custom(name) if name == COLUMN_OR) {
             return Ok(PlannerResult::Original(raw));
         }
