@@ -19,6 +19,8 @@ pub struct Work {
     pub since: Instant,
     /// Bytes of values that functions have computed in this poll.
     pub computed: u64,
+    /// What all computed values so far count as.
+    pub charged: Duration,
 }
 
 impl Work {
@@ -27,15 +29,15 @@ impl Work {
         WORK.get().map(|work| work.since.elapsed())
     }
 
-    /// Time spent inside.
-    pub fn so_far() -> Option<Duration> {
-        WORK.get().map(|work| work.before + work.since.elapsed())
+    /// Time spent inside, and time charged for computed values.
+    pub fn so_far() -> Option<(Duration, Duration)> {
+        WORK.get().map(|work| (work.before + work.since.elapsed(), work.charged))
     }
 }
 
 /// Reports computed values. They count as so many times [`SLICE`], so that the next slice has fewer rows.
 pub(crate) fn charge(bytes: u64, slices: f64) {
     let charged =
-        |work: Work| Work { before: work.before + SLICE.mul_f64(slices), computed: work.computed + bytes, ..work };
+        |work: Work| Work { charged: work.charged + SLICE.mul_f64(slices), computed: work.computed + bytes, ..work };
     WORK.set(WORK.get().map(charged));
 }

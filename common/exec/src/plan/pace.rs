@@ -153,7 +153,7 @@ impl ExecutionPlan for PacedExec {
         Ok(match self.pace {
             Pace::Turns => in_turns(rows, end()),
             Pace::Polled => unread_probe::polled_anyway(rows, end()),
-            Pace::Slices => Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None }),
+            Pace::Slices => Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None, least: Duration::MAX }),
         })
     }
 
@@ -186,7 +186,15 @@ fn in_turns(rows: SendableRecordBatchStream, end: Option<CancellationToken>) -> 
     let schema = rows.schema();
     let input = Arc::new(Input(Mutex::new(Some(Held { rows, open: None }))));
     let end = end.map(|end| End::new(end, &input));
-    Box::pin(InTurns { schema, input, turn: None, worked: Duration::ZERO, outflow: Outflow::default(), end })
+    Box::pin(InTurns {
+        schema,
+        input,
+        turn: None,
+        worked: Duration::ZERO,
+        charged: Duration::ZERO,
+        outflow: Outflow::default(),
+        end,
+    })
 }
 
 /// What is below an [`InTurns`], until it is exhausted or its task has ended.
@@ -254,6 +262,7 @@ struct InTurns {
     turn: Option<Instant>,
     /// Time spent inside so far.
     worked: Duration,
+    charged: Duration,
     outflow: Outflow,
     /// The end of the task, if it has one that is known.
     end: Option<End>,
@@ -265,10 +274,11 @@ impl InTurns {
         let mut input = self.input.0.lock();
         let Some(held) = input.as_mut() else { return Poll::Ready(None) };
         held.open.get_or_insert_with(Open::new);
-        let outer = WORK.replace(Some(Work { before: self.worked, since, computed: 0 }));
+        let outer = WORK.replace(Some(Work { before: self.worked, since, computed: 0, charged: self.charged }));
         let polled = catch_unwind(AssertUnwindSafe(|| held.rows.poll_next_unpin(context)));
         let work = WORK.replace(outer);
-        self.worked = work.map_or(self.worked, |work| work.before) + since.elapsed();
+        self.worked += since.elapsed();
+        self.charged = work.map_or(self.charged, |work| work.charged);
         self.outflow.computed(work.map_or(0, |work| work.computed));
         // A task that ends by a panic looks like the end of its rows to the library that sends them.
         let polled = polled.unwrap_or_else(|panic| Poll::Ready(Some(Err(broken(panic.as_ref())))));
@@ -337,7 +347,15 @@ struct InSlices {
     /// Rows of the next slice.
     size: usize,
     /// Rows of the last slice, and the consumer's work before it.
-    sent: Option<(usize, Duration)>,
+    sent: Option<(usize, (Duration, Duration))>,
+    /// The time of the quickest slice.
+    least: Duration,
+}
+
+/// The time of a slice on the scale of [`SLICE`]. A large expression has a fixed cost for each batch, which shorter slices
+/// only multiply, so a slice may take three times as long as the quickest one.
+fn scaled(took: Duration, least: Duration) -> Duration {
+    took.div_f64((least * 3).div_duration_f64(SLICE).max(1.0))
 }
 
 /// Rows of the next slice, when one of `rows`, of at most `size`, has taken `took`.
@@ -363,8 +381,11 @@ impl Stream for InSlices {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         if let Some((rows, before)) = self.sent.take()
             && let Some(now) = Work::so_far()
+            && rows > 0
         {
-            self.size = next_size(self.size, rows, now.saturating_sub(before));
+            let (took, charged) = (now.0.saturating_sub(before.0), now.1.saturating_sub(before.1));
+            self.least = self.least.min(took);
+            self.size = next_size(self.size, rows, scaled(took, self.least) + charged);
         }
         // A join that finds no pair asks for the next slice without handing anything on.
         if Work::turn().is_some_and(|turn| turn >= TURN) {
@@ -438,7 +459,7 @@ mod tests {
     }
 
     fn sliced(rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
-        Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None })
+        Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None, least: Duration::MAX })
     }
 
     #[tokio::test]
@@ -560,6 +581,16 @@ mod tests {
         rows.next().await.unwrap().unwrap();
         assert!(dropped.is_cancelled());
         assert!(rows.next().await.unwrap().is_err());
+    }
+
+    #[test]
+    fn a_fixed_cost_does_not_keep_slices_short() {
+        let settled = |cost: &dyn Fn(u32) -> Duration| {
+            let next = |rows, _| next_size(rows, rows, scaled(cost(u32::try_from(rows).unwrap()), cost(1)));
+            (0..30).fold(FIRST_ROWS, next)
+        };
+        assert_eq!(settled(&|rows| SLICE * 2 + SLICE / 1000 * rows), 1024);
+        assert_eq!(settled(&|rows| SLICE * 2 * rows), 2);
     }
 
     #[test]
