@@ -1,4 +1,5 @@
 //! Readers of source files. A scheduler inspects each file for its columns and splits; executors read the splits.
+mod binary;
 pub mod csv;
 mod format;
 pub mod jsonl;

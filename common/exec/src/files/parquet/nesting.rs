@@ -1,0 +1,147 @@
+//! Measures how deep a footer's schema is nested, before the library recurses over it and overflows the stack.
+//!
+//! The footer is in Thrift's compact protocol. Its schema is a flat list of elements, each with its number of children.
+
+const STOP: u8 = 0;
+const I32: u8 = 5;
+const LIST: u8 = 9;
+/// Field IDs of `FileMetaData.schema` and `SchemaElement.num_children`.
+const SCHEMA: i64 = 2;
+const CHILDREN: i64 = 5;
+/// Structs and lists inside each other that are skipped.
+const MAX_SKIPPED_DEPTH: u8 = 32;
+
+/// Whether more than `limit` groups lie inside each other. A malformed footer is left for the library to report.
+pub(super) fn exceeds(footer: &[u8], limit: usize) -> bool {
+    Thrift(footer).exceeds(limit).unwrap_or(false)
+}
+
+struct Thrift<'a>(&'a [u8]);
+
+impl Thrift<'_> {
+    fn exceeds(&mut self, limit: usize) -> Option<bool> {
+        let mut id = 0;
+        loop {
+            match self.field(&mut id)? {
+                STOP => return Some(false),
+                LIST if id == SCHEMA => break,
+                kind => self.skip(kind, 0)?,
+            }
+        }
+        // For each open group, the children still to come.
+        let mut open: Vec<i64> = Vec::new();
+        for _ in 0..self.list()?.1 {
+            while open.last() == Some(&0) {
+                open.pop();
+            }
+            if let Some(left) = open.last_mut() {
+                *left -= 1;
+            }
+            let children = self.children()?;
+            if children > 0 {
+                open.push(children);
+            }
+            if open.len() > limit {
+                return Some(true);
+            }
+        }
+        Some(false)
+    }
+
+    /// Reads a schema element.
+    fn children(&mut self) -> Option<i64> {
+        let (mut id, mut children) = (0, 0);
+        loop {
+            match self.field(&mut id)? {
+                STOP => return Some(children),
+                I32 if id == CHILDREN => children = self.signed()?,
+                kind => self.skip(kind, 0)?,
+            }
+        }
+    }
+
+    /// Reads a field's header: returns its type and advances `id`.
+    fn field(&mut self, id: &mut i64) -> Option<u8> {
+        let header = self.byte()?;
+        if header != STOP {
+            *id = if header >> 4 == 0 { self.signed()? } else { id.checked_add(i64::from(header >> 4))? };
+        }
+        Some(header & 0x0f)
+    }
+
+    /// Reads a list's header: the type and number of its elements.
+    fn list(&mut self) -> Option<(u8, u64)> {
+        let header = self.byte()?;
+        Some((header & 0x0f, if header >> 4 == 0x0f { self.unsigned()? } else { u64::from(header >> 4) }))
+    }
+
+    fn skip(&mut self, kind: u8, depth: u8) -> Option<()> {
+        match kind {
+            _ if depth > MAX_SKIPPED_DEPTH => None,
+            // A boolean field's value is in its header.
+            1 | 2 => Some(()),
+            3 => self.advance(1),
+            4..=6 => self.unsigned().map(drop),
+            7 => self.advance(8),
+            8 => self.unsigned().and_then(|length| self.advance(length)),
+            9 | 10 => match self.list()? {
+                (1 | 2, count) => self.advance(count),
+                (element, count) => (0..count).try_for_each(|_| self.skip(element, depth + 1)),
+            },
+            12 => loop {
+                match self.field(&mut 0)? {
+                    STOP => return Some(()),
+                    inner => self.skip(inner, depth + 1)?,
+                }
+            },
+            _ => None,
+        }
+    }
+
+    fn advance(&mut self, bytes: u64) -> Option<()> {
+        self.0 = self.0.get(usize::try_from(bytes).ok()?..)?;
+        Some(())
+    }
+
+    fn byte(&mut self) -> Option<u8> {
+        let (first, rest) = self.0.split_first()?;
+        self.0 = rest;
+        Some(*first)
+    }
+
+    fn unsigned(&mut self) -> Option<u64> {
+        let mut value = 0_u64;
+        for shift in (0..64_u32).step_by(7) {
+            let byte = self.byte()?;
+            value |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(value);
+            }
+        }
+        None
+    }
+
+    fn signed(&mut self) -> Option<i64> {
+        self.unsigned().map(|zigzag| ((zigzag >> 1) as i64) ^ -((zigzag & 1) as i64))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Version 1, and elements named `a` with these numbers of children.
+    fn footer(children: &[u8]) -> Vec<u8> {
+        let elements = children.iter().flat_map(|count| [0x48, 1, b'a', 0x15, count * 2, STOP]);
+        [0x15, 2, 0x19, 0xfc, children.len() as u8].into_iter().chain(elements).collect()
+    }
+
+    #[test]
+    fn depth_counts_and_width_does_not() {
+        for (children, depth) in [(&[1_u8, 1, 1, 0][..], 3), (&[3, 1, 0, 1, 0, 1, 0], 2), (&[2, 0, 1, 1, 1, 0], 4)] {
+            assert!(exceeds(&footer(children), depth - 1), "{children:?}");
+            assert!(!exceeds(&footer(children), depth), "{children:?}");
+        }
+        assert!(!exceeds(&[0xff; 40], 0));
+    }
+}
