@@ -83,12 +83,28 @@ fn with_timestamps(field: &FieldRef, of_zone: &dyn Fn(Option<Arc<str>>) -> DataT
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::Field;
+    use arrow::array::{ArrayRef, AsArray, TimestampSecondArray};
+    use arrow::datatypes::{Field, Int64Type};
     use vortex::arrow::ArrowSessionExt;
     use vortex::scalar::{PValue, Scalar, ScalarValue};
 
     use super::*;
     use crate::format::session::write_session;
+
+    #[test]
+    fn only_a_column_with_the_last_day_becomes_microseconds() {
+        // 0001-01-01 00:00:00 and 9999-12-31 23:59:59.
+        let (first, last) = (-62_135_596_800_i64, 253_402_300_799_i64);
+        let seconds = |values: Vec<i64>| -> ArrayRef { Arc::new(TimestampSecondArray::from(values)) };
+        let rows =
+            RecordBatch::try_from_iter([("a", seconds(vec![first, 0])), ("b", seconds(vec![first, last]))]).unwrap();
+        let mut columns = IntegerColumns::default();
+        assert!(columns.cover(&rows));
+        assert!(!columns.cover(&rows));
+        let stored = columns.convert(rows.clone()).unwrap();
+        assert_eq!(stored.column(0), rows.column(0));
+        assert_eq!(stored.column(1).as_primitive::<Int64Type>().values()[..], [first * 1_000_000, last * 1_000_000]);
+    }
 
     /// When this fails, new files need no integers. Those that have them must stay readable.
     #[test]

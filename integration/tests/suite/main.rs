@@ -36,6 +36,7 @@ mod differential;
 mod engine;
 mod error_kinds;
 mod executor_kill;
+mod far_timestamps;
 mod faults;
 mod flight_sql_adbc;
 mod fuzz;
