@@ -40,7 +40,6 @@ const MAX_NAME: usize = 200;
 /// Keys that the format knows and Ancho does not offer yet.
 const NOT_YET: &[&str] = &[
     "access",
-    "columns",
     "dependsOn",
     "embeddings",
     "full_text_search",
@@ -106,7 +105,7 @@ impl DatasetSpec {
             value["acceleration"]["refresh_mode"] == SNAPSHOT_MODE && value["params"]["file_format"] != "snapshot";
         let mut source = if follows {
             // They are the publisher's, and may name a source of any kind: it is never asked.
-            let _ = (fields.get("from"), fields.get("params"));
+            let _ = (fields.get("from"), fields.get("params"), fields.get("columns"));
             None
         } else {
             SourceSpec::read(&mut fields, problems)

@@ -236,14 +236,15 @@ fn sources_are_checked() {
     for (from, part) in [
         ("file://relative/path.csv", "three slashes"),
         ("/data/t.csv", "not a URL"),
-        ("gs://bucket/t.csv", "scheme `gs`"),
+        ("ftp://host/t.csv", "scheme `ftp`"),
+        ("gs:///t.csv", "no bucket"),
         ("s3:///t.csv", "no bucket"),
     ] {
         let text = only_problem(&with("description: x", "mode: file").replace("file:///d/t.parquet", from));
         assert!(text.starts_with("datasets[0].from: ") && text.contains(part), "{text}");
     }
     for (params, part) in [
-        ("{file_format: orc}", "`parquet`, `csv` or `snapshot`"),
+        ("{file_format: orc}", "`parquet`, `csv`, `tsv`, `jsonl`"),
         ("{csv_delimiter: ';'}", "Parquet"),
         ("{csv_allow_quoted_nulls: true}", "Parquet"),
         ("{s3_region: x}", "local"),

@@ -1,8 +1,9 @@
-//! Rows as lines of CSV, from which the same rows can be read again: NULL is nothing at all, an empty text is `""`.
+//! Rows as lines of CSV, from which the same rows can be read again: NULL is nothing at all or the string
+//! that `csv_null` names, and a value that looks like it is quoted.
 use ancho_common::{
     csv::FieldWriter,
     error::{Error, Result},
-    spec::source::CsvOptions,
+    spec::source::CsvDialect,
 };
 use arrow::{
     datatypes::DataType,
@@ -15,22 +16,27 @@ use arrow::{
 pub(super) struct CsvLines {
     fields: FieldWriter,
     comment: Option<u8>,
+    /// What stands for NULL.
+    null: Vec<u8>,
     /// Whoever reads it takes `""` for NULL.
     quoted_is_null: bool,
 }
 
 impl CsvLines {
-    pub(super) fn new(options: &CsvOptions) -> Self {
-        let byte = |c: char| u8::try_from(c).unwrap_or(b',');
-        Self {
-            fields: FieldWriter {
-                delimiter: byte(options.delimiter),
-                quote: byte(options.quote),
-                escape: options.escape.map(byte),
-            },
-            comment: options.comment.map(byte),
-            quoted_is_null: options.quoted_is_null,
+    /// # Errors
+    /// `Invalid` if the string for NULL would be read as something else.
+    pub(super) fn new(dialect: &CsvDialect) -> Result<Self> {
+        let delimiter = dialect.delimiter.unwrap_or(b',');
+        let null = dialect.null.clone().unwrap_or_default().into_bytes();
+        if null.contains(&delimiter) || dialect.comment.is_some_and(|comment| null.starts_with(&[comment])) {
+            return Err(Error::invalid("csv_null (null) cannot contain the delimiter or start a comment"));
         }
+        Ok(Self {
+            fields: FieldWriter { delimiter, quote: dialect.quote, escape: dialect.escape },
+            comment: dialect.comment,
+            null,
+            quoted_is_null: dialect.quoted_is_null,
+        })
     }
 
     /// The names of the columns.
@@ -70,8 +76,9 @@ impl CsvLines {
                     out.push(self.fields.delimiter);
                 }
                 if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+                    out.extend_from_slice(&self.null);
                     // An empty line is no row for readers of this dialect.
-                    if columns.len() == 1 && self.quoted_is_null {
+                    if columns.len() == 1 && self.quoted_is_null && self.null.is_empty() {
                         out.extend([self.fields.quote; 2]);
                     }
                     continue;
@@ -90,7 +97,7 @@ impl CsvLines {
     /// A value that is not NULL.
     fn value(&self, value: &[u8], index: usize, out: &mut Vec<u8>) {
         let is_comment = index == 0 && value.first().is_some_and(|first| self.comment == Some(*first));
-        self.fields.write(value, is_comment, out);
+        self.fields.write(value, is_comment || value == self.null.as_slice(), out);
     }
 }
 
@@ -109,9 +116,9 @@ mod tests {
 
     use super::*;
 
-    fn text(columns: Vec<(&str, ArrayRef)>, options: &CsvOptions) -> String {
+    fn text(columns: Vec<(&str, ArrayRef)>, options: &CsvDialect) -> String {
         let batch = RecordBatch::try_from_iter(columns).unwrap();
-        let lines = CsvLines::new(options);
+        let lines = CsvLines::new(options).unwrap();
         let mut out = Vec::new();
         lines.header(&batch, &mut out);
         lines.rows(&batch, &mut out).unwrap();
@@ -124,10 +131,11 @@ mod tests {
         let numbers: ArrayRef = Arc::new(Int64Array::from(vec![Some(1), None, Some(-3), None]));
         let nothing: ArrayRef = Arc::new(NullArray::new(4));
         let columns = vec![("s,t", texts), ("n", numbers), ("nothing", nothing)];
-        let plain = CsvOptions::default();
+        let plain = CsvDialect::default();
         let expected = "\"s,t\",n,nothing\n\"\",1,\n,,\n\"a,\"\"b\"\"\nc\",-3,\n#x,,\n";
         assert_eq!(text(columns.clone(), &plain), expected);
-        let other = CsvOptions { delimiter: '|', escape: Some('\\'), comment: Some('#'), ..CsvOptions::default() };
+        let other =
+            CsvDialect { delimiter: Some(b'|'), escape: Some(b'\\'), comment: Some(b'#'), ..CsvDialect::default() };
         let expected = "s,t|n|nothing\n\"\"|1|\n||\n\"a,\\\"b\\\"\nc\"|-3|\n\"#x\"||\n";
         assert_eq!(text(columns, &other), expected);
     }
@@ -135,8 +143,16 @@ mod tests {
     #[test]
     fn one_column_of_nulls_has_a_line_for_each() {
         let column: ArrayRef = Arc::new(StringArray::from(vec![None, Some(""), None]));
-        assert_eq!(text(vec![("s", Arc::clone(&column))], &CsvOptions::default()), "s\n\n\"\"\n\n");
-        let lenient = CsvOptions { quoted_is_null: true, ..CsvOptions::default() };
+        assert_eq!(text(vec![("s", Arc::clone(&column))], &CsvDialect::default()), "s\n\n\"\"\n\n");
+        let lenient = CsvDialect { quoted_is_null: true, ..CsvDialect::default() };
         assert_eq!(text(vec![("s", column)], &lenient), "s\n\"\"\n\"\"\n\"\"\n");
+    }
+
+    #[test]
+    fn a_value_that_equals_the_string_for_null_is_quoted() {
+        let column: ArrayRef = Arc::new(StringArray::from(vec![None, Some("NA"), Some("")]));
+        let with = |null: &str| CsvDialect { null: Some(null.to_owned()), ..CsvDialect::default() };
+        assert_eq!(text(vec![("s", column)], &with("NA")), "s\nNA\n\"NA\"\n\"\"\n");
+        assert!(CsvLines::new(&with("n,a")).is_err());
     }
 }

@@ -1,28 +1,16 @@
 //! Rows of a table or a query into one file.
-use std::sync::Arc;
-
 use ancho_common::{
     error::{Error, Result},
-    spec::source::{CsvOptions, FileFormat, Location},
+    object_stores::NewFile,
+    spec::source::{Compression, Format, ReadOptions, SourceSpec},
 };
 use ancho_frontend::caller::Caller;
 use ancho_sql::{parse::parse_query, passes::of_query};
-use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
-use datafusion::{
-    catalog::Session,
-    datasource::listing::ListingTableUrl,
-    execution::SendableRecordBatchStream,
-    parquet::{
-        arrow::AsyncArrowWriter,
-        basic::{Compression, ZstdLevel},
-        file::properties::WriterProperties,
-    },
-};
-use futures::StreamExt;
-use object_store::{ObjectStore, ObjectStoreExt, buffered::BufWriter, path::Path};
-use tokio::io::AsyncWriteExt;
+use arrow::record_batch::RecordBatch;
+use datafusion::datasource::file_format::file_compression_type::FileCompressionType;
+use futures::TryStreamExt;
 
-use super::{Copy, What, csv_lines::CsvLines};
+use super::{Copy, What, encoding::Encoding};
 use crate::context::QueryEngine;
 
 impl QueryEngine {
@@ -36,18 +24,22 @@ impl QueryEngine {
                 parse_query(&format!("SELECT {} FROM {name}", columns.join(", ")))?
             }
         };
-        let query = &query;
+        let (query, options) = (&query, &write_options(&copy.files)?);
         self.attempts(|_, attempt| async move {
-            let session = match &copy.files.s3 {
-                None => attempt.session().clone(),
-                Some(options) => attempt.reaching(options)?.session().clone(),
-            };
-            let file = Target::new(&session, &copy.files.from).await?;
+            let mut file = caller.unless_gone(NewFile::create(&copy.files)).await?;
             let plan = attempt.logical(of_query(query.clone())?, parameters).await?;
             let schema = attempt.announced(&plan)?;
-            let work = async {
+            // If this is cancelled, dropping the file removes its parts.
+            let work = async move {
                 let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;
-                file.write(rows, schema, &copy.files.format).await
+                let encoding = Encoding::new(rows, schema, options)?;
+                match write(encoding, options.compression, &mut file).await {
+                    Ok(count) => file.finish().await.map(|()| count),
+                    Err(error) => {
+                        file.close().await;
+                        Err(error)
+                    }
+                }
             };
             Ok(caller.unless_gone(work).await.map_err(|e| e.context(&format!("copying to {}", copy.files.from)))?)
         })
@@ -55,125 +47,84 @@ impl QueryEngine {
     }
 }
 
-/// The file to be.
-struct Target {
-    store: Arc<dyn ObjectStore>,
-    path: Path,
-    location: Location,
+/// The options of a file to be written, with the compression that its name implies.
+///
+/// # Errors
+/// `Invalid`, naming an option that has no effect on writing.
+fn write_options(target: &SourceSpec) -> Result<ReadOptions> {
+    let mut options = target.read_options().ok_or_else(|| Error::internal("a snapshot was to be written as a file"))?;
+    let for_reading = [
+        ("file_extension", options.extension.is_some()),
+        ("hive_partitioning_enabled (hive_partitioning)", !options.hive_partitioning),
+        ("csv_skip_rows (skip)", options.csv.skip_rows.is_some()),
+        ("csv_date_format (date_format)", options.text.date_format.is_some()),
+        ("csv_timestamp_format (timestamp_format)", options.text.timestamp_format.is_some()),
+        ("csv_decimal_separator (decimal_separator)", options.text.decimal_comma.is_some()),
+    ];
+    if let Some((name, _)) = for_reading.iter().find(|(_, given)| *given) {
+        return Err(Error::invalid(format!("{name} is an option for reading files; remove it from COPY TO")));
+    }
+    let is_utf8 = |label: &str| ["utf-8", "utf8"].iter().any(|utf8| label.eq_ignore_ascii_case(utf8));
+    if !options.encoding.as_deref().is_none_or(is_utf8) {
+        return Err(Error::invalid("csv_encoding (encoding): COPY TO writes UTF-8 only; remove the option"));
+    }
+    if matches!(options.format, Format::Csv | Format::Jsonl) && options.compression.is_none() {
+        options.compression = Some(Compression::of_path(target.from.path()));
+    }
+    Ok(options)
 }
 
-impl Target {
-    /// # Errors
-    /// `AlreadyExists`; `Invalid` for a folder or a pattern.
-    async fn new(session: &dyn Session, location: &Location) -> Result<Self> {
-        let (url, path) = (location.root(), location.path().trim_start_matches('/'));
-        if path.is_empty() || path.ends_with('/') || path.contains(['*', '?', '[']) {
-            return Err(Error::invalid(format!("{location} is not the name of one file; COPY TO writes one")));
-        }
-        let store = session.runtime_env().object_store(ListingTableUrl::parse(&url)?.object_store())?;
-        let path = Path::parse(path).map_err(|e| Error::invalid(format!("{location}: {e}")))?;
-        let target = Self { store, path, location: location.clone() };
-        match target.store.head(&target.path).await {
-            Ok(_) => Err(target.exists()),
-            Err(object_store::Error::NotFound { .. }) => Ok(target),
-            Err(error) => Err(target.failed(&error)),
-        }
+/// Says how many rows were written. The file is not finished.
+async fn write(mut encoding: Encoding, compression: Option<Compression>, file: &mut NewFile) -> Result<u64> {
+    let compression = match compression {
+        None | Some(Compression::None) => FileCompressionType::UNCOMPRESSED,
+        Some(Compression::Gzip) => FileCompressionType::GZIP,
+        Some(Compression::Zstd) => FileCompressionType::ZSTD,
+    };
+    let mut chunks = compression.convert_to_compress_stream(encoding.chunks())?;
+    while let Some(chunk) = chunks.try_next().await? {
+        file.write(chunk).await?;
     }
-
-    fn exists(&self) -> Error {
-        Error::already_exists(format!("{} exists already; remove it, or name another file", self.location))
-    }
-
-    fn failed(&self, error: &dyn std::fmt::Display) -> Error {
-        Error::unavailable(format!("{} cannot be written: {error}", self.location))
-    }
-
-    /// Writes the rows under another name, and gives the file its own when it is whole. In a bucket nothing is seen of a
-    /// file before that anyway.
-    async fn write(&self, rows: SendableRecordBatchStream, schema: SchemaRef, format: &FileFormat) -> Result<u64> {
-        if matches!(self.location, Location::S3 { .. }) {
-            return self.write_at(&self.path, rows, schema, format).await;
-        }
-        let beside = Path::from(format!("{}.{}.part", self.path, uuid::Uuid::new_v4().simple()));
-        let written = self.write_at(&beside, rows, schema, format).await;
-        let renamed = match &written {
-            Ok(_) => match self.store.rename_if_not_exists(&beside, &self.path).await {
-                Err(object_store::Error::AlreadyExists { .. }) => Err(self.exists()),
-                renamed => renamed.map_err(|e| self.failed(&e)),
-            },
-            Err(_) => Ok(()),
-        };
-        if written.is_err() || renamed.is_err() {
-            // What cannot be removed has a name that says what it is.
-            let _ = self.store.delete(&beside).await;
-        }
-        renamed.and(written)
-    }
-
-    async fn write_at(
-        &self,
-        path: &Path,
-        mut rows: SendableRecordBatchStream,
-        schema: SchemaRef,
-        format: &FileFormat,
-    ) -> Result<u64> {
-        let mut file = BufWriter::new(Arc::clone(&self.store), path.clone());
-        let mut count = 0;
-        match format {
-            FileFormat::Snapshot => return Err(Error::internal("a snapshot was to be written as a file")),
-            FileFormat::Parquet => {
-                let level = ZstdLevel::try_new(3).map_err(|e| Error::internal(e.to_string()))?;
-                let properties = WriterProperties::builder().set_compression(Compression::ZSTD(level)).build();
-                let mut writer = AsyncArrowWriter::try_new(&mut file, Arc::clone(&schema), Some(properties))
-                    .map_err(|e| Error::unsupported(format!("these columns cannot be stored as Parquet: {e}")))?;
-                while let Some(batch) = rows.next().await {
-                    let batch = in_columns(batch?, &schema)?;
-                    count += batch.num_rows() as u64;
-                    writer.write(&batch).await.map_err(|e| self.failed(&e))?;
-                }
-                writer.close().await.map_err(|e| self.failed(&e))?;
-                return Ok(count);
-            }
-            FileFormat::Csv(options) => {
-                let mut first = true;
-                while let Some(batch) = rows.next().await {
-                    let batch = in_columns(batch?, &schema)?;
-                    count += batch.num_rows() as u64;
-                    let text = lines(&batch, options, first && options.has_header)?;
-                    file.write_all(&text).await.map_err(|e| self.failed(&e))?;
-                    first = false;
-                }
-                if first {
-                    let none = RecordBatch::new_empty(schema);
-                    let text = lines(&none, options, options.has_header)?;
-                    file.write_all(&text).await.map_err(|e| self.failed(&e))?;
-                }
-            }
-        }
-        file.shutdown().await.map_err(|e| self.failed(&e))?;
-        Ok(count)
-    }
+    drop(chunks);
+    encoding.outcome()
 }
 
-/// The rows under the names that were announced.
-fn in_columns(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
-    let columns = batch
-        .columns()
-        .iter()
-        .zip(schema.fields())
-        .map(|(column, field)| arrow::compute::cast(column, field.data_type()))
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))?;
-    RecordBatch::try_new(Arc::clone(schema), columns)
-        .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn lines(batch: &RecordBatch, options: &CsvOptions, header: bool) -> Result<Vec<u8>> {
-    let lines = CsvLines::new(options);
-    let mut text = Vec::new();
-    if header {
-        lines.header(batch, &mut text);
+    fn options(name: &str, params: &[(&str, &str)]) -> Result<ReadOptions> {
+        let params = params.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        write_options(&SourceSpec::of(&format!("file:///d/{name}"), params).unwrap())
     }
-    lines.rows(batch, &mut text)?;
-    Ok(text)
+
+    #[test]
+    fn text_is_compressed_as_the_option_or_else_the_name_says() {
+        for (name, option, expected) in [
+            ("a.csv", None, Some(Compression::None)),
+            ("a.tsv.GZ", None, Some(Compression::Gzip)),
+            ("a.jsonl.zst", None, Some(Compression::Zstd)),
+            ("a.csv.gz", Some("zstd"), Some(Compression::Zstd)),
+            ("a.parquet.gz", None, None),
+        ] {
+            let option = option.map(|value| ("file_compression_type", value));
+            assert_eq!(options(name, option.as_slice()).unwrap().compression, expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn options_for_reading_are_refused_by_name() {
+        for (name, value) in [
+            ("file_extension", "csv"),
+            ("hive_partitioning_enabled", "false"),
+            ("csv_skip_rows", "0"),
+            ("csv_date_format", "%d.%m.%Y"),
+            ("csv_timestamp_format", "%d.%m.%Y %H:%M"),
+            ("csv_decimal_separator", ","),
+            ("csv_encoding", "windows-1252"),
+        ] {
+            assert!(options("a.csv", &[(name, value)]).unwrap_err().message.starts_with(name), "{name}");
+        }
+        assert!(options("a.csv", &[("csv_encoding", "UTF8")]).is_ok());
+    }
 }

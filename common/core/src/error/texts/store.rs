@@ -3,6 +3,8 @@ use std::{error::Error as StdError, fmt, iter::successors};
 
 /// How the message of that type starts.
 pub(super) const ANSWER: &str = "Server returned non-2xx status code: ";
+/// How it starts for a redirect without a target, which is how S3 answers in the wrong region.
+const BARE_REDIRECT: &str = "Received redirect without LOCATION";
 
 /// An error response of an object store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,7 +20,11 @@ impl StoreResponse {
     #[must_use]
     pub fn of(error: &object_store::Error) -> Option<Self> {
         successors(error.source(), |cause| (*cause).source()).find_map(|cause| {
-            let text = cause.to_string().strip_prefix(ANSWER)?.to_owned();
+            let text = cause.to_string();
+            if text.starts_with(BARE_REDIRECT) {
+                return Some(Self { status: 301, text: "301 Moved Permanently".to_owned() });
+            }
+            let text = text.strip_prefix(ANSWER)?.to_owned();
             Some(Self { status: text.get(..3)?.parse().ok()?, text })
         })
     }
@@ -32,7 +38,17 @@ impl StoreResponse {
     /// Whether the request is wrong, so that repeating it cannot help. 408 and 429 ask for patience.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        (400..500).contains(&self.status) && ![408, 429].contains(&self.status)
+        self.is_wrong_region() || ((400..500).contains(&self.status) && ![408, 429].contains(&self.status))
+    }
+
+    /// Whether the bucket is in another region than the request was made for.
+    #[must_use]
+    pub fn is_wrong_region(&self) -> bool {
+        match self.code() {
+            Some("AuthorizationHeaderMalformed") => self.element("Region").is_some(),
+            Some("IllegalLocationConstraintException") => true,
+            _ => self.status == 301,
+        }
     }
 
     /// The content of an XML element. Names of objects in the body are escaped, so they cannot pose as one.
@@ -48,7 +64,12 @@ impl fmt::Display for StoreResponse {
             (Some(code), Some(message)) => write!(f, "{} {code}: {message}", self.status),
             (Some(code), None) => write!(f, "{} {code}", self.status),
             (None, _) => f.write_str(self.text.lines().next().unwrap_or_default().trim_end_matches([' ', ':'])),
+        }?;
+        if self.is_wrong_region() {
+            let region = self.element("Region").unwrap_or("the bucket's region");
+            write!(f, "; the bucket is in another region: set `s3_region` to {region}")?;
         }
+        Ok(())
     }
 }
 
@@ -92,7 +113,12 @@ mod tests {
         let path = Path::parse(format!("{ANSWER}400 <Code>NotImplemented</Code>")).unwrap();
         let missing = "<Error><Code>NoSuchBucket</Code><Message>It does not exist</Message></Error>";
         let skewed = "<Error><Code>RequestTimeTooSkewed</Code></Error>";
+        let region = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>";
+        let moved = "301 Moved Permanently; the bucket is in another region: set `s3_region` to the bucket's region";
+        let named = "400 AuthorizationHeaderMalformed; the bucket is in another region: set `s3_region` to eu-west-1";
         for (response, expected) in [
+            (Some(("301 Moved Permanently", "")), Some((moved, true))),
+            (Some(("400 Bad Request", region)), Some((named, true))),
             (Some(("404 Not Found", missing)), Some(("404 NoSuchBucket: It does not exist", true))),
             (Some(("403 Forbidden", "")), Some(("403 Forbidden", true))),
             (Some(("403 Forbidden", skewed)), Some(("403 RequestTimeTooSkewed", true))),

@@ -1,0 +1,137 @@
+//! Rows as the bytes of a file.
+use std::{mem, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    spec::source::{Format, ReadOptions},
+};
+use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
+use bytes::Bytes;
+use datafusion::{error::DataFusionError, execution::SendableRecordBatchStream};
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use parquet::{
+    arrow::ArrowWriter,
+    basic::{Compression, ZstdLevel},
+    errors::ParquetError,
+    file::properties::WriterProperties,
+};
+
+use super::{csv_lines::CsvLines, json_lines};
+
+/// The rows of a query on their way into a format.
+pub(super) struct Encoding {
+    rows: SendableRecordBatchStream,
+    schema: SchemaRef,
+    encoder: Encoder,
+    /// Bytes that have not been handed out.
+    out: Vec<u8>,
+    ended: bool,
+    /// The number of rows so far, or why there are no more.
+    outcome: Result<u64>,
+}
+
+enum Encoder {
+    Parquet(Box<ArrowWriter<Vec<u8>>>),
+    Csv(CsvLines),
+    Jsonl,
+}
+
+impl Encoding {
+    /// # Errors
+    /// `Unsupported` if the format cannot be written or cannot hold the columns.
+    pub(super) fn new(rows: SendableRecordBatchStream, schema: SchemaRef, options: &ReadOptions) -> Result<Self> {
+        let mut out = Vec::new();
+        let encoder = match options.format {
+            Format::Parquet => {
+                let level = ZstdLevel::try_new(3).map_err(|e| Error::internal(e.to_string()))?;
+                let properties = WriterProperties::builder().set_compression(Compression::ZSTD(level)).build();
+                let writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(properties));
+                Encoder::Parquet(Box::new(writer.map_err(not_parquet)?))
+            }
+            Format::Csv => {
+                let (lines, empty) = (CsvLines::new(&options.csv)?, RecordBatch::new_empty(Arc::clone(&schema)));
+                if options.csv.has_header {
+                    lines.header(&empty, &mut out);
+                }
+                // Checks the types even if there are no rows.
+                lines.rows(&empty, &mut out)?;
+                Encoder::Csv(lines)
+            }
+            Format::Jsonl => {
+                json_lines::check(&schema)?;
+                Encoder::Jsonl
+            }
+            Format::Vortex => {
+                return Err(Error::unsupported("writing Vortex is not supported; use parquet, csv, tsv or jsonl"));
+            }
+        };
+        Ok(Self { rows, schema, encoder, out, ended: false, outcome: Ok(0) })
+    }
+
+    /// The bytes. A failure only ends them and shows in [`outcome`](Self::outcome), because its kind would not survive
+    /// the way through a compressor.
+    pub(super) fn chunks(&mut self) -> BoxStream<'_, Result<Bytes, DataFusionError>> {
+        let chunks = stream::unfold(self, |this| async move {
+            if this.ended {
+                return None;
+            }
+            if let Err(error) = this.advance().await {
+                this.outcome = Err(error);
+                return None;
+            }
+            let chunk = Bytes::from(mem::take(&mut this.out));
+            Some((Ok(chunk), this))
+        });
+        chunks.fuse().boxed()
+    }
+
+    /// How many rows the chunks held, if they were complete.
+    pub(super) fn outcome(self) -> Result<u64> {
+        self.outcome
+    }
+
+    /// Encodes the next batch, or the end of the file.
+    async fn advance(&mut self) -> Result<()> {
+        let Some(batch) = self.rows.next().await else {
+            self.ended = true;
+            if let Encoder::Parquet(writer) = &mut self.encoder {
+                writer.finish().map_err(not_parquet)?;
+                self.out = mem::take(writer.inner_mut());
+            }
+            return Ok(());
+        };
+        let batch = in_columns(batch?, &self.schema)?;
+        if let Ok(count) = &mut self.outcome {
+            *count += batch.num_rows() as u64;
+        }
+        match &mut self.encoder {
+            Encoder::Parquet(writer) => {
+                writer.write(&batch).map_err(not_parquet)?;
+                self.out = mem::take(writer.inner_mut());
+                Ok(())
+            }
+            Encoder::Csv(lines) => lines.rows(&batch, &mut self.out),
+            Encoder::Jsonl => json_lines::rows(&batch, &mut self.out),
+        }
+    }
+}
+
+fn not_parquet(error: ParquetError) -> Error {
+    Error::unsupported(format!("these columns cannot be stored as Parquet: {error}"))
+}
+
+/// The rows under the names that were announced.
+fn in_columns(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
+    let columns = batch
+        .columns()
+        .iter()
+        .zip(schema.fields())
+        .map(|(column, field)| arrow::compute::cast(column, field.data_type()))
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))?;
+    RecordBatch::try_new(Arc::clone(schema), columns)
+        .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))
+}

@@ -1,0 +1,89 @@
+//! Rows as JSON Lines: one object per row, with a key for every column.
+use std::{
+    collections::HashSet,
+    sync::{Arc, LazyLock},
+};
+
+use ancho_common::error::{Error, Result};
+use arrow::{
+    array::{Array, AsArray, Float64Array},
+    compute::cast,
+    datatypes::{DataType, FieldRef, Float64Type, Schema},
+    error::ArrowError,
+    json::writer::{
+        Encoder, EncoderFactory, EncoderOptions, LineDelimited, NullableEncoder, WriterBuilder, make_encoder,
+    },
+    record_batch::RecordBatch,
+};
+
+/// Refuses columns that would be the same key.
+pub(super) fn check(schema: &Schema) -> Result<()> {
+    let mut names = HashSet::new();
+    match schema.fields().iter().find(|field| !names.insert(field.name().clone())) {
+        Some(twice) => Err(Error::invalid(format!("two columns are named {}; rename one with AS", twice.name()))),
+        None => Ok(()),
+    }
+}
+
+/// Appends the rows.
+pub(super) fn rows(batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
+    let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(Floats));
+    let written = builder.build::<_, LineDelimited>(out).write(batch);
+    written.map_err(|e| Error::unsupported(format!("these columns cannot be written as JSON: {e}")))
+}
+
+/// Writes NaN and the infinities as strings, as PostgreSQL does. Arrow would write `null`.
+#[derive(Debug)]
+struct Floats;
+
+impl EncoderFactory for Floats {
+    fn make_default_encoder<'a>(
+        &self,
+        field: &'a FieldRef,
+        array: &'a dyn Array,
+        _: &'a EncoderOptions,
+    ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
+        static PLAIN: LazyLock<EncoderOptions> = LazyLock::new(EncoderOptions::default);
+        if !array.data_type().is_floating() {
+            return Ok(None);
+        }
+        let values = cast(array, &DataType::Float64)?.as_primitive::<Float64Type>().clone();
+        let encoder = FloatEncoder { values, finite: make_encoder(field, array, &PLAIN)? };
+        Ok(Some(NullableEncoder::new(Box::new(encoder), array.nulls().cloned())))
+    }
+}
+
+struct FloatEncoder<'a> {
+    values: Float64Array,
+    finite: NullableEncoder<'a>,
+}
+
+impl Encoder for FloatEncoder<'_> {
+    fn encode(&mut self, row: usize, out: &mut Vec<u8>) {
+        match self.values.value(row) {
+            value if value.is_finite() => self.finite.encode(row, out),
+            value if value.is_nan() => out.extend_from_slice(b"\"NaN\""),
+            value if value > 0.0 => out.extend_from_slice(b"\"Infinity\""),
+            _ => out.extend_from_slice(b"\"-Infinity\""),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Float32Array};
+
+    use super::*;
+
+    #[test]
+    fn nulls_and_values_that_json_lacks_stay_apart() {
+        let values: ArrayRef =
+            Arc::new(Float32Array::from(vec![Some(0.1), None, Some(f32::NAN), Some(f32::NEG_INFINITY)]));
+        let mut out = Vec::new();
+        rows(&RecordBatch::try_from_iter([("x", Arc::clone(&values))]).unwrap(), &mut out).unwrap();
+        let expected = "{\"x\":0.1}\n{\"x\":null}\n{\"x\":\"NaN\"}\n{\"x\":\"-Infinity\"}\n";
+        assert_eq!(String::from_utf8(out).unwrap(), expected);
+        let twice = RecordBatch::try_from_iter([("x", Arc::clone(&values)), ("x", values)]).unwrap();
+        assert!(check(&twice.schema()).is_err());
+    }
+}
