@@ -7,6 +7,7 @@
 //! * `generated` – generated statements, against DuckDB and against Ancho itself
 //! * `engine` – what the storage engine can do, as a cluster's user sees it
 //! * `loading` – datasets from files and from S3
+//! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
 //! * `snapshots` – tables in object stores
 //! * `transactions` – several statements that commit as one
 //! * `flight_sql_adbc` – the ADBC driver as a client
@@ -38,6 +39,7 @@ mod error_kinds;
 mod executor_kill;
 mod far_timestamps;
 mod faults;
+mod files;
 mod flight_sql_adbc;
 mod fuzz;
 mod generated;

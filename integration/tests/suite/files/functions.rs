@@ -1,0 +1,97 @@
+//! `read_parquet`, `read_csv` and `read_json` in queries.
+use std::path::Path;
+
+use ancho_integration::Client;
+
+use super::{
+    data::{batch, integers, parquet, strings},
+    runner::{Runner, fails, gives, url, write},
+};
+
+/// `$dir` is the directory of the files.
+const QUERIES: &[(&str, &[&str])] = &[
+    ("SELECT * FROM read_parquet('$dir/names.parquet')", &["1|Ann", "2|Bo"]),
+    ("SELECT * FROM read_csv('$dir/orders-1.csv')", &["1|5", "2|7"]),
+    ("SELECT * FROM read_json('$dir/tags.jsonl')", &["1|new", "2|NULL"]),
+    ("SELECT count(*) FROM read_parquet('$dir/names.parquet')", &["2"]),
+    ("SELECT count(*) FROM read_csv('$dir/orders-*.csv')", &["3"]),
+    ("SELECT count(*) FROM read_json('$dir/tags.jsonl')", &["2"]),
+    ("SELECT name FROM read_parquet('$dir/names.parquet') WHERE id = 2", &["Bo"]),
+    ("SELECT amount FROM read_csv('$dir/orders-*.csv') ORDER BY amount DESC LIMIT 1", &["30"]),
+    ("SELECT * FROM read_csv('$dir/marks.txt', delimiter => ';')", &["1|x,y"]),
+    ("SELECT * FROM read_csv('$dir/marks.txt', delimiter => ';', header => false)", &["a|b,c", "1|x,y"]),
+    (
+        "SELECT c.city, sum(o.amount) FROM customers c JOIN read_csv('$dir/orders-*.csv') o ON o.id = c.id GROUP BY 1",
+        &["Oslo|35", "Rome|7"],
+    ),
+    (
+        "SELECT name, tag FROM read_parquet('$dir/names.parquet') JOIN read_json('$dir/tags.jsonl') AS t USING (id)",
+        &["Ann|new", "Bo|NULL"],
+    ),
+    ("SELECT city FROM customers WHERE id NOT IN (SELECT id FROM read_parquet('$dir/names.parquet'))", &["Lima"]),
+    ("WITH o AS (SELECT * FROM read_csv('$dir/orders-1.csv')) SELECT sum(amount) FROM o", &["12"]),
+];
+
+/// With what the error names.
+const MISTAKES: &[(&str, &str)] = &[
+    ("SELECT * FROM read_csv('$dir/missing.csv')", "missing.csv"),
+    ("SELECT * FROM read_parquet('$dir/orders-1.csv')", "orders-1.csv"),
+    ("SELECT * FROM read_csv('$dir/orders-1.csv', colour => 'red')", "colour"),
+    ("SELECT * FROM read_csv()", "read_csv"),
+];
+
+/// `allowed` is the directory that `--local-files` names.
+pub async fn check(runner: &Runner, allowed: &Path) -> anyhow::Result<()> {
+    let (client, dir) = (&runner.client, allowed.join("functions"));
+    let names = parquet(&batch([("id", integers(&[1, 2])), ("name", strings(&["Ann", "Bo"]))]));
+    write(&dir.join("names.parquet"), &names)?;
+    write(&dir.join("orders-1.csv"), "id,amount\n1,5\n2,7\n")?;
+    write(&dir.join("orders-2.csv"), "id,amount\n1,30\n")?;
+    write(&dir.join("marks.txt"), "a;b,c\n1;x,y\n")?;
+    write(&dir.join("tags.jsonl"), "{\"id\":1,\"tag\":\"new\"}\n{\"id\":2}\n")?;
+    client.update("CREATE TABLE customers (id BIGINT, city TEXT) PARTITION BY (bucket(3, id))").await?;
+    client.update("INSERT INTO customers VALUES (1, 'Oslo'), (2, 'Rome'), (3, 'Lima')").await?;
+    for (query, expected) in QUERIES {
+        runner.check(query, gives(client, &query.replace("$dir", &url(&dir)), expected)).await;
+    }
+    for (query, part) in MISTAKES {
+        runner.check(query, query_fails(client, &query.replace("$dir", &url(&dir)), part)).await;
+    }
+    runner.check("CREATE TABLE AS and INSERT from files", write_tables(client, &url(&dir))).await;
+    runner.check("the same statement sees a changed file", changed_file(client, &dir)).await;
+
+    let outside = allowed.with_file_name("outside");
+    write(&outside.join("a.parquet"), &names)?;
+    write(&outside.join("a.csv"), "id\n1\n")?;
+    write(&outside.join("a.jsonl"), "{\"id\":1}\n")?;
+    for (function, file) in [("read_parquet", "a.parquet"), ("read_csv", "a.csv"), ("read_json", "a.jsonl")] {
+        for path in [outside.join(file), allowed.join("../outside").join(file)] {
+            let query = format!("SELECT * FROM {function}('{}')", url(&path));
+            runner.check(&query, query_fails(client, &query, "--local-files")).await;
+        }
+    }
+    Ok(())
+}
+
+async fn query_fails(client: &Client, query: &str, part: &str) -> anyhow::Result<()> {
+    fails(client.query(query).await, &[part])
+}
+
+async fn write_tables(client: &Client, dir: &str) -> anyhow::Result<()> {
+    client.update(&format!("CREATE TABLE orders AS SELECT * FROM read_csv('{dir}/orders-1.csv')")).await?;
+    gives(client, "SELECT * FROM orders", &["1|5", "2|7"]).await?;
+    client.update(&format!("INSERT INTO orders SELECT id, amount * 2 FROM read_csv('{dir}/orders-2.csv')")).await?;
+    gives(client, "SELECT * FROM orders", &["1|5", "2|7", "1|60"]).await
+}
+
+async fn changed_file(client: &Client, dir: &Path) -> anyhow::Result<()> {
+    let query = format!("SELECT * FROM read_csv('{}/changing-*.csv')", url(dir));
+    write(&dir.join("changing-1.csv"), "id\n1\n")?;
+    gives(client, &query, &["1"]).await?;
+    write(&dir.join("changing-1.csv"), "id\n2\n")?;
+    gives(client, &query, &["2"]).await?;
+    write(&dir.join("changing-1.csv"), "id,note\nx,new\n")?;
+    gives(client, &query, &["x|new"]).await?;
+    write(&dir.join("changing-2.csv"), "id,note\ny,more\n")?;
+    gives(client, &query, &["x|new", "y|more"]).await
+}
