@@ -28,6 +28,10 @@ use crate::{
     statements::Statements,
 };
 
+const NOTHING_SENT: &str = "the client sent nothing, not even a table's name, as the Go and ADBC drivers do for data \
+                            without batches; to ingest no rows, send one empty batch, such as \
+                            pyarrow.RecordBatch.from_pandas(frame)";
+
 impl FlightFrontend {
     /// Takes what a client puts; the metadata of the answer, of at most `limit` bytes, and how many rows were changed.
     pub(super) async fn put(
@@ -36,10 +40,8 @@ impl FlightFrontend {
         request: RequestId,
         limit: usize,
     ) -> Result<(Bytes, i64)> {
-        let first = messages
-            .message()
-            .await?
-            .ok_or_else(|| Error::invalid("nothing was put: the first message must carry a descriptor"))?;
+        // Not answered with 0 rows: the call may have been meant to create a table, or to replace its rows.
+        let first = messages.message().await?.ok_or_else(|| Error::invalid(NOTHING_SENT))?;
         let descriptor = first
             .flight_descriptor
             .clone()
@@ -104,12 +106,16 @@ async fn rows(first: FlightData, rest: Streaming<FlightData>) -> Result<Sendable
             None => return Err(Error::invalid("no rows were sent, not even their schema")),
         }
     };
-    let batches = decoder.filter_map(|message| async move {
-        match message.map(|m| m.payload) {
+    let columns = schema.fields().clone();
+    let batches = decoder.filter_map(move |message| {
+        std::future::ready(match message.map(|m| m.payload) {
             Ok(DecodedPayload::RecordBatch(batch)) => Some(Ok(batch)),
+            Ok(DecodedPayload::Schema(next)) if *next.fields() != columns => {
+                Some(Err(Error::invalid("the schema of the rows changed during the ingestion").into()))
+            }
             Ok(_) => None,
             Err(error) => Some(Err(unreadable(error).into())),
-        }
+        })
     });
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
 }

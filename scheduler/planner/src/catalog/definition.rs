@@ -2,6 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
+    convert::{storable_type, without_null_types},
     error::Result,
     partition::{PartitionSpec, Partitioner},
     schema::with_small_lists,
@@ -99,11 +100,20 @@ pub fn stored_type(data_type: &DataType) -> DataType {
 /// # Errors
 /// As [`with_storable_types`].
 pub fn dataset_schema(schema: &ArrowSchema, params: &BTreeMap<String, String>) -> Result<SchemaRef> {
-    with_storable_types(&stored_schema(schema, false), TableOptions::parse(params).unsupported_type_action)
+    with_storable_types(&loaded_schema(schema, false), TableOptions::parse(params).unsupported_type_action)
 }
 
 /// The schema of a table made for rows that a client sends.
 #[must_use]
 pub fn source_schema(schema: &ArrowSchema) -> SchemaRef {
-    stored_schema(schema, true)
+    loaded_schema(schema, true)
+}
+
+/// As [`stored_schema`], with substitutes for the types of files and data frames that cannot be stored.
+fn loaded_schema(source: &ArrowSchema, nullable: bool) -> SchemaRef {
+    let loaded = |field: &Arc<Field>| {
+        let data_type = without_null_types(&storable_type(field));
+        Field::new(field.name(), data_type, field.is_nullable() || field.data_type().is_null())
+    };
+    stored_schema(&ArrowSchema::new(source.fields().iter().map(loaded).collect::<Vec<_>>()), nullable)
 }
