@@ -70,6 +70,8 @@ impl HttpConnector for NetworkConnector {
 pub struct ObjectStores {
     local: DefaultObjectStoreRegistry,
     s3: S3Options,
+    /// A location whose own settings apply to its bucket or container.
+    source: Option<Location>,
     buckets: Mutex<HashMap<String, Arc<dyn ObjectStore>>>,
 }
 
@@ -80,6 +82,12 @@ impl ObjectStores {
         Self { s3, ..Self::default() }
     }
 
+    /// The store of `from` is reached with the settings that it carries, as by [`open_store`].
+    #[must_use]
+    pub fn for_source(from: Location, s3: S3Options) -> Self {
+        Self { s3, source: Some(from), ..Self::default() }
+    }
+
     fn bucket(&self, url: &Url) -> Result<Arc<dyn ObjectStore>> {
         // Azure has the container in the place of a user name.
         let root = &url[..Position::BeforePath];
@@ -87,7 +95,10 @@ impl ObjectStores {
         if let Some(store) = buckets.get(root) {
             return Ok(Arc::clone(store));
         }
-        let store = open(&Location::parse(root).map_err(Error::invalid)?, &self.s3)?;
+        let store = match self.source.as_ref().filter(|from| from.root().trim_end_matches('/') == root) {
+            Some(from) => open(from, &self.s3)?,
+            None => open(&Location::parse(root).map_err(Error::invalid)?, &self.s3)?,
+        };
         buckets.insert(root.to_owned(), Arc::clone(&store));
         Ok(store)
     }
@@ -119,5 +130,16 @@ mod tests {
         assert!(Arc::ptr_eq(&container("one"), &container("one")));
         assert!(container("two").to_string().contains("container: two"), "{}", container("two"));
         assert!(store("file:///").is_ok() && store("ftp://host/").is_err());
+    }
+
+    #[test]
+    fn the_settings_of_a_source_reach_its_client() {
+        let source =
+            SourceSpec::of("abfs://c/*.csv", [("azure_account_name".to_owned(), "stated".to_owned())]).unwrap();
+        let stores = ObjectStores::for_source(source.from.clone(), S3Options::default());
+        let registered = stores.get_store(&Url::parse(&source.from.root()).unwrap()).unwrap();
+        for store in [registered, open_store(&source).unwrap()] {
+            assert!(store.to_string().contains("account: stated"), "{store}");
+        }
     }
 }
