@@ -2,12 +2,29 @@
 use std::sync::Arc;
 
 use ancho_common::error::Result;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;
 
-/// Turns the columns that a source has into those that it is to be read with.
-pub type Declare<'a> = Box<dyn FnOnce(SchemaRef) -> Result<SchemaRef> + Send + 'a>;
+/// The columns that a source is read with.
+#[derive(Debug, Clone)]
+pub enum Columns {
+    /// Those of the source.
+    Inferred {
+        /// These names get these types. A name that the source lacks is an error.
+        declared: Vec<FieldRef>,
+        /// A table that exists. Those of its columns that the source has keep their order and spelling, and their type
+        /// where it holds the values. New columns follow at the end.
+        stored: Option<SchemaRef>,
+    },
+    /// Exactly those of these fields that the source has, with these names and types, and nullable. Files without a
+    /// header are matched by position.
+    Given {
+        fields: Vec<FieldRef>,
+        /// A column that is not among the fields is an error. Those of Hive directories never are.
+        strict: bool,
+    },
+}
 
 /// A source of rows outside of the cluster.
 pub trait Connector: Send + Sync {
@@ -15,10 +32,7 @@ pub trait Connector: Send + Sync {
     /// the time column or the log position, which the table can push down.
     ///
     /// # Errors
-    /// `NotFound` if the source does not exist; it cannot be read; those of `declare`.
-    fn open<'a>(
-        &'a self,
-        session: &'a SessionState,
-        declare: Declare<'a>,
-    ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>>;
+    /// `NotFound` if the source does not exist; it cannot be read; it does not fit `columns`.
+    fn open<'a>(&'a self, session: &'a SessionState, columns: Columns)
+    -> BoxFuture<'a, Result<Arc<dyn TableProvider>>>;
 }

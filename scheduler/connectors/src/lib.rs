@@ -5,7 +5,7 @@ pub mod file;
 
 use ancho_common::spec::SourceSpec;
 
-pub use self::connector::{Connector, Declare};
+pub use self::connector::{Columns, Connector};
 
 /// The connector that reads a source.
 #[must_use]

@@ -26,6 +26,7 @@ use prost::Message;
 use super::{
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
+    file_scan::FileScanExec,
     host::{ScanHost, ScanPartition},
     pace::{Pace, PacedExec},
     scan::{CayenneScanExec, Slot, VariantParts},
@@ -47,10 +48,11 @@ const SNAPSHOT: u8 = 7;
 const ORDER_BARRIER: u8 = 8;
 const FULL_BARRIER: u8 = 9;
 const POLLED: u8 = 11;
+const FILES: u8 = 12;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 11] = [
+pub(super) const TAGS: [(&str, u8); 12] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -62,9 +64,11 @@ pub(super) const TAGS: [(&str, u8); 11] = [
     ("full barrier", FULL_BARRIER),
     ("sealed", SEALED),
     ("polled", POLLED),
+    ("files", FILES),
 ];
 
-/// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`PartitionWriteExec`], [`PacedExec`] and scans of [`WholeCsvSource`].
+/// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
+/// [`PacedExec`] and scans of [`WholeCsvSource`].
 #[derive(Debug, Default, Clone)]
 pub struct AnchoCodec {
     host: Option<Arc<dyn ScanHost>>,
@@ -314,6 +318,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
         match bytes.split_first() {
             Some((&SCAN, rest)) => self.decode_scan(rest, context, converter),
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
+            Some((&FILES, rest)) => Ok(Arc::new(FileScanExec::decode(rest)?)),
             Some((&SEALED, rest)) => crate::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
@@ -339,6 +344,9 @@ impl PhysicalExtensionCodec for AnchoCodec {
         } else if let Some(scan) = node.downcast_ref::<SnapshotScanExec>() {
             out.push(SNAPSHOT);
             out.extend(encode_snapshot(scan)?);
+        } else if let Some(scan) = node.downcast_ref::<FileScanExec>() {
+            out.push(FILES);
+            out.extend(scan.encode()?);
         } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
             out.push(WRITE);
             out.extend(encode_write(write));

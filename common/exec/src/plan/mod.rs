@@ -7,7 +7,8 @@
 //! * [`row_ids`] – hidden columns that name stored rows
 //! * [`pace`], [`pacing`] – what keeps operators from holding a thread for long, and where it goes
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
-//! * [`csv`] – reads CSV files
+//! * [`file_scan`] – the leaf of what reads source files
+//! * [`csv`] – the CSV source of release 0.1.0, kept for its public items
 //! * [`codec`] – all of them, as bytes
 //! * [`host`] – what an executor offers to the leaf
 //! * [`router`] – the sending side of a write
@@ -21,6 +22,7 @@ pub mod codec;
 pub mod csv;
 #[cfg(test)]
 mod deep_plans;
+pub mod file_scan;
 pub mod host;
 pub mod pace;
 pub mod pacing;

@@ -46,7 +46,7 @@ const DISTRIBUTED_VERSION: &str = "4.0.0";
 
 /// Version of what plans mean beside the libraries' part: our nodes and their bytes, our functions, the states of our
 /// aggregates. To be raised with every change of these: builds of one release may differ in them.
-const PLAN_VERSION: u32 = 5;
+const PLAN_VERSION: u32 = 6;
 
 /// Processes exchange plans only if this is the same for both.
 #[must_use]

@@ -1,4 +1,6 @@
-//! CSV as a file format whose scans read whole files and tell empty texts from missing ones.
+//! The CSV format of release 0.1.0, whose scans read whole files.
+//!
+//! It is kept only because it is public in that release. No statement uses it.
 use std::sync::Arc;
 
 use ancho_common::plan::csv::{WholeCsvSource, compression};
@@ -93,19 +95,6 @@ fn together(schemas: &[Schema]) -> Schema {
         }
     }
     Schema::new(fields)
-}
-
-/// The columns that were found, in the types of those that are stored where these hold their values.
-pub fn widened(found: &Schema, stored: &Schema) -> Schema {
-    let typed = found.fields().iter().map(|field| {
-        let wider = match stored.field_with_name(field.name()).map(Field::data_type) {
-            Ok(text) if text.is_string() => &DataType::Utf8,
-            Ok(other) if holding(other, field.data_type()) == *other => other,
-            _ => field.data_type(),
-        };
-        field.as_ref().clone().with_data_type(wider.clone())
-    });
-    Schema::new(typed.collect::<Vec<_>>())
 }
 
 /// The type for the values of two, as the engine chooses it among the rows of one file.

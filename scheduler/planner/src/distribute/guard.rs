@@ -11,6 +11,7 @@ use ancho_common::{
     error::Error,
     ids::PartitionId,
     plan::{
+        file_scan::FileScanExec,
         scan::{CayenneScanExec, ScanSource},
         snapshot_scan::SnapshotScanExec,
     },
@@ -75,10 +76,16 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
         if let Some(snapshot) = leaf.original().downcast_ref::<SnapshotScanExec>() {
             return check_snapshot(leaf, snapshot, tasks);
         }
+        if let Some(files) = leaf.original().downcast_ref::<FileScanExec>() {
+            return check_files(files, leaf.variants(), tasks);
+        }
         return match leaf.original().downcast_ref::<CayenneScanExec>() {
             Some(scan) => check_leaf(leaf, scan, tasks),
             None => Ok(()),
         };
+    }
+    if let Some(files) = node.downcast_ref::<FileScanExec>() {
+        return check_files(files, std::slice::from_ref(node), tasks);
     }
     if let Some(snapshot) = node.downcast_ref::<SnapshotScanExec>() {
         let table = &snapshot.source().table;
@@ -146,6 +153,15 @@ fn check_snapshot(leaf: &DistributedLeafExec, snapshot: &SnapshotScanExec, tasks
         return Ok(());
     }
     Err(unsafe_plan(&format!("the snapshot of table {} would not be read exactly once", source.table)))
+}
+
+/// Files may be read anywhere, also in the coordinator. Each task has a variant, and together they have every split.
+fn check_files(scan: &FileScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
+    let read: usize = variants.iter().filter_map(|v| v.downcast_ref::<FileScanExec>()).map(FileScanExec::splits).sum();
+    if variants.len() == tasks.unwrap_or(1) && read == scan.splits() {
+        return Ok(());
+    }
+    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().name)))
 }
 
 fn unsafe_plan(why: &str) -> PlanError {

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::Error,
-    plan::{csv::WholeCsvSource, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec},
+    plan::{csv::WholeCsvSource, file_scan::FileScanExec, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec},
 };
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -21,8 +21,12 @@ use url::Url;
 use crate::refusal::{PlanError, Replan};
 
 /// A scan wants one task for each slot; a snapshot one for each partition, and two at least, since the coordinator reads none.
+/// Files want tasks by their size.
 #[must_use]
 pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<DesiredTaskCountEventResponse>> {
+    if let Some(files) = event.plan.downcast_ref::<FileScanExec>() {
+        return Some(Ok(DesiredTaskCountEventResponse::desired(files.desired_tasks())));
+    }
     if let Some(snapshot) = event.plan.downcast_ref::<SnapshotScanExec>() {
         return Some(Ok(DesiredTaskCountEventResponse::desired(snapshot.source().parts.len().max(2))));
     }
@@ -62,9 +66,17 @@ fn scaled(scan: &CayenneScanExec, plan: &Arc<dyn ExecutionPlan>, width: usize) -
     Ok(Arc::new(NetworkCoalesceExec::try_new(leaf, slots, width)?))
 }
 
-/// Files of text go to the tasks whole and in turn, the largest ones first.
+/// The splits of files are divided among the tasks.
 #[must_use]
 pub fn scale_up_files(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
+    let Some(scan) = event.plan.downcast_ref::<FileScanExec>() else { return scale_up_whole_files(event) };
+    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
+    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
+    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
+}
+
+/// The files of the released [`WholeCsvSource`] go to the tasks whole and in turn, the largest ones first.
+fn scale_up_whole_files(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
     let (scan, _) = WholeCsvSource::of(event.plan.as_ref())?;
     let mut files: Vec<PartitionedFile> = scan.file_groups.iter().flat_map(|group| group.iter().cloned()).collect();
     files.sort_by_key(|file| std::cmp::Reverse(file.object_meta.size));

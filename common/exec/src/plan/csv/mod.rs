@@ -1,8 +1,6 @@
-//! Reading CSV files so that `""` is an empty text and an empty field is NULL, and values may hold line breaks.
+//! The CSV source of release 0.1.0: DataFusion's, but it reads whole files and tells `""` from an empty field.
 //!
-//! The engine's reader takes both for NULL, and files are cut at any line break by whoever spreads a scan. So this source reads
-//! whole files only: one task each, several at the same time. Columns are found by the names in each file's first row.
-//! Everything but the opening of a file is the engine's.
+//! It is kept only because its items are public in that release. No statement uses it; see [`file_scan`](super::file_scan).
 pub mod compression;
 mod empty_texts;
 mod header;

@@ -1,0 +1,222 @@
+//! Merges the columns of files into the schema of their source. Files are added one by one, so only the result is kept.
+mod column;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    convert::{find_name, match_names},
+    error::{Error, Result},
+    files::{Column, Inspect},
+    plan::file_scan::ColumnMapping,
+};
+use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
+
+use self::column::Merged;
+use super::hive::Directory;
+use crate::connector::Columns;
+
+/// Most columns of all files together.
+const MAX_COLUMNS: usize = 100_000;
+
+/// Where one file has the merged columns.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Placement {
+    /// Columns that later files add are beyond its end.
+    pub(super) mapping: ColumnMapping,
+    /// Values of Hive directories, for columns that the file does not store.
+    pub(super) constants: Vec<(usize, String)>,
+}
+
+/// The columns of the files so far.
+#[derive(Debug)]
+pub(super) struct Merger {
+    wanted: Columns,
+    /// The files have no header.
+    by_position: bool,
+    columns: Vec<Merged>,
+    /// For [`Columns::Given`]: whether a file or directory has the field.
+    present: Vec<bool>,
+    files: usize,
+    /// The first file and its number of columns.
+    first: Option<(String, usize)>,
+}
+
+impl Merger {
+    pub(super) fn new(wanted: Columns, by_position: bool) -> Self {
+        let columns: Vec<Merged> = match &wanted {
+            Columns::Inferred { .. } => Vec::new(),
+            Columns::Given { fields, .. } => fields.iter().map(|field| Merged::named(field.name())).collect(),
+        };
+        Self { wanted, by_position, present: vec![false; columns.len()], columns, files: 0, first: None }
+    }
+
+    /// What has to be found out about a file below these directories.
+    pub(super) fn inspect(&self, directories: &[Directory]) -> Inspect {
+        match self.wanted {
+            Columns::Inferred { .. } => Inspect { types: true, columns: None },
+            Columns::Given { .. } => {
+                Inspect { types: false, columns: self.by_position.then(|| self.not_in(directories).len()) }
+            }
+        }
+    }
+
+    fn find(&self, name: &str) -> Option<usize> {
+        find_name(self.columns.iter().map(|column| column.name.as_str()), name)
+    }
+
+    /// The columns that no directory names.
+    fn not_in(&self, directories: &[Directory]) -> Vec<usize> {
+        let named: Vec<usize> = directories.iter().filter_map(|directory| self.find(&directory.key)).collect();
+        (0..self.columns.len()).filter(|index| !named.contains(index)).collect()
+    }
+
+    /// Adds a file.
+    pub(super) fn add(&mut self, file: &str, columns: &[Column], directories: &[Directory]) -> Result<Placement> {
+        self.files += 1;
+        let inferred = matches!(self.wanted, Columns::Inferred { .. });
+        let mapping =
+            if inferred { self.add_inferred(file, columns)? } else { self.add_given(file, columns, directories)? };
+        let mut constants: Vec<(usize, String)> = Vec::new();
+        for Directory { key, value } in directories {
+            let index = match self.find(key) {
+                Some(index) => index,
+                None if inferred => {
+                    self.columns.push(Merged::named(key));
+                    self.columns.len() - 1
+                }
+                None => continue,
+            };
+            if mapping.get(index).is_some_and(Option::is_some) {
+                continue;
+            }
+            constants.retain(|(other, _)| *other != index);
+            constants.extend(value.clone().map(|value| (index, value)));
+            match value {
+                _ if !inferred => self.present[index] = true,
+                Some(value) => self.columns[index].add_directory(file, value),
+                None => {}
+            }
+        }
+        Ok(Placement { mapping, constants })
+    }
+
+    /// Matches by name, and returns the file's other columns too.
+    fn by_name(&self, columns: &[Column]) -> (ColumnMapping, Vec<usize>) {
+        let given: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+        let known: Vec<&str> = self.columns.iter().map(|column| column.name.as_str()).collect();
+        let mapping = match_names(&given, &known);
+        let mut used = vec![false; columns.len()];
+        for index in mapping.iter().flatten() {
+            used[*index] = true;
+        }
+        (mapping, (0..columns.len()).filter(|index| !used[*index]).collect())
+    }
+
+    fn add_inferred(&mut self, file: &str, columns: &[Column]) -> Result<ColumnMapping> {
+        let (first, count) = self.first.get_or_insert_with(|| (file.to_owned(), columns.len()));
+        if self.by_position && *count != columns.len() {
+            return Err(Error::invalid(format!(
+                "file {file} has {} columns and file {first} has {count}; without a header they must have the same",
+                columns.len()
+            )));
+        }
+        let (mut mapping, new) = self.by_name(columns);
+        if self.columns.len() + new.len() > MAX_COLUMNS {
+            return Err(Error::invalid(format!("with file {file} the source has more than {MAX_COLUMNS} columns")));
+        }
+        for index in new {
+            self.columns.push(Merged::named(&columns[index].name));
+            mapping.push(Some(index));
+        }
+        for (merged, index) in self.columns.iter_mut().zip(&mapping) {
+            if let Some(index) = index {
+                merged.add(file, &columns[*index].values);
+            }
+        }
+        Ok(mapping)
+    }
+
+    fn add_given(&mut self, file: &str, columns: &[Column], directories: &[Directory]) -> Result<ColumnMapping> {
+        let mapping = if self.by_position {
+            self.positional(file, columns.len(), directories)?
+        } else {
+            let (mapping, others) = self.by_name(columns);
+            if let (Columns::Given { strict: true, .. }, Some(other)) = (&self.wanted, others.first()) {
+                return Err(Error::invalid(format!(
+                    "file {file} has a column `{}`, which the table does not have; name the columns to load, as in \
+                     COPY t (a, b)",
+                    columns[*other].name
+                )));
+            }
+            mapping
+        };
+        for (present, index) in self.present.iter_mut().zip(&mapping) {
+            *present |= index.is_some();
+        }
+        Ok(mapping)
+    }
+
+    /// A file without a header has all given columns, or all but those of its directories.
+    fn positional(&self, file: &str, count: usize, directories: &[Directory]) -> Result<ColumnMapping> {
+        if count == self.columns.len() {
+            return Ok((0..count).map(Some).collect());
+        }
+        let expected = self.not_in(directories);
+        if count != expected.len() {
+            return Err(Error::invalid(format!(
+                "file {file} has {count} columns, and {} are expected; name those that it has, as in COPY t (a, b)",
+                expected.len()
+            )));
+        }
+        Ok((0..self.columns.len()).map(|index| expected.binary_search(&index).ok()).collect())
+    }
+
+    /// The schema, and for each of its fields the index that [`Placement`]s use for it.
+    pub(super) fn finish(&self, source: &str) -> Result<(SchemaRef, Vec<usize>)> {
+        let fields: Vec<(usize, Field)> = match &self.wanted {
+            Columns::Inferred { declared, stored } => self.inferred(source, declared, stored.as_deref())?,
+            Columns::Given { fields, .. } => {
+                let present = fields.iter().enumerate().filter(|(index, _)| self.present[*index]);
+                present.map(|(index, field)| (index, field.as_ref().clone().with_nullable(true))).collect()
+            }
+        };
+        let (order, fields): (Vec<usize>, Vec<Field>) = fields.into_iter().unzip();
+        Ok((Arc::new(Schema::new(fields)), order))
+    }
+
+    fn inferred(&self, source: &str, declared: &[FieldRef], stored: Option<&Schema>) -> Result<Vec<(usize, Field)>> {
+        let names: Vec<&str> = self.columns.iter().map(|column| column.name.as_str()).collect();
+        let locate = |fields: &[FieldRef]| {
+            match_names(&names, &fields.iter().map(|field| field.name().as_str()).collect::<Vec<_>>())
+        };
+        let mut declared_type = vec![None; names.len()];
+        for (field, index) in declared.iter().zip(locate(declared)) {
+            let index = index.ok_or_else(|| {
+                let shown = names[..names.len().min(50)].join(", ");
+                Error::invalid(format!("column `{}` is declared, but {source} has only: {shown}", field.name()))
+            })?;
+            declared_type[index] = Some(field.data_type());
+        }
+        let stored: &[FieldRef] = stored.map_or(&[], |schema| &schema.fields()[..]);
+        let mut position = vec![None; names.len()];
+        for (at, index) in locate(stored).into_iter().enumerate() {
+            if let Some(index) = index {
+                position[index] = Some(at);
+            }
+        }
+        let mut order: Vec<usize> = (0..names.len()).collect();
+        order.sort_by_key(|index| (position[*index].unwrap_or(usize::MAX), !self.columns[*index].in_files));
+        let field = |index: usize| -> Result<(usize, Field)> {
+            let (column, stored) = (&self.columns[index], position[index].map(|at| &stored[at]));
+            let data_type = match declared_type[index] {
+                Some(declared) => declared.clone(),
+                None => column.data_type(stored.map(|field| field.data_type()))?,
+            };
+            let name = stored.map_or(&column.name, |field| field.name());
+            Ok((index, Field::new(name, data_type, column.required_in < self.files)))
+        };
+        order.into_iter().map(field).collect()
+    }
+}

@@ -1,0 +1,118 @@
+use ancho_common::{
+    convert::{Guess, TextRules},
+    files::Values,
+};
+use arrow::datatypes::{
+    DataType::{self, Binary, Boolean, Date32, Float64, Int32, Int64, Timestamp, Utf8, Utf8View},
+    TimeUnit,
+};
+
+use super::*;
+use crate::file::hive::directories;
+
+fn typed(name: &str, data_type: DataType, nullable: bool) -> Column {
+    Column { name: name.into(), values: Values::Typed { data_type, nullable } }
+}
+
+fn text(name: &str, value: &str) -> Column {
+    let mut guess = Guess::default();
+    guess.observe(value, &TextRules::default());
+    Column { name: name.into(), values: Values::Text(guess) }
+}
+
+fn fields(columns: &[(&str, DataType)]) -> Vec<FieldRef> {
+    columns.iter().map(|(name, data_type)| Arc::new(Field::new(*name, data_type.clone(), true))).collect()
+}
+
+fn inferred(declared: &[(&str, DataType)], stored: &[(&str, DataType)]) -> Merger {
+    let stored = (!stored.is_empty()).then(|| Arc::new(Schema::new(fields(stored))));
+    Merger::new(Columns::Inferred { declared: fields(declared), stored }, false)
+}
+
+fn merged(mut merger: Merger, files: &[(&str, Vec<Column>)]) -> Result<Vec<FieldRef>> {
+    for (path, columns) in files {
+        merger.add(path, columns, &directories(path))?;
+    }
+    Ok(merger.finish("source")?.0.fields().to_vec())
+}
+
+#[test]
+fn names_match_but_for_case_and_directories_come_last() {
+    let files = [
+        ("year=2024/id=9/a", vec![text("id", "1"), text("amount", "5")]),
+        ("year=2025/b", vec![text("Amount", "7"), text("id", "2"), text("ok", "true")]),
+    ];
+    let expected = fields(&[("id", Int64), ("amount", Int64), ("ok", Boolean), ("year", Int64)]);
+    assert_eq!(merged(inferred(&[], &[]), &files).unwrap(), expected);
+}
+
+#[test]
+fn a_column_is_required_only_if_every_file_has_it_and_says_so() {
+    let a = vec![typed("always", Int32, false), typed("sometimes", Int64, false), typed("added", Int64, false)];
+    let b = vec![typed("always", Int64, false), typed("sometimes", Int64, true)];
+    let found = merged(inferred(&[], &[]), &[("a", a), ("b", b)]).unwrap();
+    assert_eq!(found.iter().map(|field| field.is_nullable()).collect::<Vec<_>>(), [false, true, true]);
+    assert_eq!(found[0].data_type(), &Int64);
+}
+
+#[test]
+fn conflicts_and_ambiguities_name_their_place_unless_the_type_is_declared() {
+    let conflict = [("one", vec![typed("v", Boolean, true)]), ("two", vec![typed("v", Date32, true)])];
+    let ambiguous = [("one", vec![text("w", "1")]), ("two", vec![text("v", "01/02/2024")])];
+    for (files, parts) in [(&conflict, &["`v`", "file one", "file two"][..]), (&ambiguous, &["`v`", "file two"])] {
+        let error = merged(inferred(&[], &[]), files).unwrap_err();
+        assert!(parts.iter().all(|part| error.message.contains(part)), "{error}");
+        assert_eq!(merged(inferred(&[("V", Utf8)], &[]), files).unwrap().last(), fields(&[("v", Utf8)]).last());
+    }
+    let error = merged(inferred(&[("nope", Utf8)], &[]), &conflict).unwrap_err();
+    assert!(error.message.contains("`nope`"), "{error}");
+    let found = merged(inferred(&[], &[]), &[("day=01%2F02%2F2024/a", vec![text("id", "1")])]).unwrap();
+    assert!(found[1].data_type().is_string());
+}
+
+#[test]
+fn stored_columns_keep_position_spelling_and_a_type_that_holds_the_values() {
+    let at = |unit| Timestamp(unit, None);
+    let stored = [("At", at(TimeUnit::Nanosecond)), ("uuid", Binary), ("zip", Utf8View), ("n", Int32), ("x", Float64)];
+    let file = vec![
+        text("new", "1"),
+        text("x", "2"),
+        typed("n", Int64, true),
+        text("zip", "12345"),
+        typed("uuid", Utf8, true),
+        typed("at", at(TimeUnit::Microsecond), true),
+    ];
+    let mut expected = stored.to_vec();
+    expected[3].1 = Int64;
+    expected.push(("new", Int64));
+    assert_eq!(merged(inferred(&[], &stored), &[("a", file)]).unwrap(), fields(&expected));
+}
+
+#[test]
+fn given_columns_are_those_that_the_files_have() {
+    let wanted = [("year", Int32), ("id", Int64), ("absent", Utf8)];
+    let given = |strict| Merger::new(Columns::Given { fields: fields(&wanted), strict }, false);
+    let files = [
+        ("year=2024/other=1/a", vec![typed("ID", Boolean, false)]),
+        ("b", vec![typed("id", Date32, true), text("extra", "01/02/2024")]),
+    ];
+    assert_eq!(merged(given(false), &files).unwrap(), fields(&wanted[..2]));
+    let error = merged(given(true), &files).unwrap_err();
+    assert!(error.message.contains("file b has a column `extra`"), "{error}");
+}
+
+#[test]
+fn without_a_header_the_number_of_columns_must_match() {
+    let columns = [text("column_1", "1"), text("column_2", "2"), text("column_3", "3")];
+    let mut merger = Merger::new(Columns::Given { fields: fields(&[("k", Int64), ("v", Int64)]), strict: true }, true);
+    let hive = directories("k=7/a");
+    let all = Placement { mapping: vec![Some(0), Some(1)], constants: Vec::new() };
+    assert_eq!(merger.add("a", &columns[..2], &hive).unwrap(), all);
+    let rest = Placement { mapping: vec![None, Some(0)], constants: vec![(0, "7".into())] };
+    assert_eq!(merger.add("a", &columns[..1], &hive).unwrap(), rest);
+    assert!(merger.add("a", &columns, &[]).unwrap_err().message.contains("3 columns, and 2 are expected"));
+
+    let merger = Merger::new(Columns::Inferred { declared: Vec::new(), stored: None }, true);
+    let error = merged(merger, &[("a", columns.to_vec()), ("b", columns[..2].to_vec())]).unwrap_err();
+    assert!(error.message.contains("file b has 2 columns and file a has 3"), "{error}");
+}

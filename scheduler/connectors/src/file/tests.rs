@@ -1,0 +1,104 @@
+use ancho_common::plan::file_scan::FileScanExec;
+use arrow::{
+    datatypes::{DataType, Field},
+    util::display::array_value_to_string,
+};
+use datafusion::{
+    logical_expr::{LogicalPlanBuilder, col, lit},
+    prelude::SessionContext,
+};
+use tempfile::TempDir;
+
+use super::*;
+
+fn hive() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for (path, content) in [
+        ("year=2024/region=north/a.csv", "id,v\n1,x\n"),
+        ("year=2025/region=a%2Fb%20c/b.csv", "V,id\ny,2\n"),
+        ("year=2025/region=__HIVE_DEFAULT_PARTITION__/c.csv", "id,late\n3,z\n"),
+        ("year=2025/empty.csv", ""),
+    ] {
+        let path = directory.path().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    }
+    directory
+}
+
+fn source(directory: &TempDir, path: &str, params: &[(&str, &str)]) -> SourceSpec {
+    let params = params.iter().chain(&[("file_format", "csv")]).map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
+    SourceSpec::of(&format!("file://{}/{path}", directory.path().display()), params).unwrap()
+}
+
+/// Values separated by commas, NULL as nothing.
+async fn rows(table: Arc<dyn TableProvider>, sql: &str) -> Vec<String> {
+    let context = SessionContext::new();
+    context.register_table("t", table).unwrap();
+    let mut rows = Vec::new();
+    for batch in context.sql(sql).await.unwrap().collect().await.unwrap() {
+        for row in 0..batch.num_rows() {
+            let values: Vec<String> = batch.columns().iter().map(|c| array_value_to_string(c, row).unwrap()).collect();
+            rows.push(values.join(","));
+        }
+    }
+    rows
+}
+
+#[tokio::test]
+async fn files_and_their_directories_are_one_table() {
+    let (directory, session) = (hive(), SessionContext::new().state());
+    let all = "SELECT * FROM t ORDER BY id";
+    for (path, params, sql, expected) in [
+        ("", &[][..], all, &["1,x,,2024,north", "2,y,,2025,a/b c", "3,,z,2025,"][..]),
+        ("", &[], "SELECT region FROM t WHERE year = 2025 AND id < 3", &["a/b c"]),
+        ("", &[], "SELECT count(*) FROM t", &["3"]),
+        ("", &[], "SELECT count(*) FROM (SELECT id FROM t LIMIT 2)", &["2"]),
+        ("", &[("hive_partitioning_enabled", "false")], all, &["1,x,", "2,y,", "3,,z"]),
+        ("year=2024/*/*.csv", &[], all, &["1,x,2024,north"]),
+        ("year=2024/region=north/a.csv", &[], all, &["1,x"]),
+    ] {
+        let table = table(&session, &source(&directory, path, params)).await.unwrap();
+        assert_eq!(rows(table, sql).await, expected, "{path}: {sql}");
+    }
+}
+
+#[tokio::test]
+async fn filters_prune_directories() {
+    let (directory, session) = (hive(), SessionContext::new().state());
+    let table = table(&session, &source(&directory, "", &[])).await.unwrap();
+    for (filter, files) in
+        [(col("year").eq(lit(2024_i64)), 1), (col("region").is_not_null(), 2), (col("id").is_null(), 3)]
+    {
+        let scan = table.scan(&session, Some(&vec![0]), &[filter], None).await.unwrap();
+        assert_eq!(scan.downcast_ref::<FileScanExec>().unwrap().files().count(), files);
+    }
+}
+
+#[tokio::test]
+async fn a_directory_value_of_another_type_names_file_and_column() {
+    let directory = hive();
+    let fields = vec![Arc::new(Field::new("region", DataType::Int32, true))];
+    let error = open(&source(&directory, "", &[]), Columns::Given { fields, strict: false }).await.unwrap_err();
+    assert!(error.message.contains("region=north/a.csv") && error.message.contains("`region`"), "{error}");
+}
+
+#[tokio::test]
+async fn a_caller_chooses_columns_and_types() {
+    let (directory, session) = (hive(), SessionContext::new().state());
+    let fields = [("year", DataType::Utf8), ("absent", DataType::Int32), ("id", DataType::Float64)];
+    let schema = Arc::new(Schema::new(fields.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()));
+    let table = table_as(&session, &source(&directory, "", &[]), |_| Ok(schema)).await.unwrap();
+    assert_eq!(rows(table, "SELECT * FROM t ORDER BY id").await, ["2024,,1.0", "2025,,2.0", "2025,,3.0"]);
+}
+
+#[tokio::test]
+async fn text_files_can_be_kept_in_order() {
+    let (directory, session) = (hive(), SessionContext::new().state());
+    let table = table(&session, &source(&directory, "", &[])).await.unwrap();
+    let plan = LogicalPlanBuilder::scan("t", provider_as_source(table), None).unwrap().build().unwrap();
+    let LogicalPlan::TableScan(scan) = in_file_order(plan).unwrap() else { panic!("not a scan") };
+    let table = source_as_provider(&scan.source).unwrap();
+    let files = &table.downcast_ref::<FileTable>().unwrap().files;
+    assert_eq!(files.iter().filter(|file| file.in_order).count(), 3);
+}
