@@ -4,6 +4,7 @@ pub mod csv;
 mod format;
 pub mod jsonl;
 pub mod parquet;
+mod text;
 pub mod vortex;
 
 use std::sync::Arc;

@@ -1,0 +1,163 @@
+//! The first records of a file as one delimiter divides them, and which of them is the header.
+use std::ops::Range;
+
+use super::{
+    syntax::Syntax,
+    tokenizer::{Fields, Kind, Tokenizer},
+};
+use crate::files::text::Fault;
+
+const SAMPLE_RECORDS: usize = 100;
+const MAX_TITLE_RECORDS: usize = 20;
+
+pub(super) struct Record {
+    pub range: Range<usize>,
+    pub fields: Vec<String>,
+    quoted: Vec<bool>,
+    /// Empty, unquoted fields at the end.
+    pub trailing: usize,
+    /// An empty row or a comment precedes it.
+    after_gap: bool,
+}
+
+impl Record {
+    /// The fields as column names. Spaces around a name count only inside quotes.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().zip(&self.quoted).map(|(name, quoted)| if *quoted { name.as_str() } else { name.trim() })
+    }
+
+    fn filled(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().map(|field| field.trim()).filter(|field| !field.is_empty())
+    }
+}
+
+pub(super) struct Sample {
+    pub syntax: Syntax,
+    /// From the header, or the first row, on.
+    pub records: Vec<Record>,
+    /// Records that were dropped as a title.
+    pub title: usize,
+    /// What ended the sample early.
+    pub fault: Option<Fault>,
+}
+
+impl Sample {
+    pub fn new(syntax: Syntax, bytes: &[u8], last: bool) -> Self {
+        Self::read(syntax, bytes, last).0
+    }
+
+    /// As `new`, with [`Syntax::spaced`] if a space follows every delimiter.
+    pub fn detect_spaces(syntax: Syntax, bytes: &[u8], last: bool) -> Self {
+        match Self::read(Syntax { spaced: true, ..syntax }, bytes, last) {
+            (sample, false) if sample.records.iter().any(|record| record.filled().count() > 1) => sample,
+            _ => Self::new(syntax, bytes, last),
+        }
+    }
+
+    /// Also returns whether a delimiter lacked its expected space.
+    fn read(syntax: Syntax, bytes: &[u8], last: bool) -> (Self, bool) {
+        let mut sample = Self { syntax, records: Vec::new(), title: 0, fault: None };
+        let mut tokenizer = Tokenizer::new(syntax, bytes, last);
+        let mut fields = Fields::default();
+        while sample.records.len() < SAMPLE_RECORDS && !tokenizer.unspaced {
+            fields.clear();
+            let before = tokenizer.position;
+            let start = match tokenizer.record(&mut fields) {
+                Ok(Some(start)) => start,
+                other => {
+                    sample.fault = other.err();
+                    break;
+                }
+            };
+            let values = fields.spans.iter().map(|span| {
+                let source = if span.kind == Kind::Unescaped { fields.unescaped.as_slice() } else { bytes };
+                String::from_utf8_lossy(&source[span.range()]).into_owned()
+            });
+            sample.records.push(Record {
+                range: start..tokenizer.position,
+                fields: values.collect(),
+                quoted: fields.spans.iter().map(|span| span.kind != Kind::Plain).collect(),
+                trailing: fields.spans.iter().rev().take_while(|span| span.is_absent()).count(),
+                after_gap: start > before,
+            });
+        }
+        (sample, tokenizer.unspaced)
+    }
+
+    /// Fields of the first record.
+    pub fn width(&self) -> usize {
+        self.records.first().map_or(0, |first| first.fields.len())
+    }
+
+    /// The records after the first.
+    pub fn rest(&self) -> &[Record] {
+        self.records.get(1..).unwrap_or_default()
+    }
+
+    /// Whether all rows have one field more than the header, which is empty.
+    pub fn has_trailing_delimiter(&self) -> bool {
+        let rest = self.rest();
+        !rest.is_empty() && rest.iter().all(|row| row.fields.len() == self.width() + 1 && row.trailing > 0)
+    }
+
+    /// Records after the first that have as many fields as it.
+    pub fn matching(&self) -> usize {
+        self.rest().iter().filter(|row| row.fields.len() == self.width()).count()
+    }
+
+    pub fn is_consistent(&self) -> bool {
+        self.fault.is_none() && (self.matching() == self.rest().len() || self.has_trailing_delimiter())
+    }
+
+    /// Drops the records above the header. In doubt they stay, since a wrong guess would lose a row.
+    pub fn drop_title(&mut self) {
+        if self.has_trailing_delimiter() {
+            return;
+        }
+        let mut candidates = 1..self.records.len().min(MAX_TITLE_RECORDS + 1);
+        if let Some(header) = candidates.find(|index| self.is_header_below_title(*index)) {
+            self.records.drain(..header);
+            self.title = header;
+        }
+    }
+
+    fn is_header_below_title(&self, index: usize) -> bool {
+        let (title, header, rows) = (&self.records[..index], &self.records[index], &self.records[index + 1..]);
+        let (names, width) = (header.filled().count(), header.fields.len());
+        let is_title = |record: &Record| {
+            let (filled, first) = (record.filled().count(), record.fields[0].trim());
+            (filled == 1 && !first.is_empty())
+                || (filled < names && first.starts_with('#'))
+                || (filled * 2 <= names && header.after_gap)
+        };
+        if names < 2 || !title.iter().all(is_title) || header.filled().any(|name| is_numeric(name) && !is_year(name)) {
+            return false;
+        }
+        if rows.first().is_none_or(|row| row.fields.len() != width) {
+            return false;
+        }
+        // The record must stand out from the rows, or it may be the first of them.
+        let names_numbers = |column: usize| {
+            let name = header.fields[column].trim();
+            let values = rows.iter().filter_map(|row| row.fields.get(column)).map(|value| value.trim());
+            let mut values = values.filter(|value| !value.is_empty()).peekable();
+            !name.is_empty() && !is_numeric(name) && values.peek().is_some() && values.all(is_numeric)
+        };
+        let is_padded = width > 2 && names == width && title.iter().all(|record| record.fields.len() == width);
+        let is_comment = title.iter().all(|record| record.fields[0].starts_with("# "));
+        let has_years = header.filled().any(is_year);
+        // Below an empty line, `Doe, Jane` may still be a value that lacks its quotes.
+        let is_apart = header.after_gap && !self.syntax.spaced;
+        is_apart || (!has_years && (is_padded || is_comment)) || (0..width).any(names_numbers)
+    }
+}
+
+/// A number, date or time, loosely.
+pub(super) fn is_numeric(value: &str) -> bool {
+    value.bytes().any(|byte| byte.is_ascii_digit())
+        && value.bytes().all(|byte| byte.is_ascii_digit() || b"+-.,:/ %".contains(&byte))
+}
+
+fn is_year(value: &str) -> bool {
+    value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year))
+}

@@ -1,0 +1,125 @@
+//! Builds arrays of given types from JSON values.
+use std::{borrow::Cow, collections::HashMap, sync::Arc};
+
+use ancho_core::convert::{self, TextRules};
+use arrow::{
+    array::{ArrayRef, ListArray, StructArray},
+    buffer::{NullBuffer, OffsetBuffer},
+    datatypes::{DataType, FieldRef, Fields},
+    error::ArrowError,
+};
+
+use super::value::{self, Invalid, Kind};
+
+/// Most values of one nested column of a batch. Absent keys take memory, too, but no room in the file.
+const MAX_VALUES: usize = 1 << 27;
+
+/// The values that are present, each with its row, in the order of the rows.
+pub(super) type Sparse<'a> = Vec<(usize, &'a str)>;
+
+/// The number of arrays that hold the values of a type.
+pub(super) fn leaves(data_type: &DataType) -> usize {
+    match data_type {
+        DataType::Struct(fields) => fields.iter().map(|field| leaves(field.data_type())).sum(),
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => leaves(item.data_type()),
+        _ => 1,
+    }
+}
+
+pub(super) fn build<'a>(
+    present: &[(usize, &'a str)],
+    rows: usize,
+    to: &DataType,
+    rules: &TextRules,
+) -> Result<ArrayRef, Invalid<'a>> {
+    let mut values = vec![None; rows];
+    for &(row, value) in present {
+        values[row] = (value::kind(value) != Kind::Null).then_some(value);
+    }
+    match to {
+        DataType::Struct(fields) => structs(&values, fields, rules),
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
+            lists(&values, item, to, rules)
+        }
+        _ => scalars(&values, to, rules),
+    }
+}
+
+fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: &TextRules) -> Result<ArrayRef, Invalid<'a>> {
+    let texts: Vec<Option<Cow<'a, str>>> =
+        values.iter().map(|value| value.map(value::text).transpose()).collect::<Result<_, _>>()?;
+    convert::parse(texts.iter().map(|text| text.as_deref()), to, rules)
+        .map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
+}
+
+fn lists<'a>(
+    values: &[Option<&'a str>],
+    item: &FieldRef,
+    to: &DataType,
+    rules: &TextRules,
+) -> Result<ArrayRef, Invalid<'a>> {
+    let max_items = MAX_VALUES / leaves(item.data_type()).max(1);
+    let mut items: Sparse<'a> = Vec::new();
+    let mut lengths = Vec::with_capacity(values.len());
+    for value in values {
+        let before = items.len();
+        if let Some(array) = *value {
+            items.extend((before..).zip(value::items(array)?));
+            if let DataType::FixedSizeList(_, size) = to
+                && items.len() - before != *size as usize
+            {
+                return Err(Invalid::new(array, format!("the array has {} items, not {size}", items.len() - before)));
+            }
+            if items.len() > max_items {
+                return Err(Invalid::new(array, format!("the arrays up to here exceed {MAX_VALUES} values")));
+            }
+        }
+        lengths.push(items.len() - before);
+    }
+    let items = build(&items, items.len(), item.data_type(), rules)?;
+    let list = ListArray::try_new(Arc::clone(item), OffsetBuffer::from_lengths(lengths), items, nulls(values));
+    list.and_then(|list| arrow::compute::cast(&list, to)).map_err(|error| rejected(values, &error))
+}
+
+fn structs<'a>(values: &[Option<&'a str>], fields: &Fields, rules: &TextRules) -> Result<ArrayRef, Invalid<'a>> {
+    let names: Vec<&str> = fields.iter().map(|field| field.name().as_str()).collect();
+    let exact: HashMap<&str, usize> = names.iter().copied().zip(0..).collect();
+    let mut children: Vec<Sparse<'a>> = vec![Vec::new(); names.len()];
+    for (row, object) in values.iter().enumerate() {
+        let Some(object) = *object else { continue };
+        let members = value::members(object)?;
+        let mut places: Vec<Option<usize>> = members.iter().map(|(key, _)| exact.get(&**key).copied()).collect();
+        if places.contains(&None) {
+            let keys: Vec<&str> = members.iter().map(|(key, _)| &**key).collect();
+            for (field, member) in convert::match_names(&keys, &names).into_iter().enumerate() {
+                if let Some(member) = member {
+                    places[member] = Some(field);
+                }
+            }
+        }
+        for ((key, value), place) in members.into_iter().zip(places) {
+            let Some(field) = place else {
+                return Err(Invalid::new(value, format!("the struct has no field for the key {key:?}")));
+            };
+            children[field].push((row, value));
+        }
+    }
+    let arrays = fields.iter().zip(&children).map(|(field, child)| {
+        build(child, values.len(), field.data_type(), rules).map_err(|invalid| invalid.under(field.name()))
+    });
+    let arrays = arrays.collect::<Result<Vec<_>, _>>()?;
+    match StructArray::try_new_with_length(fields.clone(), arrays, nulls(values), values.len()) {
+        Ok(array) => Ok(Arc::new(array)),
+        Err(error) => Err(rejected(values, &error)),
+    }
+}
+
+fn nulls(values: &[Option<&str>]) -> Option<NullBuffer> {
+    values.contains(&None).then(|| values.iter().map(Option::is_some).collect())
+}
+
+/// Arrow rejects a NULL in a nested field that cannot hold one, without saying in which row.
+fn rejected<'a>(values: &[Option<&'a str>], error: &ArrowError) -> Invalid<'a> {
+    let first = values.iter().copied().flatten().next().unwrap_or_default();
+    Invalid::new(first, format!("this value or one of the next does not fit the column's type: {error}"))
+}

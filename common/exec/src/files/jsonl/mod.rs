@@ -1,0 +1,167 @@
+//! JSON Lines, and files that are one JSON array of objects. Each object is a row, and its keys are the columns.
+mod arrays;
+mod records;
+mod shape;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_core::{
+    convert::TextRules,
+    error::{Error, Result},
+    object_stores::SourceFile,
+    source::ReadOptions,
+};
+use arrow::array::{ArrayRef, RecordBatch};
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use serde::{Deserialize, Serialize};
+
+use self::{
+    arrays::Sparse,
+    records::Records,
+    shape::{Keys, Observer},
+    value::Invalid,
+};
+use super::{
+    format::{Column, Inspect, Inspection, ReadTask, Values},
+    text::{self, Chunks, MAX_COLUMNS, Splits, Start, Tasks},
+};
+
+/// Bytes in which the bracket of a top-level array is looked for.
+const HEAD_BYTES: usize = 64 << 10;
+
+/// Most values of a batch. Rows with few of many keys are much larger in memory than in the file.
+const BATCH_VALUES: usize = 4 << 20;
+
+#[derive(Serialize, Deserialize)]
+struct Layout {
+    /// Of the columns.
+    keys: Vec<String>,
+    is_array: bool,
+    start: Start,
+}
+
+/// JSON numbers always have a decimal point.
+fn rules(options: &ReadOptions) -> TextRules {
+    TextRules { decimal_comma: Some(false), ..options.text.clone() }
+}
+
+/// The columns and splits of a file, from all of its rows.
+///
+/// # Errors
+/// A record is not a valid JSON object, or exceeds a limit; the message names the file and the line.
+pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
+    let mut chunks = Chunks::open(file, options).await?;
+    let is_array = chunks.window(HEAD_BYTES).await?.0.trim_ascii_start().starts_with(b"[");
+    let mut records = Records::new(is_array);
+    let mut splits = Splits::new(file, &chunks, !is_array);
+    let mut tasks = Tasks::<Keys>::default();
+    let mut keys = Keys::default();
+    loop {
+        let chunk = match chunks.next(&mut records, usize::MAX).await {
+            Ok(Some(chunk)) => chunk,
+            Ok(None) => break,
+            Err(error) => return Err(tasks.first_error(error).await),
+        };
+        splits.add(&chunk);
+        let (found, rules, types) = (std::mem::take(&mut records.found), rules(options), wanted.types);
+        let work = move || -> Result<Keys> {
+            let text = chunk.text()?;
+            let (mut observer, mut keys) = (Observer::new(&rules, types), Keys::default());
+            for record in found {
+                observer.object(&mut keys, &text[record], 0).map_err(|invalid| chunk.error(invalid.locate(text)))?;
+            }
+            Ok(keys)
+        };
+        if let Some(done) = tasks.push(work).await? {
+            merge(file, &mut keys, done)?;
+        }
+    }
+    while let Some(done) = tasks.pop().await? {
+        merge(file, &mut keys, done)?;
+    }
+    let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
+    let columns = text::fill_names(keys.clone())
+        .into_iter()
+        .zip(shapes)
+        .map(|(name, shape)| Column { name, values: Values::Typed { data_type: shape.data_type(), nullable: true } });
+    let layout = text::encode_layout(&Layout { keys, is_array, start: splits.start() })?;
+    Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
+}
+
+fn merge(file: &SourceFile, keys: &mut Keys, other: Keys) -> Result<()> {
+    keys.merge(other);
+    if keys.count() > MAX_COLUMNS {
+        return Err(Error::invalid(format!("file {}: {}", file.name(), shape::too_many_keys())));
+    }
+    Ok(())
+}
+
+/// The rows of a split, in the task's types. An error names the file, the line and the column.
+pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxStream<'static, Result<RecordBatch>> {
+    stream::once(Reader::open(file, options, task))
+        .map_ok(|reader| stream::try_unfold(reader, Reader::next_batch))
+        .try_flatten()
+        .boxed()
+}
+
+struct Reader {
+    chunks: Chunks,
+    records: Records,
+    /// The file's column for each key that is read.
+    wanted: HashMap<String, usize>,
+    /// Columns of the file.
+    width: usize,
+    max_rows: usize,
+    rules: TextRules,
+    task: ReadTask,
+}
+
+impl Reader {
+    async fn open(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> Result<Self> {
+        let Layout { keys, is_array, start } = text::decode_layout(&task.layout)?;
+        let wanted: Option<HashMap<String, usize>> =
+            task.columns.iter().map(|column| Some((keys.get(*column)?.clone(), *column))).collect();
+        let Some(wanted) = wanted else {
+            return Err(Error::internal(format!("a scan asks for a column that file {} lacks", file.name())));
+        };
+        let leaves: usize = task.schema.fields().iter().map(|field| arrays::leaves(field.data_type())).sum();
+        let max_rows = task.batch_size.min(BATCH_VALUES / leaves.max(1));
+        let chunks = Chunks::of_split(&file, &options, start, &task.split).await?;
+        let (records, rules) = (Records::new(is_array), rules(&options));
+        Ok(Self { chunks, records, wanted, width: keys.len(), max_rows, rules, task })
+    }
+
+    async fn next_batch(mut self) -> Result<Option<(RecordBatch, Self)>> {
+        while let Some(chunk) = self.chunks.next(&mut self.records, self.max_rows).await? {
+            if chunk.rows > 0 {
+                let content = chunk.text()?;
+                let columns = self.columns(content).map_err(|invalid| chunk.error(invalid.locate(content)))?;
+                return Ok(Some((text::batch(&self.task.schema, columns, chunk.rows)?, self)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Of the records that were found last.
+    fn columns<'a>(&self, content: &'a str) -> Result<Vec<ArrayRef>, Invalid<'a>> {
+        let mut values: Vec<Sparse<'a>> = vec![Vec::new(); self.width];
+        for (row, record) in self.records.found.iter().enumerate() {
+            for (key, value) in value::members(&content[record.clone()])? {
+                if let Some(column) = self.wanted.get(&*key) {
+                    values[*column].push((row, value));
+                }
+            }
+        }
+        let columns = self.task.schema.fields().iter().zip(&self.task.columns).map(|(field, column)| {
+            arrays::build(&values[*column], self.records.found.len(), field.data_type(), &self.rules)
+                .map_err(|invalid| invalid.under(field.name()))
+        });
+        columns.collect()
+    }
+}
