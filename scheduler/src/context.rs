@@ -11,7 +11,12 @@ use ancho_control::{
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
-    attempt::Attempt, optimizer::hints::DisabledRules, options::PlanOptions, refusal::PlanResult, session::Sessions,
+    attempt::Attempt,
+    catalog::{files::FileTables, loads::RunningLoads},
+    optimizer::hints::DisabledRules,
+    options::PlanOptions,
+    refusal::PlanResult,
+    session::Sessions,
 };
 use datafusion::logical_expr::LogicalPlan;
 
@@ -20,6 +25,7 @@ use super::{
     write::{WriteKind, Writer, asked_by},
 };
 use crate::{
+    files::CallOpener,
     plan_cache::RecentPlans,
     snapshot::Publisher,
     write::{
@@ -44,6 +50,8 @@ pub struct QueryEngine {
     disabled_rules: DisabledRules,
     /// Folders with local files that statements may read and write.
     local_files: Arc<[PathBuf]>,
+    /// The files that the statement at hand has opened, if it keeps them from step to step.
+    kept_files: Option<Arc<FileTables>>,
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
 }
@@ -85,6 +93,7 @@ impl QueryEngine {
             within: None,
             disabled_rules: DisabledRules::default(),
             local_files,
+            kept_files: None,
             balance_tolerance,
         }
     }
@@ -103,14 +112,34 @@ impl QueryEngine {
         })
     }
 
+    /// The same, for one statement that is planned in several steps, all of which must see the same files.
+    pub(crate) fn keeping_files(self) -> Self {
+        Self { kept_files: Some(self.file_tables()), ..self }
+    }
+
+    fn file_tables(&self) -> Arc<FileTables> {
+        let fresh = || Arc::new(FileTables::new(Box::new(CallOpener(Arc::clone(&self.local_files)))));
+        self.kept_files.clone().unwrap_or_else(fresh)
+    }
+
+    /// The dataset loads that this scheduler runs.
+    pub(crate) fn loads(&self) -> &RunningLoads {
+        self.sessions.loads()
+    }
+
     /// What statements read, the newest state being this.
     fn seen(&self, newest: Arc<ClusterState>) -> Arc<ClusterState> {
         self.within.as_ref().map_or_else(|| Arc::clone(&newest), |transaction| transaction.sees(&newest))
     }
 
     pub(crate) fn attempt(&self, state: &Arc<ClusterState>, options: PlanOptions) -> Result<Attempt> {
+        self.attempt_with(state, options, self.file_tables())
+    }
+
+    fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
-        let (session, running) = self.sessions.open_within(state, options, staged)?;
+        let (mut session, running) = self.sessions.open_within(state, options, staged)?;
+        session.config_mut().set_extension(files);
         Ok(Attempt::new(self.disabled_rules.apply(session)?, running))
     }
 
@@ -151,9 +180,10 @@ impl QueryEngine {
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
+        let files = self.file_tables();
         until_served(&self.node, self.patience.partition_wait, |state, options| {
             let state = self.seen(state);
-            let attempt = self.attempt(&state, options);
+            let attempt = self.attempt_with(&state, options, Arc::clone(&files));
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
             async move { Box::pin(work(state, attempt?)).await }

@@ -8,6 +8,7 @@
 //! * `statements` – SQL statements
 //! * `datasets` – tables that are loaded from a source
 //! * `context` – what all of these run on
+//! * `files` – the files that SQL names
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
 //! * `retry`, `plan_cache` – planning again, and not planning again
@@ -17,6 +18,7 @@ mod admin;
 mod compat;
 mod context;
 mod datasets;
+mod files;
 pub mod node;
 mod plan_cache;
 mod retry;

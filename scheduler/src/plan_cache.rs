@@ -10,6 +10,7 @@ use std::{
 };
 
 use ancho_control::state::ClusterState;
+use ancho_planner::catalog::reads_outside_state;
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::logical_expr::LogicalPlan;
 use parking_lot::Mutex;
@@ -60,9 +61,9 @@ impl std::fmt::Debug for RecentPlans {
 }
 
 impl RecentPlans {
-    /// Keeps the plan of an announced query for the call that runs it.
+    /// Keeps the plan of an announced query for the call that runs it, unless it reads files, which may change meanwhile.
     pub fn put(&self, sql: &str, parameters: Option<&RecordBatch>, planned: Planned) {
-        if sql.len() > MAX_SQL_BYTES {
+        if sql.len() > MAX_SQL_BYTES || reads_outside_state(&planned.plan) {
             return;
         }
         let mut entries = self.entries.lock();

@@ -16,9 +16,11 @@ struct Column {
 }
 
 /// JSON list with one entry per column of the table. Bounds are exact, or absent where the type has no canonical text.
-pub(super) fn to_json(summary: &DataSummary) -> Result<String> {
-    // What is known of rows that repeat a key and will not be seen is known of too many rows.
-    let nulls = |count: u64| (count == 0 || summary.deleted_rows == 0).then_some(count);
+/// `added`: how many of the rows will be visible.
+pub(super) fn to_json(summary: &DataSummary, added: u64) -> Result<String> {
+    // The counts include rows that lose to another row of their key, in the write or in the table.
+    let all_visible = summary.deleted_rows == 0 && added == summary.rows;
+    let nulls = |count: u64| (count == 0 || all_visible).then_some(count);
     let columns: Vec<Column> = summary
         .columns
         .iter()
@@ -53,8 +55,9 @@ mod tests {
             ],
         };
         assert_eq!(
-            to_json(&summary).unwrap(),
+            to_json(&summary, 5).unwrap(),
             r#"[{"nulls":2,"min":"-1","max":"3"},{"nulls":2,"min":null,"max":null},{"nulls":2,"min":"","max":"z"}]"#
         );
+        assert_eq!(to_json(&summary, 0).unwrap().matches(r#""nulls":null"#).count(), 3, "all rows lost to stored ones");
     }
 }

@@ -110,7 +110,7 @@ impl Ingest {
             partition_id: part.partition_id,
             rows: held.rows,
             bytes: whole.data.bytes,
-            columns: columns::to_json(&whole.data)?,
+            columns: columns::to_json(&whole.data, effect.added)?,
             deletes: deleted_rows,
             base_version: builds_on_version.then_some(base_version),
             added: effect.added,

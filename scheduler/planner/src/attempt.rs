@@ -30,9 +30,10 @@ use parking_lot::Mutex;
 use url::Url;
 
 use crate::{
-    distribute::{gather, guard, suspects::Suspects},
+    catalog::{files, loads::LoadProgress},
+    distribute::{gather, guard, suspects::Suspects, topology::Topology},
     recursion,
-    refusal::{PlanError, PlanResult},
+    refusal::{PlanError, PlanResult, Replan},
     session, subqueries,
 };
 use ancho_sql::ast::parameters_in_values;
@@ -46,6 +47,8 @@ pub struct Attempt {
     read: Mutex<Vec<Read>>,
     /// How long the scalar subqueries took that were run before the rest was planned.
     subqueries: Mutex<Duration>,
+    /// The load that its write belongs to.
+    progress: Option<LoadProgress>,
 }
 
 /// A partition that is read, and its owner.
@@ -63,7 +66,19 @@ impl Attempt {
     /// In this session.
     #[must_use]
     pub fn new(session: SessionState, running: RunningQuery) -> Self {
-        Self { session, running, read: Mutex::default(), subqueries: Mutex::default() }
+        Self { session, running, read: Mutex::default(), subqueries: Mutex::default(), progress: None }
+    }
+
+    /// The same attempt, whose write is that of a load.
+    #[must_use]
+    pub fn reporting_to(self, progress: &LoadProgress) -> Self {
+        Self { progress: Some(progress.clone()), ..self }
+    }
+
+    /// Where its write reports how far it has come.
+    #[must_use]
+    pub fn progress(&self) -> Option<&LoadProgress> {
+        self.progress.as_ref()
     }
 
     /// The same attempt, reaching S3 buckets as a dataset says.
@@ -80,6 +95,17 @@ impl Attempt {
     /// The options do not fit a header.
     pub fn analyzing(&self) -> Result<Self> {
         Ok(Self::new(session::with_statistics(&self.session, &self.running)?, self.running.clone()))
+    }
+
+    /// Makes sure that its plans run in one stream, in which files are read in order.
+    ///
+    /// # Errors
+    /// They do not; the statement is then planned again so that they do.
+    pub fn require_one_stream(&self, why: &str) -> PlanResult<()> {
+        match self.session.config().get_extension::<Topology>().is_some_and(|topology| topology.gather) {
+            true => Ok(()),
+            false => Err(PlanError::refused(Replan::InOnePiece, why)),
+        }
     }
 
     /// The session.
@@ -100,7 +126,7 @@ impl Attempt {
     /// The statement is wrong or does not fit the parameters.
     pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
         parameters_in_values::rewrite(&mut statement, parameters);
-        bind(passes::run_on_plan(passes::plan(&self.session, statement).await?)?, parameters)
+        bind(passes::run_on_plan(files::plan(&self.session, statement).await?)?, parameters)
     }
 
     /// Columns of the plan's rows: those after type coercion, which decides for instance what a `UNION` of two integer

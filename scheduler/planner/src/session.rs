@@ -29,7 +29,7 @@ use super::{
     write::AnchoQueryPlanner,
 };
 use crate::{
-    catalog::time_travel::TimeTravel,
+    catalog::{loads::RunningLoads, time_travel::TimeTravel},
     distribute::{
         handlers::{self, Workers},
         partitioners::Partitioners,
@@ -57,6 +57,7 @@ pub struct Sessions {
     partitioners: Partitioners,
     streams: Option<usize>,
     running: RunningQueries,
+    loads: RunningLoads,
     channels: Channels,
 }
 
@@ -90,8 +91,15 @@ impl Sessions {
             partitioners: Partitioners::default(),
             streams,
             running: parts.running.clone(),
+            loads: RunningLoads::default(),
             channels: parts.channels.clone(),
         })
+    }
+
+    /// The loads that its sessions list in `system.loads`.
+    #[must_use]
+    pub fn loads(&self) -> &RunningLoads {
+        &self.loads
     }
 
     fn base(
@@ -166,7 +174,8 @@ impl Sessions {
         let streams = if options.gather { 1 } else { streams.max(2) };
         let base = if options.colocate { &self.base } else { &self.shuffled };
         let catalogs = MemoryCatalogProviderList::new();
-        catalogs.register_catalog(CATALOG.into(), Arc::new(AnchoCatalog::new(Arc::clone(state))));
+        let catalog = AnchoCatalog::new(Arc::clone(state)).with_loads(self.loads.clone());
+        catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
         let mut session =
             SessionStateBuilder::new_from_existing(base.clone()).with_catalog_list(Arc::new(catalogs)).build();
         let config = session.config_mut();

@@ -59,15 +59,7 @@ pub(super) async fn refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
         }
     };
     // Other columns are for whoever applies the spec to decide on.
-    let done =
-        Applier::new(engine).dataset(&DatasetSpec { keeps_columns: true, ..spec }, true).await.and_then(|done| {
-            match done["action"] == "blocked" {
-                true => Err(Error::invalid(format!(
-                    "the columns of the source of {name} have changed; apply the dataset again to take them"
-                ))),
-                false => Ok(done),
-            }
-        });
+    let done = Applier::new(engine).dataset(&DatasetSpec { keeps_columns: true, ..spec }, true).await;
     note(engine.node(), &name.table, done.as_ref().err()).await;
     done
 }

@@ -1,21 +1,27 @@
 //! `refresh_mode: append`: what is new in a source. From the newest stored time on, less the overlap, its rows are read again;
-//! those that are stored just so are left out, and in a table with a key all that are not newer than the stored row of theirs.
+//! those that are stored just so are left out, and in a table with a key all that are older than the stored row of theirs.
+//! Of several rows with one key and time the last in the source counts, by file name and then by position in the file.
 use std::sync::Arc;
 
 use ancho_common::{
     duration,
     error::{Error, Result},
-    spec::DatasetSpec,
+    spec::{DatasetSpec, settings::keeps_repeats},
     storable::is_time_type,
 };
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
-use arrow::datatypes::{DataType, Schema};
+use ancho_sql::logical::set_ops;
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Schema},
+};
 use datafusion::{
     common::{Column, JoinType, ScalarValue},
     datasource::provider_as_source,
-    functions_aggregate::expr_fn::max,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
+    functions_aggregate::expr_fn::{count, max},
+    functions_window::expr_fn::row_number,
+    logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
 };
 
 /// Whether new rows can be told by the dataset's time column.
@@ -45,24 +51,76 @@ pub(super) async fn new_rows(
     source: LogicalPlan,
 ) -> PlanResult<LogicalPlan> {
     let newest = stored(table)?.aggregate(Vec::<Expr>::new(), [max(time(spec))])?.build()?;
-    let found = attempt.collect(newest).await?;
-    let row =
-        found.iter().find(|batch| batch.num_rows() > 0).ok_or_else(|| Error::internal("an aggregate has no row"))?;
+    let newest = ScalarValue::try_from_array(only_row(attempt, newest).await?.column(0), 0)?;
     // After an accepted loss rows of any time may be missing.
     let whole = table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some());
-    let window = if whole { window(spec, ScalarValue::try_from_array(row.column(0), 0)?) } else { lit(true) };
+    let window = if whole { window(spec, newest) } else { lit(true) };
     let columns = table.schema.0.fields().iter().map(|f| cast(ident(f.name()), f.data_type().clone()).alias(f.name()));
-    let read = LogicalPlanBuilder::from(source).project(columns)?.alias("read")?.filter(window.clone())?.build()?;
-    let there = stored(table)?.filter(window)?.build()?;
-    if table.primary_key.is_empty() {
-        return Ok(LogicalPlanBuilder::except(read, there, true)?);
+    let mut read = LogicalPlanBuilder::from(source).project(columns)?.filter(window.clone())?;
+    let there = stored(table)?.filter(window.clone())?.build()?;
+    if table.primary_key.is_empty() || keeps_repeats(&table.params) {
+        // Without the numbering, one stored row would cancel all its copies.
+        return Ok(set_ops::number(LogicalPlanBuilder::except(read.alias("read")?.build()?, there, true)?)?);
     }
-    // Not by all columns: two rows of one key and one time would take each other's place for ever.
+
+    let mut key_and_time: Vec<Expr> = table.primary_key.iter().map(ident).collect();
+    if !key_and_time.contains(&time(spec)) {
+        key_and_time.push(time(spec));
+    }
+    let Survey { ties, untimed } = Survey::of(attempt, read.clone(), &key_and_time, time(spec)).await?;
+    if ties {
+        // Were all of them compared with the stored row, they would take each other's place at every refresh.
+        attempt.require_one_stream("the order of the source's rows matters")?;
+        read = last_of_each(read, key_and_time)?;
+    }
+    let changed = LogicalPlanBuilder::except(read.alias("read")?.build()?, there, true)?;
+    // A row without a time also loses to stored rows from before the window.
+    let rivals = stored(table)?.filter(if untimed { lit(true) } else { window })?.build()?;
     let sides = |column: &str| ["read", "stored"].map(|side| Expr::Column(Column::new(Some(side), column)));
     let same_key = table.primary_key.iter().map(|column| sides(column)).map(|[new, old]| new.eq(old));
     let [new, old] = sides(spec.time_column.as_deref().unwrap_or_default());
-    let known = same_key.chain([new.clone().lt_eq(old).or(new.is_null())]);
-    Ok(LogicalPlanBuilder::from(read).join_on(there, JoinType::LeftAnti, known)?.build()?)
+    let older = new.clone().lt(old.clone()).or(new.is_null().and(old.is_not_null()));
+    Ok(LogicalPlanBuilder::from(changed).join_on(rivals, JoinType::LeftAnti, same_key.chain([older]))?.build()?)
+}
+
+/// What makes rows with a key costlier to compare.
+struct Survey {
+    /// Some have the same key and time.
+    ties: bool,
+    /// Some have no time.
+    untimed: bool,
+}
+
+impl Survey {
+    async fn of(attempt: &Attempt, rows: LogicalPlanBuilder, key_and_time: &[Expr], time: Expr) -> PlanResult<Self> {
+        const ROWS: &str = "__ancho_rows";
+        let groups = rows.aggregate(key_and_time.to_vec(), [count(lit(1)).alias(ROWS)])?;
+        let any = |condition: Expr| max(cast(condition, DataType::Int64));
+        let flags = [any(ident(ROWS).gt(lit(1_i64))).alias("ties"), any(time.is_null()).alias("untimed")];
+        let row = only_row(attempt, groups.aggregate(Vec::<Expr>::new(), flags)?.build()?).await?;
+        let is_set =
+            |index: usize| ScalarValue::try_from_array(row.column(index), 0).map(|v| v == ScalarValue::from(1_i64));
+        Ok(Self { ties: is_set(0)?, untimed: is_set(1)? })
+    }
+}
+
+/// Of the rows that agree in `group`, the last. They must come in one stream.
+fn last_of_each(rows: LogicalPlanBuilder, group: Vec<Expr>) -> Result<LogicalPlanBuilder> {
+    let columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
+    let result_of = |window: &Expr| Expr::Column(Column::from_name(window.schema_name().to_string()));
+    let position = row_number();
+    let rank = row_number().partition_by(group).order_by(vec![result_of(&position).sort(false, true)]).build()?;
+    let is_last = result_of(&rank).eq(lit(1_u64));
+    Ok(rows.window([position])?.window([rank])?.filter(is_last)?.project(columns)?)
+}
+
+/// The result of an aggregate without groups.
+async fn only_row(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<RecordBatch> {
+    let found = attempt.collect(plan).await?;
+    Ok(found
+        .into_iter()
+        .find(|batch| batch.num_rows() > 0)
+        .ok_or_else(|| Error::internal("an aggregate has no row"))?)
 }
 
 fn stored(table: &Arc<Table>) -> Result<LogicalPlanBuilder> {

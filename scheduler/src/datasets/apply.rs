@@ -7,21 +7,18 @@ use ancho_common::{
     error::{Error, Result},
     ids::TableId,
     spec::{
-        ClusterSpec, DatasetSpec, FileFormat,
+        ClusterSpec, DatasetSpec,
         settings::{IN_MEMORY, keeps_repeats},
     },
 };
-use ancho_connectors::{connector_for, file::csv_format};
+use ancho_connectors::file::in_file_order;
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted, fixed_difference},
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::{
-    attempt::Attempt,
-    catalog::definition::{dataset_schema, new_table},
-};
-use arrow::datatypes::{Schema, SchemaRef};
+use ancho_planner::catalog::definition::new_table;
+use arrow::datatypes::SchemaRef;
 use datafusion::{
     catalog::TableProvider,
     datasource::provider_as_source,
@@ -29,7 +26,12 @@ use datafusion::{
 };
 use serde_json::{Value, json};
 
-use super::{append, cdc, mirror::policy_of, retention};
+use super::{
+    append, cdc,
+    mirror::policy_of,
+    retention,
+    source::{Source, mismatch},
+};
 use crate::{context::QueryEngine, datasets, write::WriteKind};
 
 /// Applies specs through one engine.
@@ -127,31 +129,46 @@ impl<'a> Applier<'a> {
             return Ok(done);
         }
         let name = TableName::public(&spec.name);
-        let schema = self.columns_of(spec).await?;
+        let source = &Box::pin(Source::open(self.engine, spec)).await?;
         let state = self.engine.node().linearizable().await?;
+        let former = state.table(&name);
+        let schema = source.columns(spec, former)?;
         retention::check(spec, &schema)?;
         if spec.appends() {
             append::check(spec, &schema)?;
         }
-        let former = state.table(&name);
+        let required = former.map_or_else(|| Arc::clone(&schema), |table| source.required(&schema, table));
         let unserved = |table: &Arc<Table>| self.engine.writer().check_owners(&state, table).is_err();
-        let change = match decide(former, spec, &schema)? {
+        let change = match decide(former, spec, &required)? {
             Change::Unchanged if refresh && former.is_some_and(unserved) => Change::Replaced,
             Change::Unchanged if refresh => Change::Refreshed,
             change => change,
         };
+        // A full load adds the directory columns that the table lacks, unless the spec keeps its columns.
+        let adds_columns = required.fields().len() < schema.fields().len() && (refresh || !spec.keeps_columns);
+        let change = if change == Change::Refreshed && adds_columns { Change::Replaced } else { change };
         if let Some(table) = former.filter(|table| change == Change::Replaced && !unserved(table)) {
             self.keep_last(table, spec).await?;
         }
         let rows = match (change, former) {
             (Change::Unchanged, Some(table)) => table.rows(),
             (Change::Blocked, Some(table)) => {
-                tracing::warn!(dataset = spec.name, "the columns of the source changed; the stored rows are served on");
+                let why = mismatch(&table.schema.0, &required).unwrap_or_default();
+                if refresh {
+                    return Err(Error::invalid(format!(
+                        "the columns of the source of {name} have changed; apply the dataset again to take them ({why})"
+                    )));
+                }
+                tracing::warn!(
+                    dataset = spec.name,
+                    why,
+                    "the columns of the source changed; the stored rows are served on"
+                );
                 table.rows()
             }
             (Change::Appended | Change::Followed, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
-                self.load(spec, table.id, None).await?
+                self.load(spec, source, table.id, None).await?
             }
             (Change::Adjusted, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
@@ -159,27 +176,14 @@ impl<'a> Applier<'a> {
             }
             (Change::Refreshed, Some(table)) => {
                 self.adjust(table, spec, None).await?;
-                self.load(spec, table.id, None).await?
+                self.load(spec, source, table.id, None).await?
             }
             _ => {
                 let table = table_of(spec, name.clone(), schema, dataset_of(spec))?;
-                self.create(table, former.map(|t| t.id), |id| self.load(spec, id, None)).await?
+                self.create(table, former.map(|t| t.id), |id| self.load(spec, source, id, None)).await?
             }
         };
         Ok(done(spec, change.name(), rows))
-    }
-
-    /// The columns that a table gets for the files of a dataset.
-    async fn columns_of(&self, spec: &DatasetSpec) -> Result<SchemaRef> {
-        let source_schema = self
-            .engine
-            .attempts(|state, attempt| async move {
-                let (all, former) =
-                    (listing(&attempt, &state, spec).await?.schema(), state.table(&TableName::public(&spec.name)));
-                Ok(if spec.follows_changes() { cdc::columns(&all, former)? } else { all })
-            })
-            .await?;
-        dataset_schema(&source_schema, &spec.acceleration.params)
     }
 
     /// A table that has its snapshots made unasked gets a last one before it is replaced.
@@ -207,11 +211,15 @@ impl<'a> Applier<'a> {
         if Box::pin(self.bootstrap_again(spec, lost)).await? {
             return Ok(());
         }
-        if !takes(&lost.schema.0, &*self.columns_of(spec).await?) {
-            return Err(Error::invalid("the columns of the source have changed; apply the dataset again to take them"));
+        let source = &Box::pin(Source::open(self.engine, spec)).await?;
+        let columns = source.columns(spec, self.engine.node().state().table(&lost.name))?;
+        if let Some(why) = mismatch(&lost.schema.0, &source.required(&columns, lost)) {
+            return Err(Error::invalid(format!(
+                "the columns of the source have changed; apply the dataset again to take them ({why})"
+            )));
         }
         let table = table_of(spec, lost.name.clone(), Arc::clone(&lost.schema.0), dataset_of(spec))?;
-        self.create(table, Some(lost.id), |id| self.load(spec, id, Some(lost))).await.map(drop)
+        self.create(table, Some(lost.id), |id| self.load(spec, source, id, Some(lost))).await.map(drop)
     }
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
@@ -246,13 +254,14 @@ impl<'a> Applier<'a> {
     }
 
     /// Brings the table to the end of its log of changes, in one commit.
-    async fn follow(&self, spec: &DatasetSpec, table: TableId, lost: Option<&Table>) -> Result<u64> {
+    async fn follow(&self, spec: &DatasetSpec, source: &Source, table: TableId, lost: Option<&Table>) -> Result<u64> {
         self.engine
             .write_attempts(|state, attempt| async move {
-                let attempt = attempt_for(attempt, spec)?;
+                let attempt = attempt.reporting_to(&source.progress);
                 let table = loadable(&state, table)?;
-                let (source, applied) = (listing(&attempt, &state, spec).await?, cdc::applied(&table, spec));
-                let (plan, end) = Box::pin(cdc::news(&attempt, &table, source, applied)).await?;
+                source.progress.loading(None);
+                let applied = cdc::applied(&table, spec);
+                let (plan, end) = Box::pin(cdc::news(&attempt, &table, Arc::clone(&source.files), applied)).await?;
                 let dataset = Dataset { position: Some(end), ..dataset_of(spec) };
                 let kind = match applied {
                     Some(applied) if applied == end => {
@@ -268,24 +277,27 @@ impl<'a> Applier<'a> {
     }
 
     /// Replaces the rows of the table by those of its source, or adds the new ones, in one commit.
-    async fn load(&self, spec: &DatasetSpec, table: TableId, lost: Option<&Table>) -> Result<u64> {
+    async fn load(&self, spec: &DatasetSpec, source: &Source, table: TableId, lost: Option<&Table>) -> Result<u64> {
         if let Some(rule) = keep_rule(spec) {
             tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
         }
         if spec.follows_changes() {
-            return self.follow(spec, table, lost).await;
+            return self.follow(spec, source, table, lost).await;
         }
         let dataset = dataset_of(spec);
         let dataset = &dataset;
         self.engine
             .attempts(|state, attempt| async move {
-                let attempt = attempt_for(attempt, spec)?;
+                let attempt = attempt.reporting_to(&source.progress);
                 let table = loadable(&state, table)?;
-                let source = listing(&attempt, &state, spec).await?;
-                let (mut plan, mut kind) = (matched(source, &table)?, WriteKind::Refresh(dataset));
-                if spec.appends() && table.load.is_none() {
+                let appends = spec.appends() && table.load.is_none();
+                source.progress.loading(source.rows.filter(|_| !appends));
+                let (mut plan, mut kind) = (matched(Arc::clone(&source.files), &table)?, WriteKind::Refresh(dataset));
+                if appends {
                     plan = Box::pin(append::new_rows(&attempt, spec, &table, plan)).await?;
                     kind = WriteKind::Extend(dataset);
+                } else if !table.primary_key.is_empty() {
+                    plan = in_file_order(plan)?;
                 }
                 if let Some(lost) = lost {
                     kind = WriteKind::Reload(dataset, lost);
@@ -388,7 +400,8 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
     if spec.acceleration.recreate {
         return Ok(Change::Replaced);
     }
-    if spec.keeps_columns && !takes(&table.schema.0, schema) {
+    let misfit = mismatch(&table.schema.0, schema);
+    if spec.keeps_columns && misfit.is_some() {
         return Ok(Change::Blocked);
     }
     let alike = is_made_for(table, spec, schema);
@@ -398,9 +411,10 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
     if spec.appends() {
         // It may hold rows that its source has no more.
         let refusal = format!(
-            "dataset {} appends, and its columns, key, partitions or fixed parameters changed; put them back, or \
+            "dataset {} appends, and its columns, key, partitions or fixed parameters changed{}; put them back, or \
              apply it once with `mode: file_create`, which loses rows that the source does not have any more",
-            spec.name
+            spec.name,
+            misfit.map(|why| format!(" ({why})")).unwrap_or_default()
         );
         return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(refusal));
     }
@@ -415,7 +429,7 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
 
 /// Whether a table is as it would be made for a dataset whose source has these columns.
 pub(super) fn is_made_for(table: &Table, spec: &DatasetSpec, schema: &SchemaRef) -> bool {
-    takes(&table.schema.0, schema)
+    mismatch(&table.schema.0, schema).is_none()
         && table.partition_spec == spec.acceleration.partition_spec()
         && table.primary_key == spec.acceleration.primary_key
         && fixed_difference(&table.params, &spec.table_params()).is_none()
@@ -428,44 +442,6 @@ fn only_params_differ(dataset: &Dataset, spec: &DatasetSpec) -> bool {
         former.acceleration.snapshots.clone_from(&spec.acceleration.snapshots);
         former.definition() == spec.definition()
     })
-}
-
-/// Whether a table of these columns can take rows with those: a NULL only where it takes one.
-fn takes(table: &Schema, rows: &Schema) -> bool {
-    table.fields().len() == rows.fields().len()
-        && table.fields().iter().zip(rows.fields()).all(|(column, value)| {
-            let same = column.as_ref().clone().with_nullable(value.is_nullable()) == **value;
-            same && (column.is_nullable() || !value.is_nullable())
-        })
-}
-
-/// An attempt whose tasks, on every executor, reach the dataset's bucket as the dataset says.
-fn attempt_for(attempt: Attempt, spec: &DatasetSpec) -> Result<Attempt> {
-    match &spec.source.s3 {
-        None => Ok(attempt),
-        Some(options) => attempt.reaching(options),
-    }
-}
-
-/// The files of a dataset as a table.
-async fn listing(attempt: &Attempt, state: &ClusterState, spec: &DatasetSpec) -> Result<Arc<dyn TableProvider>> {
-    // The types of a text file are guessed from its values, and the files that decided them may be gone.
-    let goes_on = (spec.appends() || spec.follows_changes()) && !spec.acceleration.recreate;
-    let stored = state
-        .table(&TableName::public(&spec.name))
-        .filter(|_| goes_on && matches!(spec.source.format, FileFormat::Csv(_)));
-    let declared = |found: SchemaRef| {
-        Ok(match stored {
-            Some(table) => Arc::new(csv_format::widened(&found, &table.schema.0)),
-            None => found,
-        })
-    };
-    match &spec.source.s3 {
-        None => connector_for(&spec.source).open(attempt.session(), Box::new(declared)).await,
-        Some(options) => {
-            connector_for(&spec.source).open(attempt.reaching(options)?.session(), Box::new(declared)).await
-        }
-    }
 }
 
 /// The source's columns in the table's order.

@@ -1,6 +1,7 @@
 //! Datasets: tables that are declared in a cluster spec and loaded from a source.
 //!
 //! * [`apply`] – creates, refreshes or replaces them
+//! * `source` – their files and columns; `column_types`: the types that they declare
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
 //! * `pinning` – datasets that show an older snapshot
@@ -8,12 +9,14 @@
 mod append;
 pub mod apply;
 mod cdc;
+mod column_types;
 pub mod mirror;
 pub mod mirroring;
 mod mirrors;
 pub mod pinning;
 pub mod reloading;
 pub mod retention;
+mod source;
 
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{

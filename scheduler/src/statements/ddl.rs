@@ -9,7 +9,7 @@ use ancho_common::{
 use ancho_control::state::NewTable;
 use ancho_planner::catalog::{
     definition::{new_table, stored_schema, with_storable_types},
-    table_name,
+    files, table_name,
 };
 use ancho_sql::{
     ast::{duplicate_columns, parameters_in_values},
@@ -60,7 +60,7 @@ pub async fn create_request(
     let has_query = create.query.is_some();
     let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
     parameters_in_values::rewrite(&mut statement, parameters);
-    let plan = passes::plan(session, statement).await?;
+    let plan = files::plan(session, statement).await?;
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };

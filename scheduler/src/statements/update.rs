@@ -63,7 +63,7 @@ impl QueryEngine {
         match statement {
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
             Statement::CreateTable(create) => {
-                let create = async |engine: Self| engine.create(&create, parameters, caller).await;
+                let create = async |engine: Self| engine.keeping_files().create(&create, parameters, caller).await;
                 self.at_once("CREATE TABLE", create).await
             }
             Statement::Change(change) => self.change(&change, parameters, caller).await,

@@ -228,8 +228,7 @@ impl Writer {
             return Ok(self.route(Box::pin(rows), target, caller).await?);
         }
         let plan = staging(input, target)?;
-        let results = caller.unless_gone(attempt.collect(plan)).await?;
-        Ok(merge(results.iter().map(decode_sent).collect::<Result<Vec<_>>>()?)?)
+        caller.unless_gone(Box::pin(run_staging(attempt, plan))).await
     }
 
     /// Whether every partition of a table has an owner that takes rows now.
@@ -447,6 +446,22 @@ impl Writer {
 /// The request behind a write, and the rows that it is told.
 pub(crate) fn asked_by(caller: &Caller, rows: u64) -> WriteRequest {
     WriteRequest { id: caller.request().to_owned(), rows, statement: caller.statement() }
+}
+
+/// Runs the plan of a write, whose tasks report as they go.
+async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
+    let mut reports = attempt.stream(plan).await?;
+    let mut sent: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
+    while let Some(report) = reports.try_next().await? {
+        sent = merge(vec![sent.into_values().collect(), decode_sent(&report)?])?;
+        if let Some(progress) = attempt.progress() {
+            progress.sent(sent.values().map(|part| part.rows).sum());
+        }
+    }
+    if let Some(progress) = attempt.progress() {
+        progress.committing();
+    }
+    Ok(sent)
 }
 
 /// Sums what all senders sent to each partition.

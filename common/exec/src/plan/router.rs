@@ -206,6 +206,11 @@ impl RowRouter {
         Ok(())
     }
 
+    /// What has been sent so far.
+    pub(super) fn sent(&self) -> impl Iterator<Item = &SentRows> {
+        self.sent.values()
+    }
+
     /// Sends what is held back, ends all streams and checks that the owners received what was sent.
     ///
     /// # Errors

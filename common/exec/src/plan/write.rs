@@ -1,8 +1,10 @@
 //! The node that ends a write's plan: it runs where its input runs, in as many tasks, and sends every row, and every name
 //! of a row to delete, to the owner of its partition. Its output says what was sent where; nothing is visible before the coordinator commits.
 use std::{
+    collections::HashMap,
     fmt::{self, Formatter},
     sync::{Arc, LazyLock},
+    time::{Duration, Instant},
 };
 
 use ancho_core::{
@@ -107,7 +109,7 @@ impl PartitionWriteExec {
         let properties = Arc::new(PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&OUTPUT)),
             Partitioning::UnknownPartitioning(streams),
-            EmissionType::Final,
+            EmissionType::Incremental,
             Boundedness::Bounded,
         ));
         Ok(Self { input, target, properties, metrics: ExecutionPlanMetricsSet::new() })
@@ -164,37 +166,87 @@ impl ExecutionPlan for PartitionWriteExec {
         })?;
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
         let pool = Arc::clone(context.memory_pool());
-        let mut rows = self.input.execute(stream, context)?;
+        let rows = self.input.execute(stream, context)?;
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let target = Arc::clone(&self.target);
-        let work = async move {
-            let (schema, form, table) = (Arc::clone(&target.schema), target.form, target.table.clone());
-            let mut router = RowRouter::try_new(target, Arc::clone(&assigner.0), channels)?.charged_to(&pool);
-            while let Some(batch) = rows.try_next().await? {
-                baseline.record_output(batch.num_rows());
-                let changes = form.split(&batch)?;
-                if let Some(rows) = changes.added {
-                    refuse_nulls(&rows, &schema, &table)?;
-                    let rows = RecordBatch::try_new(Arc::clone(&schema), rows.columns().to_vec()).map_err(|e| {
-                        DataFusionError::from(Error::invalid(format!("a row does not fit the table: {e}")))
-                    })?;
-                    router.push(&rows).await?;
-                }
-                if let Some(names) = changes.replaced {
-                    router.delete(&names, true).await?;
-                }
-                if let Some(names) = changes.removed {
-                    router.delete(&names, false).await?;
-                }
+        let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?.charged_to(&pool);
+        let sending = Sending { rows, router, target, baseline, reported: HashMap::new() };
+        let reports = futures::stream::try_unfold(Some(sending), |sending: Option<Sending>| async move {
+            match sending {
+                Some(sending) => sending.next_report().await.map(Some),
+                None => Ok(None),
             }
-            encode_sent(&router.finish().await?)
-        };
-        Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&OUTPUT), futures::stream::once(work))))
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&OUTPUT), reports)))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
         Some(self.metrics.clone_inner())
     }
+}
+
+/// Time between two reports of a stream, which tell the coordinator how far a long write has come.
+const REPORT_EVERY: Duration = Duration::from_millis(500);
+
+/// One stream of a write. Its reports add up to all that it sent.
+struct Sending {
+    rows: SendableRecordBatchStream,
+    router: RowRouter,
+    target: Arc<WriteTarget>,
+    baseline: BaselineMetrics,
+    reported: HashMap<PartitionId, SentRows>,
+}
+
+impl Sending {
+    /// Sends rows until a report is due; after the last report nothing is left.
+    async fn next_report(mut self) -> Result<(RecordBatch, Option<Self>)> {
+        let started = Instant::now();
+        while let Some(batch) = self.rows.try_next().await? {
+            self.send(&batch).await?;
+            if started.elapsed() >= REPORT_EVERY {
+                let report = encode_sent(&since(&mut self.reported, self.router.sent()))?;
+                return Ok((report, Some(self)));
+            }
+        }
+        let sent = self.router.finish().await?;
+        Ok((encode_sent(&since(&mut self.reported, sent.iter()))?, None))
+    }
+
+    async fn send(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.baseline.record_output(batch.num_rows());
+        let changes = self.target.form.split(batch)?;
+        if let Some(rows) = changes.added {
+            refuse_nulls(&rows, &self.target.schema, &self.target.table)?;
+            let rows = RecordBatch::try_new(Arc::clone(&self.target.schema), rows.columns().to_vec())
+                .map_err(|e| DataFusionError::from(Error::invalid(format!("a row does not fit the table: {e}"))))?;
+            self.router.push(&rows).await?;
+        }
+        if let Some(names) = changes.replaced {
+            self.router.delete(&names, true).await?;
+        }
+        if let Some(names) = changes.removed {
+            self.router.delete(&names, false).await?;
+        }
+        Ok(())
+    }
+}
+
+/// What the totals have beyond those that were reported, which they replace.
+fn since<'a>(
+    reported: &mut HashMap<PartitionId, SentRows>,
+    totals: impl Iterator<Item = &'a SentRows>,
+) -> Vec<SentRows> {
+    let more = |total: &SentRows| match reported.insert(total.route.partition, total.clone()) {
+        None => Some(total.clone()),
+        Some(before) if before == *total => None,
+        Some(before) => Some(SentRows {
+            route: before.route,
+            rows: total.rows - before.rows,
+            deletes: total.deletes - before.deletes,
+            removed: total.removed - before.removed,
+        }),
+    };
+    totals.filter_map(more).collect()
 }
 
 /// Names the first column that must not hold NULL and does.

@@ -4,7 +4,7 @@ use std::fs;
 use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
 use anyhow::ensure;
 
-use super::{SpecText, apply, integer};
+use super::{SpecText, apply, fails, integer};
 
 #[test]
 fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
@@ -39,10 +39,10 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 113);
         ensure!(integer(&client, "SELECT sum(v) FROM keyed").await? == 1_112);
 
-        // As new as the stored row of its key, and so no newer.
+        // As new as the stored row of its key, and later to arrive.
         file("c.csv", &row(1, 21, 3))?;
         apply(&client, &keyed, "appended").await?;
-        ensure!(integer(&client, "SELECT version FROM system.tables WHERE table_name = 'keyed'").await? == 2);
+        ensure!(integer(&client, "SELECT v FROM keyed WHERE k = 1").await? == 3);
         fs::remove_file(dir.path().join("c.csv"))?;
 
         fs::write(dir.path().join("b.csv"), "k,day,v\n7,2026-02-01,7\n")?;
@@ -57,6 +57,87 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         )
         .await?;
         ensure!(integer(&client, "SELECT sum(v) FROM plain").await? == 7);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn an_append_takes_corrections_of_equal_time_and_real_repeats() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let file = |name: &str, rows: &str| fs::write(dir.path().join(name), format!("k,day,v\n{rows}"));
+        let keyed =
+            SpecText::of_csv(dir.path(), "name: keyed, time_column: day", "refresh_mode: append, primary_key: k");
+        file("a.csv", "1,2026-12-01,1\n")?;
+        apply(&client, &keyed, "created").await?;
+        for (name, rows, expected) in [
+            ("a.csv", "1,2026-12-01,2\n", 2),
+            ("b.csv", "1,2026-12-01,\n", -1),
+            ("c.csv", "1,2026-12-01,9\n1,2026-12-01,3\n", 3),
+        ] {
+            file(name, rows)?;
+            apply(&client, &keyed, "appended").await?;
+            let version = integer(&client, "SELECT version FROM system.tables").await?;
+            apply(&client, &keyed, "appended").await?;
+            ensure!(integer(&client, "SELECT coalesce(v, -1) FROM keyed").await? == expected, "{name}");
+            ensure!(integer(&client, "SELECT version FROM system.tables").await? == version, "{name} is written again");
+        }
+
+        let plain = SpecText::of_csv(dir.path(), "name: plain, time_column: day", "refresh_mode: append");
+        apply(&client, &plain, "created").await?;
+        file("d.csv", "1,2026-12-01,2\n1,2026-12-01,2\n1,2026-12-01,\n")?;
+        for _ in 0..2 {
+            apply(&client, &plain, "appended").await?;
+            ensure!(integer(&client, "SELECT count(*) FROM plain WHERE v = 2").await? == 3);
+            ensure!(integer(&client, "SELECT count(*) FROM plain").await? == 7);
+        }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_row_without_a_time_loses_to_a_stored_row_outside_the_window() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let file = |name: &str, rows: &str| fs::write(dir.path().join(name), format!("id,day\n{rows}"));
+        let spec = SpecText::of_csv(dir.path(), "name: t, time_column: day", "refresh_mode: append, primary_key: id");
+        file("a.csv", "1,\n2,2026-01-01\n")?;
+        apply(&client, &spec, "created").await?;
+        for (name, row) in [("b.csv", "1,2026-02-01\n"), ("c.csv", "3,2026-03-01\n")] {
+            file(name, row)?;
+            apply(&client, &spec, "appended").await?;
+        }
+        apply(&client, &spec, "appended").await?;
+        ensure!(integer(&client, "SELECT version FROM system.tables").await? == 3, "the last refresh wrote rows");
+        ensure!(integer(&client, "SELECT id FROM t WHERE day = DATE '2026-02-01'").await? == 1);
+        ensure!(integer(&client, "SELECT count(*) FROM t").await? == 3);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn an_append_goes_on_without_directory_columns_that_the_table_lacks() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+        let spec = SpecText::of_csv(dir.path(), "name: t, time_column: day", "refresh_mode: append");
+        fs::write(dir.path().join("a.csv"), "day,v\n2026-01-01,1\n")?;
+        apply(&client, &spec, "created").await?;
+        fs::remove_file(dir.path().join("a.csv"))?;
+        fs::create_dir(dir.path().join("region=north"))?;
+        fs::write(dir.path().join("region=north/b.csv"), "day,v\n2026-01-02,2\n")?;
+        apply(&client, &spec, "appended").await?;
+        ensure!(integer(&client, "SELECT sum(v) FROM t").await? == 3);
+
+        fs::write(dir.path().join("region=north/c.csv"), "day,v\n2026-01-03,007\n")?;
+        fails(&client, &spec, "column v").await?;
+        ensure!(integer(&client, "SELECT count(*) FROM system.loads").await? == 0, "a load that ended is listed");
+        ensure!(integer(&client, "SELECT sum(v) FROM t").await? == 3);
         cluster.stop().await
     });
 }

@@ -27,6 +27,7 @@ const SCHEDULER: &[&str] = &[
     "statements",
     "datasets",
     "context",
+    "files",
     "snapshot",
     "write",
     "retry",

@@ -1,5 +1,7 @@
 //! The catalog `ancho`: the schema `public` with the tables of the replicated state, and `system`.
 pub mod definition;
+pub mod files;
+pub mod loads;
 pub mod published;
 pub mod system;
 pub mod table;
@@ -16,14 +18,14 @@ use datafusion::{
         CatalogProvider, MemoryCatalogProviderList, SchemaProvider,
         information_schema::{INFORMATION_SCHEMA_TABLES, InformationSchemaProvider},
     },
-    common::{TableReference, exec_err},
+    common::{TableReference, exec_err, tree_node::TreeNodeRecursion},
     datasource::TableProvider,
     error::{DataFusionError, Result},
-    logical_expr::{TableType, sqlparser::ast::ObjectName},
+    logical_expr::{LogicalPlan, TableType, sqlparser::ast::ObjectName},
 };
 use futures::FutureExt;
 
-use self::table::AnchoTable;
+use self::{loads::RunningLoads, table::AnchoTable};
 
 /// Name of the catalog.
 pub const CATALOG: &str = "ancho";
@@ -76,17 +78,35 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
     }
 }
 
+/// Whether a plan reads what can change while the cluster state stays the same: files, or the running loads.
+#[must_use]
+pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
+    let walk = plan.apply_with_subqueries(|node| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
+        let is_loads = scan.table_name.schema() == Some(SYSTEM_SCHEMA) && scan.table_name.table() == system::LOADS;
+        Ok(if is_loads || files::is_file_scan(scan) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
 /// One revision of the state as a catalog.
 #[derive(Debug)]
 pub struct AnchoCatalog {
     state: Arc<ClusterState>,
+    loads: RunningLoads,
 }
 
 impl AnchoCatalog {
     /// Of this revision.
     #[must_use]
     pub fn new(state: Arc<ClusterState>) -> Self {
-        Self { state }
+        Self { state, loads: RunningLoads::default() }
+    }
+
+    /// The same, listing these loads in `system.loads`.
+    #[must_use]
+    pub fn with_loads(self, loads: RunningLoads) -> Self {
+        Self { loads, ..self }
     }
 }
 
@@ -99,7 +119,7 @@ impl CatalogProvider for AnchoCatalog {
         match name {
             DEFAULT_SCHEMA => Some(Arc::new(TableSchema { state: Arc::clone(&self.state), row_ids: false })),
             ROWS_SCHEMA => Some(Arc::new(TableSchema { state: Arc::clone(&self.state), row_ids: true })),
-            SYSTEM_SCHEMA => Some(Arc::new(SystemSchema { state: Arc::clone(&self.state) })),
+            SYSTEM_SCHEMA => Some(Arc::new(SystemSchema { state: Arc::clone(&self.state), loads: self.loads.clone() })),
             _ => None,
         }
     }
@@ -143,6 +163,7 @@ impl SchemaProvider for TableSchema {
 #[derive(Debug)]
 struct SystemSchema {
     state: Arc<ClusterState>,
+    loads: RunningLoads,
 }
 
 #[async_trait]
@@ -152,7 +173,7 @@ impl SchemaProvider for SystemSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        system::table(name, &self.state)
+        system::table_with_loads(name, &self.state, &self.loads)
     }
 
     /// Computed when read, as Flight SQL calls them too.

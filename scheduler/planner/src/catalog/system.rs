@@ -1,4 +1,4 @@
-//! `system` tables: the replicated state as rows.
+//! `system` tables: the replicated state, and the loads of this scheduler, as rows.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::partition::Partitioner;
@@ -15,16 +15,28 @@ use datafusion::{
     error::Result,
 };
 
+use super::loads::{LoadStatus, RunningLoads};
+
+pub(super) const LOADS: &str = "loads";
+
 /// Names of the tables.
-pub const NAMES: [&str; 8] =
-    ["executors", "leases", "moves", "partitions", "snapshots", "tables", "versions", "writes"];
+pub const NAMES: [&str; 9] =
+    ["executors", "leases", LOADS, "moves", "partitions", "snapshots", "tables", "versions", "writes"];
 
 /// A `system` table as of a revision of the state.
 ///
 /// # Errors
 /// Never with well-formed states; the library's signature allows it.
 pub fn table(name: &str, state: &ClusterState) -> Result<Option<Arc<dyn TableProvider>>> {
-    let Some(batch) = rows(name, state)? else { return Ok(None) };
+    table_with_loads(name, state, &RunningLoads::default())
+}
+
+pub(super) fn table_with_loads(
+    name: &str,
+    state: &ClusterState,
+    running: &RunningLoads,
+) -> Result<Option<Arc<dyn TableProvider>>> {
+    let Some(batch) = rows(name, state, running)? else { return Ok(None) };
     Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
 }
 
@@ -33,13 +45,14 @@ pub fn table(name: &str, state: &ClusterState) -> Result<Option<Arc<dyn TablePro
 /// # Errors
 /// As [`table`].
 pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
-    Ok(rows(name, state)?.map_or_else(|| Arc::new(Schema::empty()), |b| b.schema()))
+    Ok(rows(name, state, &RunningLoads::default())?.map_or_else(|| Arc::new(Schema::empty()), |b| b.schema()))
 }
 
-fn rows(name: &str, state: &ClusterState) -> Result<Option<RecordBatch>> {
+fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Option<RecordBatch>> {
     Ok(Some(match name {
         "executors" => executors(state)?,
         "leases" => leases(state)?,
+        LOADS => loads(&running.list())?,
         "moves" => moves(state)?,
         "partitions" => partitions(state)?,
         "snapshots" => snapshots(state)?,
@@ -153,6 +166,15 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("bytes", number(&|t| t.bytes())),
         ("replicas", number(&|t| t.replicas() as u64)),
         ("durability", text(all.iter().map(|t| t.durability().as_str().to_owned()).collect())),
+    ])
+}
+
+fn loads(all: &[LoadStatus]) -> Result<RecordBatch> {
+    batch(vec![
+        ("table_name", text(all.iter().map(|load| load.table.clone()).collect())),
+        ("phase", text(all.iter().map(|load| load.phase.to_owned()).collect())),
+        ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|load| load.rows)))),
+        ("total_rows", Arc::new(all.iter().map(|load| load.total_rows).collect::<UInt64Array>())),
     ])
 }
 

@@ -4,6 +4,7 @@ pub mod case_in_values;
 pub mod casts;
 pub mod clauses;
 pub mod duplicate_columns;
+pub mod file_calls;
 pub mod forms;
 pub mod inner_values;
 pub mod join_using;

@@ -1,23 +1,25 @@
 //! Rows of files into a table, as one `INSERT`.
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use ancho_common::{
     dialect::folded,
-    error::{Error, Result},
-    spec::source::FileFormat,
+    error::{Condition, Error, Result},
+    spec::source::SourceSpec,
 };
-use ancho_connectors::connector_for;
+use ancho_connectors::{Columns, connector_for, file::in_file_order};
 use ancho_control::state::{Table, lookup::existing};
 use ancho_frontend::caller::Caller;
-use ancho_planner::{attempt::Attempt, catalog::object_name};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use ancho_planner::catalog::object_name;
+use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::{
+    catalog::TableProvider,
     datasource::provider_as_source,
-    functions::encoding::expr_fn::decode,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, lit},
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit},
     prelude::ident,
     scalar::ScalarValue,
 };
+use parking_lot::Mutex;
 
 use super::{Copy, What};
 use crate::{context::QueryEngine, write::WriteKind};
@@ -30,14 +32,21 @@ impl QueryEngine {
         };
         let name = object_name(name)?;
         let columns: Vec<String> = columns.iter().map(folded).collect();
-        let (name, columns) = (&name, &columns);
+        // A retry inspects the files again only if the table has other columns by then.
+        let planned: Mutex<Option<(SchemaRef, LogicalPlan)>> = Mutex::default();
+        let (name, columns, planned) = (&name, &columns, &planned);
         self.write_attempts(|state, attempt| async move {
             let table = existing(&state, name)?;
-            let attempt = match &copy.files.s3 {
-                None => attempt,
-                Some(options) => attempt.reaching(options)?,
+            let known = planned.lock().clone().filter(|(schema, _)| *schema == table.schema.0);
+            let plan = match known {
+                Some((_, plan)) => plan,
+                None => {
+                    let files = open(attempt.session(), &copy.files, &table, columns).await?;
+                    let plan = rows(files, &copy.files, &table, columns)?;
+                    *planned.lock() = Some((Arc::clone(&table.schema.0), plan.clone()));
+                    plan
+                }
             };
-            let plan = rows(&attempt, copy, &table, columns).await?;
             let written = self.write_rows(&attempt, (&state, &table), plan, WriteKind::Append, caller).await;
             written.map_err(|e| e.context(&format!("copying from {}", copy.files.from)))
         })
@@ -45,87 +54,56 @@ impl QueryEngine {
     }
 }
 
-/// The rows of the files in the columns of the table.
-async fn rows(attempt: &Attempt, copy: &Copy, table: &Table, columns: &[String]) -> Result<LogicalPlan> {
-    let schema = &table.schema.0;
-    if let Some(unknown) = columns.iter().find(|name| schema.index_of(name).is_err()) {
-        return Err(Error::invalid(format!("table {} has no column {unknown}", table.name)));
+/// The files, with the names and types of the table's columns.
+async fn open(
+    session: &SessionState,
+    source: &SourceSpec,
+    table: &Table,
+    columns: &[String],
+) -> Result<Arc<dyn TableProvider>> {
+    let given = Columns::Given { fields: targets(table, columns)?, strict: columns.is_empty() };
+    let connector = connector_for(source);
+    connector.open(session, given).await
+}
+
+/// The columns that the statement names, or else all.
+fn targets(table: &Table, columns: &[String]) -> Result<Vec<FieldRef>> {
+    let fields = table.schema.0.fields();
+    if columns.is_empty() {
+        return Ok(fields.iter().cloned().collect());
     }
-    let named: Vec<String> = match columns {
-        [] => schema.fields().iter().map(|field| field.name().clone()).collect(),
-        some => some.to_vec(),
-    };
-    let files = connector_for(&copy.files)
-        .open(attempt.session(), Box::new(|found| declared(found, copy, table, &named)))
-        .await?;
-    let given = files.schema();
-    if let Some(unknown) = given.fields().iter().find(|field| !named.contains(field.name())) {
-        return Err(Error::invalid(format!(
-            "{} has a column {}, which {} not take; name the columns: COPY {} (…)",
-            copy.files.from,
-            unknown.name(),
-            if columns.is_empty() { format!("table {} does", table.name) } else { "the statement does".to_owned() },
-            table.name
-        )));
-    }
-    if let Some(missing) = columns.iter().find(|name| given.index_of(name).is_err()) {
-        return Err(Error::invalid(format!("{} has no column {missing}", copy.files.from)));
-    }
-    let values = schema.fields().iter().map(|field| {
-        let value = match given.index_of(field.name()) {
-            Ok(index) => value(ident(field.name()), given.field(index).data_type(), field.data_type()),
-            Err(_) if field.is_nullable() => lit(ScalarValue::try_from(field.data_type())?),
-            Err(_) => {
-                let text = format!("column {} of table {} needs a value and is missing", field.name(), table.name);
-                return Err(Error::invalid(text));
-            }
+    let mut named: Vec<FieldRef> = Vec::new();
+    for name in columns {
+        let Some((_, field)) = fields.find(name) else {
+            return Err(Error::invalid(format!("table {} has no column {name}", table.name)));
         };
-        Ok(value.alias(field.name()))
-    });
-    let values = values.collect::<Result<Vec<Expr>>>()?;
-    Ok(LogicalPlanBuilder::scan("source", provider_as_source(files), None)?.project(values)?.build()?)
-}
-
-/// Texts are read as the table's types, and not as what they look like; columns without names are those of the statement.
-fn declared(found: SchemaRef, copy: &Copy, table: &Table, named: &[String]) -> Result<SchemaRef> {
-    let FileFormat::Csv(csv) = &copy.files.format else { return Ok(found) };
-    let types: HashMap<&str, &FieldRef> =
-        table.schema.0.fields().iter().map(|field| (field.name().as_str(), field)).collect();
-    if !csv.has_header && found.fields().len() != named.len() {
-        return Err(Error::invalid(format!(
-            "{} has {} columns, and {} are expected; name them: COPY {} (…)",
-            copy.files.from,
-            found.fields().len(),
-            named.len(),
-            table.name
-        )));
-    }
-    let fields = found.fields().iter().enumerate().map(|(index, field)| {
-        let name = if csv.has_header { field.name() } else { &named[index] };
-        match types.get(name.as_str()) {
-            Some(column) => Arc::new(Field::new(name, read_as(column.data_type()), true)),
-            None => Arc::clone(field),
+        if named.contains(field) {
+            return Err(Error::invalid(format!("column {name} is named twice")).with(Condition::DuplicateColumn));
         }
-    });
-    Ok(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
-}
-
-/// The type in which the reader of CSV gives values of a type. Bytes are hexadecimal digits there.
-fn read_as(data_type: &DataType) -> DataType {
-    match data_type {
-        DataType::Binary | DataType::LargeBinary | DataType::BinaryView => DataType::Utf8,
-        DataType::LargeUtf8 => DataType::Utf8View,
-        DataType::Dictionary(_, values) => read_as(values),
-        other => other.clone(),
+        named.push(Arc::clone(field));
     }
+    Ok(named)
 }
 
-/// A value of a file in the type of the table's column.
-fn value(given: Expr, from: &DataType, to: &DataType) -> Expr {
-    let plain = match to {
-        DataType::Dictionary(_, values) => values.as_ref(),
-        other => other,
+/// The rows of the files in all columns of the table.
+fn rows(files: Arc<dyn TableProvider>, source: &SourceSpec, table: &Table, columns: &[String]) -> Result<LogicalPlan> {
+    let given = files.schema();
+    if let Some(missing) = columns.iter().find(|name| given.index_of(name).is_err()) {
+        return Err(Error::invalid(format!("{} has no column {missing}", source.from)));
+    }
+    let value = |field: &FieldRef| -> Result<Expr> {
+        match given.index_of(field.name()) {
+            Ok(_) => Ok(ident(field.name())),
+            Err(_) if field.is_nullable() => Ok(lit(ScalarValue::try_from(field.data_type())?).alias(field.name())),
+            Err(_) => Err(Error::invalid(format!(
+                "column {} of table {} needs a value and is missing from {}",
+                field.name(),
+                table.name,
+                if columns.is_empty() { source.from.to_string() } else { "the statement's column list".to_owned() }
+            ))),
+        }
     };
-    let value = if from.is_string() && plain.is_binary() { decode(given, lit("hex")) } else { given };
-    if from == to { value } else { cast(value, to.clone()) }
+    let values = table.schema.0.fields().iter().map(value).collect::<Result<Vec<Expr>>>()?;
+    let plan = LogicalPlanBuilder::scan("source", provider_as_source(files), None)?.project(values)?.build()?;
+    if table.primary_key.is_empty() { Ok(plan) } else { in_file_order(plan) }
 }

@@ -4,14 +4,14 @@
 //! every machine. They are written as one `INSERT`. Rows that go to a file are written by the scheduler that runs the
 //! statement; the file is there when it is whole, and takes no other one's place.
 mod csv_lines;
+mod encoding;
 mod from;
+mod json_lines;
 mod to;
-
-use std::path::{Component, Path, PathBuf};
 
 use ancho_common::{
     error::{Error, Result},
-    spec::source::{Location, SourceSpec},
+    spec::source::SourceSpec,
 };
 use ancho_frontend::caller::Caller;
 use arrow::record_batch::RecordBatch;
@@ -22,7 +22,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
-use crate::context::QueryEngine;
+use crate::{context::QueryEngine, files};
 
 /// A `COPY` statement.
 #[derive(Debug, Clone)]
@@ -46,20 +46,10 @@ enum What {
 impl QueryEngine {
     /// Copies, and says how many rows.
     pub(super) async fn copy(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        copy.check_place(self.local_files())?;
+        files::check_local("COPY", &copy.files.from, self.local_files())?;
         if copy.from { self.copy_from(copy, caller).await } else { self.copy_to(copy, parameters, caller).await }
     }
 }
-
-/// Short names of options, and what they are called in the definition of a dataset.
-const SHORT: [(&str, &str); 6] = [
-    ("format", "file_format"),
-    ("header", "csv_has_header"),
-    ("delimiter", "csv_delimiter"),
-    ("quote", "csv_quote"),
-    ("escape", "csv_escape"),
-    ("comment", "csv_comment"),
-];
 
 /// Whether a text is a `COPY` statement, right or wrong.
 #[must_use]
@@ -70,7 +60,8 @@ pub fn is_copy(sql: &str) -> bool {
 }
 
 impl Copy {
-    /// Reads `COPY { t [(columns)] | (query) } { FROM | TO } 'location' [STORED AS format] [[WITH | OPTIONS] (option value, …)]`.
+    /// Reads `COPY { t [(columns)] | (query) } { FROM | TO } 'location' [STORED AS format] [[WITH | OPTIONS] (option value, …)]`,
+    /// or with PostgreSQL's older form of options: `[WITH] CSV HEADER DELIMITER ';'`.
     ///
     /// # Errors
     /// `Invalid`, saying what is expected, or which option is wrong.
@@ -85,33 +76,8 @@ impl Copy {
         if from && matches!(what, What::Query(_)) {
             return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));
         }
-        let options = options.into_iter().map(|(name, value)| {
-            let long =
-                SHORT.iter().find(|(short, _)| *short == name).map_or(name.clone(), |(_, long)| (*long).to_owned());
-            let value = if long == "file_format" { value.to_lowercase() } else { value };
-            (long, value)
-        });
-        let files = SourceSpec::of(&location, options)?;
+        let files = files::source(&location, options)?;
         Ok(Self { what, from, files })
-    }
-
-    /// Refuses local paths outside of the folders that the scheduler was told of.
-    fn check_place(&self, folders: &[PathBuf]) -> Result<()> {
-        let Location::File(path) = &self.files.from else { return Ok(()) };
-        let path = Path::new(path);
-        let plain = path.components().all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
-        if plain && folders.iter().any(|folder| path.starts_with(folder)) {
-            return Ok(());
-        }
-        Err(Error::invalid(format!(
-            "COPY may not use {}: local files are open to it only in the folders that schedulers are started with \
-             (--local-files FOLDER){}",
-            self.files.from,
-            match folders {
-                [] => ", and there are none".to_owned(),
-                some => format!(": {}", some.iter().map(|f| f.display().to_string()).collect::<Vec<_>>().join(", ")),
-            }
-        )))
     }
 }
 
@@ -149,10 +115,39 @@ fn read(parser: &mut Parser<'_>) -> Result<Read, ParserError> {
                 break;
             }
         }
+    } else {
+        options.extend(unparenthesized(parser)?);
     }
     let _ = parser.consume_token(&Token::SemiColon);
     parser.expect_token(&Token::EOF)?;
     Ok((what, from, location, options))
+}
+
+/// Options in PostgreSQL's older form. As there, `CSV` without `HEADER` means that the first line is a row.
+fn unparenthesized(parser: &mut Parser<'_>) -> Result<Vec<(String, String)>, ParserError> {
+    const WITH_VALUE: [Keyword; 5] =
+        [Keyword::DELIMITER, Keyword::NULL, Keyword::QUOTE, Keyword::ESCAPE, Keyword::ENCODING];
+    let (mut options, mut csv, mut header) = (Vec::new(), false, false);
+    loop {
+        if parser.parse_keyword(Keyword::CSV) {
+            csv = true;
+        } else if parser.parse_keyword(Keyword::HEADER) {
+            header = true;
+        } else if parser.peek_one_of_keywords(&WITH_VALUE).is_some() {
+            let name = word(parser)?.to_lowercase();
+            let _ = parser.parse_keyword(Keyword::AS);
+            options.push((name, word(parser)?));
+        } else {
+            break;
+        }
+    }
+    if csv {
+        options.push(("format".to_owned(), "csv".to_owned()));
+    }
+    if csv || header {
+        options.push(("header".to_owned(), header.to_string()));
+    }
+    Ok(options)
 }
 
 /// A word, number or text as text.
@@ -161,7 +156,10 @@ fn word(parser: &mut Parser<'_>) -> Result<String, ParserError> {
     match token.token {
         Token::Word(word) => Ok(word.value),
         Token::Number(number, _) => Ok(number),
-        Token::SingleQuotedString(text) | Token::DoubleQuotedString(text) => Ok(text),
+        Token::SingleQuotedString(text)
+        | Token::DoubleQuotedString(text)
+        | Token::EscapedStringLiteral(text)
+        | Token::UnicodeStringLiteral(text) => Ok(text),
         _ => parser.expected("an option", token),
     }
 }
@@ -179,8 +177,8 @@ mod tests {
         )
         .unwrap();
         assert!(copy.from && matches!(&copy.what, What::Table(_, columns) if columns.len() == 2));
-        let FileFormat::Csv(csv) = &copy.files.format else { panic!("{copy:?}") };
-        assert_eq!((csv.has_header, csv.delimiter), (false, '|'));
+        let csv = copy.files.read_options().unwrap().csv;
+        assert_eq!((csv.has_header, csv.delimiter), (false, Some(b'|')));
         assert_eq!(copy.files.s3.as_ref().unwrap().endpoint.as_deref(), Some("http://h:1"));
         let copy = Copy::parse("COPY (SELECT 1 AS a, ')' AS b) TO 'file:///d/x' STORED AS PARQUET").unwrap();
         assert!(!copy.from && copy.files.format == FileFormat::Parquet);
@@ -193,7 +191,7 @@ mod tests {
             "COPY t FROM 'http://h/x.csv'",
             "COPY t TO 'file:///d/x'",
             "COPY (SELECT 1) FROM 'file:///d/x.csv'",
-            "COPY t TO 'file:///d/x.csv' (FORMAT json)",
+            "COPY t TO 'file:///d/x.csv' (FORMAT xml)",
             "COPY t TO 'file:///d/x.csv' (frmat csv)",
             "COPY t TO 'file:///d/x.parquet' (delimiter ',')",
             "COPY t TO 'file:///d/x.csv'; DROP TABLE t",
@@ -206,14 +204,15 @@ mod tests {
     }
 
     #[test]
-    fn local_files_are_open_in_the_given_folders_only() {
-        let at = |path: &str| Copy::parse(&format!("COPY t TO 'file://{path}' (format csv)")).unwrap();
-        let folders = [PathBuf::from("/data/out")];
-        assert!(at("/data/out/a/b.csv").check_place(&folders).is_ok());
-        for outside in ["/data/outer/b.csv", "/data/out/../b.csv", "/etc/passwd", "/"] {
-            assert!(at(outside).check_place(&folders).unwrap_err().message.contains("/data/out"), "{outside}");
+    fn options_are_read_as_postgresql_writes_them() {
+        for (options, header, delimiter, null) in [
+            (r"(delimiter E'\t', null '\N')", true, b'\t', Some(r"\N")),
+            ("WITH DELIMITER AS ';' CSV HEADER", true, b';', None),
+            ("CSV DELIMITER '|' NULL 'n/a';", false, b'|', Some("n/a")),
+        ] {
+            let copy = Copy::parse(&format!("COPY t FROM '/d/x.csv' {options}")).unwrap();
+            let csv = copy.files.read_options().unwrap().csv;
+            assert_eq!((csv.has_header, csv.delimiter, csv.null.as_deref()), (header, Some(delimiter), null));
         }
-        assert!(at("/data/out/b.csv").check_place(&[]).unwrap_err().message.contains("there are none"));
-        assert!(Copy::parse("COPY t TO 's3://lake/b.csv'").unwrap().check_place(&[]).is_ok());
     }
 }

@@ -1,0 +1,197 @@
+//! Calls of `read_parquet`, `read_csv`, `read_json` and `read_vortex`. Opening files is asynchronous and DataFusion's table
+//! functions are not, so the calls are taken out of the syntax tree and opened before it is planned.
+use std::ops::ControlFlow;
+
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+    spec::source::{Format, long_option_name},
+};
+use datafusion::logical_expr::sqlparser::ast::{
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Statement, TableAlias, TableFactor, Value,
+    VisitMut, VisitorMut,
+};
+
+const FUNCTIONS: [(&str, Format); 4] = [
+    ("read_parquet", Format::Parquet),
+    ("read_csv", Format::Csv),
+    ("read_json", Format::Jsonl),
+    ("read_vortex", Format::Vortex),
+];
+
+/// Most different calls in one statement.
+const MAX_CALLS: usize = 1000;
+
+/// How the names begin that [`stand_in`] gives.
+pub const STAND_IN: &str = "__ancho_files_";
+
+/// One call, with its arguments as strings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FileCall {
+    /// The function's name.
+    pub function: &'static str,
+    /// The format that it reads.
+    pub format: Format,
+    /// The first argument.
+    pub location: String,
+    /// The other arguments, by their long names.
+    pub options: Vec<(String, String)>,
+}
+
+/// The function without arguments that replaces a call. Each call needs its own, since DataFusion compares scans by name.
+#[must_use]
+pub fn stand_in(index: usize) -> String {
+    format!("{STAND_IN}{index}")
+}
+
+/// The different calls of a statement. Each is replaced by the [`stand_in`] of its index.
+///
+/// # Errors
+/// `Invalid`: an argument is missing, repeated or not a literal, or there are too many calls.
+pub fn take(statement: &mut Statement) -> Result<Vec<FileCall>> {
+    let mut calls = Calls(Vec::new());
+    match VisitMut::visit(statement, &mut calls) {
+        ControlFlow::Continue(()) => Ok(calls.0),
+        ControlFlow::Break(error) => Err(error),
+    }
+}
+
+struct Calls(Vec<FileCall>);
+
+impl VisitorMut for Calls {
+    type Break = Error;
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
+        self.replace(table).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
+}
+
+impl Calls {
+    fn replace(&mut self, table: &mut TableFactor) -> Result<()> {
+        let (name, arguments, alias) = match table {
+            TableFactor::Table { name, args: Some(args), alias, .. } => (name, &mut args.args, alias),
+            TableFactor::Function { name, args, alias, .. } => (name, args, alias),
+            _ => return Ok(()),
+        };
+        let [part] = name.0.as_slice() else { return Ok(()) };
+        let called = part.as_ident().map(folded).unwrap_or_default();
+        let Some((function, format)) = FUNCTIONS.into_iter().find(|(function, _)| *function == called) else {
+            return Ok(());
+        };
+        let call = call(function, format, arguments)?;
+        let index = self.0.iter().position(|known| *known == call).unwrap_or(self.0.len());
+        if index == MAX_CALLS {
+            return Err(Error::invalid(format!(
+                "a statement can read at most {MAX_CALLS} locations; name many files by a directory or a pattern"
+            )));
+        }
+        if index == self.0.len() {
+            self.0.push(call);
+        }
+        *name = ObjectName::from(vec![Ident::new(stand_in(index))]);
+        arguments.clear();
+        if alias.is_none() {
+            *alias = Some(TableAlias { explicit: true, name: Ident::new(function), columns: Vec::new(), at: None });
+        }
+        Ok(())
+    }
+}
+
+fn call(function: &'static str, format: Format, arguments: &[FunctionArg]) -> Result<FileCall> {
+    let wrong = |problem: &str| Error::invalid(format!("{function}: {problem}"));
+    let location = match arguments.first() {
+        Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(value)))) => value.value.clone().into_string(),
+        _ => None,
+    };
+    let location = location.ok_or_else(|| {
+        wrong("the first argument must be a string literal that names a file, a directory or a pattern")
+    })?;
+    let mut options: Vec<(String, String)> = Vec::new();
+    for argument in arguments.iter().skip(1) {
+        let (name, value) =
+            named(argument).ok_or_else(|| wrong("after the location, write options as name => value"))?;
+        let value = literal(value)
+            .ok_or_else(|| wrong(&format!("option {name} must be a literal: a string, a number, true or false")))?;
+        let long = long_option_name(&name);
+        if options.iter().any(|(known, _)| known == long) {
+            return Err(wrong(&format!("option {name} is given twice")));
+        }
+        options.push((long.to_owned(), value));
+    }
+    Ok(FileCall { function, format, location, options })
+}
+
+/// `name => value`, `name := value` or `name = value`; the parser takes the last for a comparison.
+fn named(argument: &FunctionArg) -> Option<(String, &Expr)> {
+    match argument {
+        FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. } => Some((name.value.to_lowercase(), value)),
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::BinaryOp { left, op: BinaryOperator::Eq, right })) => {
+            match left.as_ref() {
+                Expr::Identifier(name) => Some((name.value.to_lowercase(), right.as_ref())),
+                Expr::Value(name) if name.value == Value::Null => Some(("null".to_owned(), right.as_ref())),
+                _ => None,
+            }
+        }
+        _ => None,
+    }
+}
+
+fn literal(value: &Expr) -> Option<String> {
+    let Expr::Value(value) = value else { return None };
+    match &value.value {
+        Value::Number(digits, _) => Some(digits.clone()),
+        Value::Boolean(flag) => Some(flag.to_string()),
+        other => other.clone().into_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{parse::parse_query, passes::run_on_query};
+
+    fn taken(sql: &str) -> Result<(String, Vec<FileCall>)> {
+        let mut query = parse_query(sql)?;
+        run_on_query(&mut query)?;
+        let mut statement = Statement::Query(query);
+        let calls = take(&mut statement)?;
+        Ok((statement.to_string(), calls))
+    }
+
+    #[test]
+    fn calls_are_replaced_and_tables_of_their_name_are_not() {
+        let (sql, calls) =
+            taken("SELECT * FROM READ_CSV('/a'), read_csv, read_csv('/b') AS b, read_csv('/a') AS c").unwrap();
+        assert_eq!(
+            sql,
+            "SELECT * FROM __ancho_files_0() AS read_csv, read_csv, __ancho_files_1() AS b, __ancho_files_0() AS c"
+        );
+        assert_eq!(calls.iter().map(|call| call.location.as_str()).collect::<Vec<_>>(), ["/a", "/b"]);
+    }
+
+    #[test]
+    fn options_are_named_in_three_ways() {
+        let sql = r"SELECT * FROM read_csv('/a', sep => E'\t', Header = false, skip := 2, null = '\N')";
+        let (_, calls) = taken(sql).unwrap();
+        let options: Vec<_> = calls[0].options.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        assert_eq!(
+            options,
+            [("csv_delimiter", "\t"), ("csv_has_header", "false"), ("csv_skip_rows", "2"), ("csv_null", r"\N")]
+        );
+    }
+
+    #[test]
+    fn wrong_arguments_are_named() {
+        for (arguments, problem) in [
+            ("", "first argument"),
+            ("$1", "first argument"),
+            ("'/a' || 'b'", "first argument"),
+            ("'/a', ';'", "name => value"),
+            ("'/a', delimiter => chr(9)", "option delimiter must be a literal"),
+            ("'/a', delimiter => ';', sep => ','", "option sep is given twice"),
+        ] {
+            let error = taken(&format!("SELECT * FROM read_csv({arguments})")).unwrap_err();
+            assert!(error.message.contains(problem), "{arguments}: {error}");
+        }
+    }
+}

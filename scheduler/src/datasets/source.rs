@@ -1,0 +1,150 @@
+//! The source of a dataset, inspected once for both its columns and its rows.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::Result,
+    plan::file_scan::{FileScanExec, ScanFile},
+    spec::DatasetSpec,
+};
+use ancho_connectors::{Columns, connector_for};
+use ancho_control::state::{Table, TableName};
+use ancho_planner::catalog::{definition::dataset_schema, loads::LoadProgress};
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::catalog::TableProvider;
+
+use super::{cdc, column_types};
+use crate::context::QueryEngine;
+
+/// The files of one load. The load is listed in `system.loads` for as long as this exists.
+pub(super) struct Source {
+    pub(super) files: Arc<dyn TableProvider>,
+    /// Rows of all files, if known.
+    pub(super) rows: Option<u64>,
+    pub(super) progress: LoadProgress,
+    /// The columns that come from the names of Hive directories.
+    directory_columns: Vec<String>,
+}
+
+impl Source {
+    /// Lists and inspects the files.
+    ///
+    /// # Errors
+    /// A declared type is wrong, or the files cannot be read.
+    pub(super) async fn open(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Self> {
+        let name = TableName::public(&spec.name);
+        let progress = engine.loads().begin(name.to_string());
+        let (name, progress) = (&name, &progress);
+        engine
+            .attempts(|state, attempt| async move {
+                let session = attempt.session();
+                let declared = column_types::resolve(session, &spec.source).await?;
+                let stored = state.table(name).filter(|table| keeps_types(table, spec));
+                let stored = stored.map(|table| Arc::clone(&table.schema.0));
+                let connector = connector_for(&spec.source);
+                let files = connector.open(session, Columns::Inferred { declared, stored }).await?;
+                let scan = files.scan(session, None, &[], None).await?;
+                let (rows, directory_columns) = match scan.downcast_ref::<FileScanExec>() {
+                    Some(scan) => (row_count(scan), directory_columns(scan, &files.schema())),
+                    None => (None, Vec::new()),
+                };
+                Ok(Self { files, rows, progress: progress.clone(), directory_columns })
+            })
+            .await
+    }
+
+    /// The columns that a new table gets.
+    ///
+    /// # Errors
+    /// One cannot be stored, or the source is not the change log that the dataset expects.
+    pub(super) fn columns(&self, spec: &DatasetSpec, former: Option<&Arc<Table>>) -> Result<SchemaRef> {
+        let all = self.files.schema();
+        let own = if spec.follows_changes() { cdc::columns(&all, former)? } else { all };
+        dataset_schema(&own, &spec.acceleration.params)
+    }
+
+    /// Those of `columns` that an existing table must have. Release 0.1.0 stored no directory columns, and their absence
+    /// does not mean that the source has changed.
+    pub(super) fn required(&self, columns: &Schema, table: &Table) -> SchemaRef {
+        let is_optional =
+            |name: &String| self.directory_columns.contains(name) && table.schema.0.index_of(name).is_err();
+        let required = columns.fields().iter().filter(|field| !is_optional(field.name()));
+        Arc::new(Schema::new(required.cloned().collect::<Vec<_>>()))
+    }
+}
+
+/// Whether the stored columns keep their order, and their types where these hold the values. A full load infers them anew when
+/// the options for reading have changed, which would otherwise have no effect on a column that is stored as a string.
+fn keeps_types(table: &Table, spec: &DatasetSpec) -> bool {
+    let former = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok());
+    let reads_alike = former.is_some_and(|former| former.source.read_options() == spec.source.read_options());
+    !spec.acceleration.recreate && (spec.appends() || spec.follows_changes() || reads_alike)
+}
+
+fn row_count(scan: &FileScanExec) -> Option<u64> {
+    scan.files().try_fold(0_u64, |rows, file| Some(rows.saturating_add(file.rows()?)))
+}
+
+fn directory_columns(scan: &FileScanExec, schema: &Schema) -> Vec<String> {
+    if !scan.origin().options.hive_partitioning {
+        return Vec::new();
+    }
+    // A directory whose value is NULL gives no constant.
+    let gives = |file: &ScanFile, index: usize, name: &str| {
+        let mut directories = file.file.path.rsplit('/').skip(1);
+        file.constants.iter().any(|(column, _)| *column == index)
+            || directories.any(|directory| directory.split_once('=').is_some_and(|(key, _)| key == name))
+    };
+    let in_directories: Vec<&ScanFile> = scan.files().filter(|file| file.file.path.contains('=')).collect();
+    let names = schema.fields().iter().map(|field| field.name()).enumerate();
+    names
+        .filter(|(index, name)| in_directories.iter().any(|file| gives(file, *index, name)))
+        .map(|(_, name)| name.clone())
+        .collect()
+}
+
+/// Why a table of these columns cannot take rows with those; `None` if it can.
+pub(super) fn mismatch(table: &Schema, rows: &Schema) -> Option<String> {
+    for (index, column) in table.fields().iter().enumerate() {
+        let name = column.name();
+        let Some((position, value)) = rows.fields().find(name) else {
+            return Some(format!("column {name} is missing from the source"));
+        };
+        if column.as_ref().clone().with_nullable(value.is_nullable()) != **value {
+            let (stored, needed) = (column.data_type(), value.data_type());
+            return Some(format!("column {name} is stored as {stored}, and the source needs {needed}"));
+        }
+        if value.is_nullable() && !column.is_nullable() {
+            return Some(format!("column {name} is NOT NULL, and the source allows NULL"));
+        }
+        if position != index {
+            return Some(format!("column {name} has another position in the source"));
+        }
+    }
+    rows.fields().get(table.fields().len()).map(|new| format!("column {} is new", new.name()))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{DataType, Field};
+
+    use super::*;
+
+    #[test]
+    fn the_first_column_that_does_not_fit_is_named() {
+        let number = |name: &str, nullable: bool| Field::new(name, DataType::Int64, nullable);
+        let table = Schema::new(vec![number("a", false), number("b", true)]);
+        for (rows, expected) in [
+            (vec![number("a", false), number("b", false)], None),
+            (vec![number("a", false)], Some("column b is missing from the source")),
+            (vec![number("a", true), number("b", true)], Some("column a is NOT NULL, and the source allows NULL")),
+            (vec![number("b", true), number("a", false)], Some("column a has another position in the source")),
+            (vec![number("a", false), number("b", true), number("c", true)], Some("column c is new")),
+            (
+                vec![number("a", false), Field::new("b", DataType::Utf8, true)],
+                Some("column b is stored as Int64, and the source needs Utf8"),
+            ),
+        ] {
+            assert_eq!(mismatch(&table, &Schema::new(rows)).as_deref(), expected);
+        }
+    }
+}

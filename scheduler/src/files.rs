@@ -1,0 +1,123 @@
+//! Files that SQL names, in `COPY` and in calls like `read_csv`: their source, and which local ones may be used.
+use std::{
+    path::{Component, Path, PathBuf},
+    sync::Arc,
+};
+
+use ancho_common::{
+    error::{Error, Result},
+    spec::source::{Format, Location, SourceSpec, long_option_name},
+};
+use ancho_connectors::{Columns, connector_for};
+use ancho_planner::catalog::files::FileOpener;
+use ancho_sql::ast::file_calls::FileCall;
+use datafusion::{catalog::TableProvider, execution::SessionState};
+use futures::future::BoxFuture;
+
+const FILE_FORMAT: &str = "file_format";
+
+/// The source of a URL or an absolute path, with options by their short or long names.
+///
+/// # Errors
+/// `Invalid`, naming what is wrong with the location or an option.
+pub(crate) fn source(location: &str, options: Vec<(String, String)>) -> Result<SourceSpec> {
+    let url = if location.starts_with('/') { format!("file://{location}") } else { location.to_owned() };
+    let options = options.into_iter().map(|(name, value)| {
+        let name = long_option_name(&name).to_owned();
+        let value = if name == FILE_FORMAT { value.to_lowercase() } else { value };
+        (name, value)
+    });
+    SourceSpec::of(&url, options)
+}
+
+/// Refuses local paths outside of the directories that the scheduler was started with. `user` is the statement or function.
+///
+/// # Errors
+/// `Invalid`, naming the directories.
+pub(crate) fn check_local(user: &str, location: &Location, allowed: &[PathBuf]) -> Result<()> {
+    let Location::File(path) = location else { return Ok(()) };
+    let path = Path::new(path);
+    let plain = path.components().all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
+    if plain && allowed.iter().any(|directory| path.starts_with(directory)) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "{user} may not use {location}: local files are open to it only in the folders that schedulers are started \
+         with (--local-files FOLDER){}",
+        match allowed {
+            [] => ", and there are none".to_owned(),
+            some => format!(": {}", some.iter().map(|f| f.display().to_string()).collect::<Vec<_>>().join(", ")),
+        }
+    )))
+}
+
+/// Opens calls through the connectors; local files only in these directories.
+#[derive(Debug)]
+pub(crate) struct CallOpener(pub(crate) Arc<[PathBuf]>);
+
+impl FileOpener for CallOpener {
+    fn open<'a>(
+        &'a self,
+        session: &'a SessionState,
+        call: &'a FileCall,
+    ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
+        Box::pin(async move {
+            let source = source_of_call(call).map_err(|e| e.context(call.function))?;
+            check_local(call.function, &source.from, &self.0)?;
+            let connector = connector_for(&source);
+            connector.open(session, Columns::Inferred { declared: Vec::new(), stored: None }).await
+        })
+    }
+}
+
+fn source_of_call(call: &FileCall) -> Result<SourceSpec> {
+    let mut options = call.options.clone();
+    // An extension may say more than the function does: `.tsv` also gives the delimiter.
+    if Format::of_path(&call.location) != Some(call.format) && options.iter().all(|(name, _)| name != FILE_FORMAT) {
+        let format = match call.format {
+            Format::Parquet => "parquet",
+            Format::Csv => "csv",
+            Format::Jsonl => "jsonl",
+            Format::Vortex => "vortex",
+        };
+        options.push((FILE_FORMAT.to_owned(), format.to_owned()));
+    }
+    let source = source(&call.location, options)?;
+    if source.read_options().is_none_or(|options| options.format != call.format) {
+        return Err(Error::invalid(format!("it reads {} only; remove the option format", call.format)));
+    }
+    Ok(source)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_files_are_open_in_the_given_directories_only() {
+        let check = |location: &str, allowed: &[PathBuf]| {
+            let source = source(location, vec![("format".to_owned(), "CSV".to_owned())]).unwrap();
+            check_local("COPY", &source.from, allowed)
+        };
+        let allowed = [PathBuf::from("/data/out")];
+        assert!(check("/data/out/a/b.csv", &allowed).is_ok() && check("file:///data/out/b.csv", &allowed).is_ok());
+        for outside in ["/data/outer/b.csv", "/data/out/../b.csv", "file:///data/b.csv", "/"] {
+            assert!(check(outside, &allowed).unwrap_err().message.contains("/data/out"), "{outside}");
+        }
+        assert!(check("/data/out/b.csv", &[]).unwrap_err().message.contains("there are none"));
+        assert!(check("s3://lake/b.csv", &[]).is_ok());
+    }
+
+    #[test]
+    fn the_function_decides_the_format() {
+        let read = |location: &str, format: Option<&str>| {
+            let options = format.map(|format| (FILE_FORMAT.to_owned(), format.to_owned())).into_iter().collect();
+            let call = FileCall { function: "read_csv", format: Format::Csv, location: location.to_owned(), options };
+            source_of_call(&call).map(|source| source.read_options().unwrap())
+        };
+        assert_eq!(read("/d/a.parquet", None).unwrap().format, Format::Csv);
+        assert_eq!(read("/d/a.tsv", None).unwrap().csv.delimiter, Some(b'\t'));
+        assert_eq!(read("/d/", Some("tsv")).unwrap().csv.delimiter, Some(b'\t'));
+        assert!(read("/d/a.csv", Some("parquet")).unwrap_err().message.contains("reads CSV only"));
+    }
+}
