@@ -324,6 +324,32 @@ def bulk_ingestion():
         same(held(), [(2, 15, 2)], "rows at the end")
 
 
+def ingestion_of_frames():
+    """The column types of data frames, and a frame without rows."""
+    import pyarrow
+
+    frame = pyarrow.table(
+        {
+            "id": [1, 2],
+            "color": pyarrow.array(["red", None], pyarrow.dictionary(pyarrow.int8(), pyarrow.string())),
+            "took": pyarrow.array([90_000_000, None], pyarrow.duration("us")),
+        }
+    )
+    empty = pyarrow.record_batch({"id": pyarrow.array([], pyarrow.int64())})
+    with connect(URL) as connection, connection.cursor() as cursor:
+        same(cursor.adbc_ingest("b_frame", frame, mode="create"), 2, "rows created")
+        same(cursor.adbc_ingest("b_frame", frame, mode="append"), 2, "rows appended")
+        cursor.execute("SELECT id, color, took FROM b_frame ORDER BY id")
+        same(cursor.fetchall(), [(1, "red", 90_000_000)] * 2 + [(2, None, None)] * 2, "rows of the frame")
+
+        same(cursor.adbc_ingest("b_empty", empty, mode="create"), 0, "rows of an empty batch")
+        cursor.execute("SELECT count(id) FROM b_empty")
+        same(cursor.fetchall(), [(0,)], "rows of the empty table")
+        # For data without batches the driver sends nothing at all, so the server can only say what to send.
+        no_batches = pyarrow.Table.from_batches([], empty.schema)
+        fails(lambda: cursor.adbc_ingest("b_empty", no_batches, mode="append"), "empty batch")
+
+
 run(
     [
         ddl_and_updates,
@@ -335,6 +361,7 @@ run(
         prepared_statements,
         prepared_updates,
         bulk_ingestion,
+        ingestion_of_frames,
         preparing_has_no_effect,
         large_results,
         large_rows,

@@ -21,6 +21,7 @@ pub async fn check(runner: &Runner, dir: &Path) {
     runner.check("a failed refresh changes nothing", failed_refresh(client, dir)).await;
     runner.check("a stored table keeps its types", stored_types(client, dir)).await;
     runner.check("missing columns join at the end", missing_columns(client, dir)).await;
+    runner.check("Hive columns join at the end", missing_hive_columns(client, dir)).await;
 }
 
 async fn apply(client: &Client, table: &str, from: &Path) -> client::Result<()> {
@@ -107,4 +108,17 @@ async fn missing_columns(client: &Client, dir: &Path) -> anyhow::Result<()> {
     let after = rows(client, "DESCRIBE growing").await?;
     ensure!(after.starts_with(&before), "the columns were {before:?} and are {after:?}");
     gives(client, "SELECT * FROM growing", &["2|7|new"]).await
+}
+
+/// The first load stores what the first release did: no columns of directories.
+async fn missing_hive_columns(client: &Client, dir: &Path) -> anyhow::Result<()> {
+    let pattern = dir.join("lake/*/*.csv");
+    let without = [("hive_partitioning_enabled".to_owned(), "false".to_owned())];
+    write(&dir.join("lake/year=2024/a.csv"), "id,code\n1,A7\n")?;
+    client.apply(&spec("lake", &url(&pattern), &without, json!({ "acceleration": { "enabled": true } }))).await?;
+    gives(client, "SELECT * FROM lake", &["1|A7"]).await?;
+    write(&dir.join("lake/year=2024/a.csv"), "id,code\n1,7\n")?;
+    apply(client, "lake", &pattern).await?;
+    gives(client, "SELECT * FROM lake", &["1|7|2024"]).await?;
+    gives(client, "SELECT arrow_typeof(code) LIKE '%Utf8%' FROM lake", &["true"]).await
 }

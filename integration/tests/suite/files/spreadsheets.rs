@@ -10,12 +10,18 @@ const QUOTED: &str = "\"id\",\"name\",\"price\",\"day\"\n\"1\",\"Zoë\",\"1234.5
                       \"2\",\"Lee, Ann\",\"7.25\",\"2024-03-04\"\n";
 const REVERSED: &str = "day,price,name,id\n2024-01-02,1234.50,Zoë,1\n2024-03-04,7.25,\"Lee, Ann\",2\n";
 
-/// A case that gives the clean file's rows by `COPY`.
-fn copied(name: &str, path: &str, content: impl Into<Vec<u8>>) -> Case {
-    case(name).file(path, content).copy("id INT, name TEXT, price DECIMAL(10,2), day DATE").gives(
+const COLUMNS: &str = "id INT, name TEXT, price DECIMAL(10,2), day DATE";
+
+fn clean_rows(case: Case) -> Case {
+    case.gives(
         "SELECT id, name, CAST(price AS DOUBLE), day FROM $t",
         &["1|Zoë|1234.5|2024-01-02", "2|Lee, Ann|7.25|2024-03-04"],
     )
+}
+
+/// A case that gives the clean file's rows by `COPY`.
+fn copied(name: &str, path: &str, content: impl Into<Vec<u8>>) -> Case {
+    clean_rows(case(name).file(path, content).copy(COLUMNS))
 }
 
 /// The same also as a dataset.
@@ -42,7 +48,13 @@ pub fn variants() -> Vec<Case> {
         variant("empty lines at the end", format!("{CLEAN}\n\r\n\n")),
         variant("an empty line between rows", CLEAN.replace("\n2,", "\n\n2,")),
         variant("a line of spaces", CLEAN.replace("\n2,", "\n   \n2,")),
-        variant("rows of delimiters at the end", format!("{CLEAN},,,\n,,,\n")),
+        clean_rows(case("rows of delimiters at the end").csv(format!("{CLEAN},,,\n,,,\n")).dataset()),
+        // That is how `COPY TO` writes a row of NULLs, which must come back.
+        case("a row of delimiters in COPY")
+            .csv(format!("{CLEAN},,,\n"))
+            .copy(COLUMNS)
+            .gives("SELECT count(*), count(id) FROM $t", &["3|2"]),
+        variant("a space behind each delimiter", CLEAN.replace("Lee, ", "Lee,").replace(',', ", ")),
         variant("a delimiter at the end of each line", CLEAN.replace('\n', ",\n")),
         variant("semicolons", SEMICOLONS),
         variant("tabs", tabs.as_str()),

@@ -251,18 +251,16 @@ fn a_spoiled_file_is_named_and_keeps_no_other_dataset_from_being_loaded() {
     run(async {
         let _turn = turns::shared().await?;
         let sources = tempfile::tempdir()?;
-        let late = format!("a\n{}x\n", "1\n".repeat(3000));
-        let beyond = format!("a\n{}", "1\n".repeat(1200));
-        let spoiled: [(&str, &[(&str, &str)], &str); 9] = [
-            ("late", &[("good.csv", "a\n1\n"), ("spoiled.csv", &late)], "'x'"),
+        let late = format!("a\n{}\"x\"y\n", "1\n".repeat(3000));
+        let spoiled: [(&str, &[(&str, &str)], &str); 8] = [
+            ("late", &[("good.csv", "a\n1\n"), ("spoiled.csv", &late)], "line 3002"),
             ("ragged", &[("good.csv", "a,b\n1,2\n"), ("spoiled.csv", "a,b\n1,2\n1,2,3\n")], "at line 3"),
             ("open", &[("good.csv", "a,b\n1,x\n"), ("spoiled.csv", "a,b\n1,\"abc\n2,x\n")], "line 2"),
             ("twice", &[("spoiled.csv", "a,a\n1,2\n")], "twice"),
-            ("added", &[("a.csv", &beyond), ("spoiled.csv", "a,b\n1,2\n")], "\"b\""),
             ("packed", &[("spoiled.csv.gz", "a\n1\n")], "gzip"),
-            ("panics", &[("spoiled.parquet", "PAR1xxxxxxxxPAR1")], "PARQUET"),
-            ("empty", &[("spoiled.parquet", "")], "PARQUET"),
-            ("short", &[("spoiled.parquet", "PAR1")], "PARQUET"),
+            ("panics", &[("spoiled.parquet", "PAR1xxxxxxxxPAR1")], "Parquet"),
+            ("empty", &[("spoiled.parquet", "")], "Parquet"),
+            ("short", &[("spoiled.parquet", "PAR1")], "Parquet"),
         ];
         write_file(&sources.path().join("good/a.parquet"), &rows_sql(1, 40)).await?;
         let at = |name: &str| format!("file://{}/{name}/", sources.path().display());
