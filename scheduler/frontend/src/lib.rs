@@ -9,6 +9,7 @@
 //! * [`placeholders`], [`binding`], [`handle`] – parameters numbered, in the types wanted, and carried by the client
 //! * [`edge`], [`split`] – Arrow types that leave the cluster, and how much of them at a time
 //! * [`flight`] – Flight SQL over gRPC
+//! * [`ingest_options`] – Ancho's own options of bulk ingestion
 //! * [`http`] – health, readiness and SQL over HTTP
 //! * [`metrics`] – the Prometheus recorder and what is counted
 //! * [`server`] – sockets, and an orderly end
@@ -19,6 +20,7 @@ pub mod edge;
 pub mod flight;
 pub mod handle;
 pub mod http;
+pub mod ingest_options;
 mod message_size;
 pub mod metrics;
 pub mod placeholders;

@@ -2,9 +2,10 @@
 use std::collections::BTreeMap;
 
 use ancho_common::error::{Error, Result};
-use ancho_control::state::{NewTable, TableName, lookup::existing};
+use ancho_control::state::{NewTable, Table, TableName, lookup::existing};
 use ancho_frontend::{
     caller::Caller,
+    ingest_options::TableLayout,
     service::{Ingest, WhereMissing, WhereThere},
 };
 use ancho_planner::catalog::definition::{new_table, source_schema};
@@ -44,6 +45,7 @@ impl QueryEngine {
     }
 
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        let layout = TableLayout::read(ingest.rows.schema().metadata())?;
         // The rows are asked for when all owners are there to take them.
         let ready = self.attempts(|state, _| async move {
             let table = existing(&state, name)?;
@@ -51,6 +53,7 @@ impl QueryEngine {
             Ok((state, table))
         });
         let (state, table) = ready.await?;
+        check_layout(&table, &layout)?;
         let Some(transaction) = self.transaction() else {
             return self.writer().ingest(&state, &table, ingest.rows, WriteKind::Append, caller).await;
         };
@@ -62,7 +65,8 @@ impl QueryEngine {
     /// A table made for the rows, in place of the former one if there is one.
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let schema = source_schema(&ingest.rows.schema());
-        let table = new_table(name.clone(), schema, Vec::new(), Vec::new(), BTreeMap::new())?;
+        let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
+        let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
         let table = NewTable { or_replace: ingest.there == WhereThere::Replace, ..table };
         let Begun::Load(load) = TableLoad::begin(self.node(), table, self.load_renewal()).await? else {
             return Err(Error::already_exists(format!("table {name} already exists")));
@@ -79,6 +83,26 @@ impl QueryEngine {
         };
         load.run(filled).await
     }
+}
+
+/// An append may state the layout that the table has, so that one request can both create it and add to it.
+fn check_layout(table: &Table, stated: &TableLayout) -> Result<()> {
+    let unspaced = |list: &[String]| list.join(",").replace(' ', "");
+    for (what, stated, actual) in [
+        ("partitioning", &stated.partition_by, &table.partition_spec.expressions),
+        ("primary key", &stated.primary_key, &table.primary_key),
+    ] {
+        if !stated.is_empty() && unspaced(stated) != unspaced(actual) {
+            let has =
+                if actual.is_empty() { format!("no {what}") } else { format!("the {what} ({})", actual.join(", ")) };
+            return Err(Error::invalid(format!(
+                "table {} has {has}, not ({}); state none to append, or replace the table",
+                table.name,
+                stated.join(", ")
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn target_of(ingest: &Ingest) -> Result<TableName> {

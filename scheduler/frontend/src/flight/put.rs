@@ -24,9 +24,12 @@ use super::{FlightFrontend, decode_command, refused, transaction};
 use crate::{
     caller::RequestId,
     handle::StatementHandle,
+    ingest_options::{until_end_marker, with_layout},
     service::{Ingest, WhereMissing, WhereThere},
     statements::Statements,
 };
+
+type Messages = stream::BoxStream<'static, Result<FlightData, tonic::Status>>;
 
 const NOTHING_SENT: &str = "the client sent nothing, not even a table's name, as the Go and ADBC drivers do for data \
                             without batches; to ingest no rows, send one empty batch, such as \
@@ -65,7 +68,8 @@ impl FlightFrontend {
             }
             Command::CommandStatementIngest(command) => {
                 let transaction = transaction(command.transaction_id.as_ref())?;
-                let rows = rows(first, messages).await?;
+                let rows = rows(first, until_end_marker(messages, &command.options)).await?;
+                let rows = with_layout(rows, &command.options)?;
                 self.statements.ingest(ingest(command, rows)?, transaction, request).await.map(updated)
             }
             other => Err(refused(&other)),
@@ -94,7 +98,7 @@ fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> R
 }
 
 /// The rows of a stream as they come, once their schema is here.
-async fn rows(first: FlightData, rest: Streaming<FlightData>) -> Result<SendableRecordBatchStream> {
+async fn rows(first: FlightData, rest: Messages) -> Result<SendableRecordBatchStream> {
     let mut decoder = decoder(first, rest);
     let schema = loop {
         match decoder.next().await {
@@ -133,7 +137,7 @@ async fn bind(handle: StatementHandle, first: FlightData, rest: Streaming<Flight
 
 /// All rows of a stream as one batch; `None` if it carries no schema.
 async fn read_rows(first: FlightData, rest: Streaming<FlightData>) -> Result<Option<RecordBatch>> {
-    let mut decoder = decoder(first, rest);
+    let mut decoder = decoder(first, rest.boxed());
     let mut batches = Vec::new();
     let mut schema = None;
     while let Some(message) = decoder.next().await {
@@ -149,7 +153,7 @@ async fn read_rows(first: FlightData, rest: Streaming<FlightData>) -> Result<Opt
         .map_err(|e| Error::invalid(format!("bound parameters cannot be put together: {e}")))
 }
 
-fn decoder(first: FlightData, rest: Streaming<FlightData>) -> FlightDataDecoder {
+fn decoder(first: FlightData, rest: Messages) -> FlightDataDecoder {
     // A lone descriptor has an empty header, which is no Arrow message.
     let messages = stream::iter([Ok(first)]).chain(rest.map_err(FlightError::from));
     let messages = messages.try_filter(|message| std::future::ready(!message.data_header.is_empty()));
