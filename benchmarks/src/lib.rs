@@ -7,10 +7,12 @@
 //! * [`compare`]: equality of results under SQL's rules, also used by the differential tests;
 //! * [`runner`]: engines behind one trait and [`runner::run_suite`];
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
+//! * [`load`]: how fast files load, next to DuckDB;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 
 pub mod compare;
 pub mod dataset;
+pub mod load;
 mod peer;
 pub mod python;
 pub mod runner;

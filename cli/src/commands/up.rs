@@ -58,7 +58,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         let dir = fs::canonicalize(dir).with_context(|| format!("--local-files {}", dir.display()))?;
         scheduler_flags.push(format!("--local-files={}", dir.display()));
     }
-    let started = local::up_with(&options, &scheduler_flags, &tell).await.map_err(report)?;
+    let started = local::up_with(&options, &scheduler_flags, &[], &tell).await.map_err(report)?;
     if !scheduler_flags.is_empty() && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name)) {
         bail!("--local-files does not apply to schedulers that were running: stop the cluster with `ancho down` first");
     }

@@ -61,13 +61,14 @@ pub(super) struct Spawned {
 /// A [`StartFailure`] with the end of a log when a process does not come up; other errors when the options contradict
 /// the directory, or files cannot be written.
 pub async fn up(options: &UpOptions, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Started> {
-    up_with(options, &[], tell).await
+    up_with(options, &[], &[], tell).await
 }
 
-/// [`up`], with further flags for the schedulers that it starts.
+/// [`up`], with further flags for the processes that it starts.
 pub(crate) async fn up_with(
     options: &UpOptions,
     scheduler_flags: &[String],
+    executor_flags: &[String],
     tell: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Started> {
     ensure!(matches!(options.schedulers, 1 | 3 | 5), "a group has 1, 3 or 5 schedulers, not {}", options.schedulers);
@@ -82,7 +83,7 @@ pub(crate) async fn up_with(
         None => std::env::current_exe().context("find the program file of this process")?,
     };
     let mut spawned = Vec::new();
-    let arguments = arguments(dir, options, scheduler_flags, &cluster);
+    let arguments = arguments(dir, options, scheduler_flags, executor_flags, &cluster);
     let outcome = match spawn_missing(dir, &program, &arguments, &mut cluster, &mut spawned) {
         Ok(()) => {
             if !spawned.is_empty() {
@@ -217,6 +218,7 @@ fn arguments(
     dir: &Path,
     options: &UpOptions,
     scheduler_flags: &[String],
+    executor_flags: &[String],
     cluster: &ClusterFile,
 ) -> BTreeMap<String, Vec<String>> {
     let data_dir = |name: &str| dir.join(name).display().to_string();
@@ -253,6 +255,7 @@ fn arguments(
         if let Some(streams) = options.streams {
             line.extend(["--streams".to_owned(), streams.to_string()]);
         }
+        line.extend_from_slice(executor_flags);
         all.insert(e.name.clone(), line);
     }
     all

@@ -1,4 +1,5 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
+mod load;
 mod peers;
 mod recovery;
 mod storage;
@@ -39,6 +40,8 @@ pub enum BenchCommand {
     Tpcds(TpcdsArgs),
     /// Loads, upserts, deletes, single-row inserts and look-ups by key, beside DuckDB and SQLite
     Storage(StorageArgs),
+    /// Loads of Parquet files and of one large CSV file: rows per second beside DuckDB, and peak memory
+    Load(load::Args),
     /// Snapshots, the loss of an executor and growth under TPC-H, beside plain downloads from the same store
     Recovery(recovery::Args),
 }
@@ -80,6 +83,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
     match command {
         BenchCommand::Tpch(args) => tpch(args).await,
         BenchCommand::Tpcds(args) => tpcds::run(args).await,
+        BenchCommand::Load(args) => load::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
@@ -147,9 +151,19 @@ async fn with_cluster(
     cluster: &Cluster<'_>,
     measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    with_cluster_flags(cluster, &[], &[], measure).await
+}
+
+/// As [`with_cluster`], with further flags for the processes.
+async fn with_cluster_flags<T>(
+    cluster: &Cluster<'_>,
+    scheduler_flags: &[String],
+    executor_flags: &[String],
+    measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let options = cluster.options();
     let cluster_dir = options.data_dir.clone();
-    let started = local::up(&options, &|_| {}).await.map_err(report)?;
+    let started = local::up_with(&options, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();
     let result = tokio::select! {
@@ -162,7 +176,7 @@ async fn with_cluster(
     } else {
         fs::remove_dir_all(&cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
     }
-    result.and(stopped.map(|_| ()))
+    result.and_then(|measured| stopped.map(|_| measured))
 }
 
 fn cores() -> usize {
