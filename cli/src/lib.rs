@@ -7,6 +7,8 @@
 //! * [`shell`] – the parts of `ancho sql`: splitting statements, running them, writing rows, the interactive loop
 //! * [`tpch`] – TPC-H data as files and as tables of a cluster, with progress bars
 //! * [`values`] – texts of options: sizes, durations, lists of peers
+//! * `names` – which table a name on the command line means
+//! * `progress` – progress bars of loads
 //! * [`output`] – tables, numbers and errors for people
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage.
@@ -16,7 +18,9 @@ pub mod commands;
 pub mod connection;
 pub mod local;
 mod logging;
+mod names;
 pub mod output;
+mod progress;
 pub mod shell;
 pub mod tpch;
 pub mod values;

@@ -1,5 +1,6 @@
 //! Tables, numbers and errors for people.
 use std::{
+    borrow::Cow,
     fmt,
     io::{self, ErrorKind},
     time::Duration,
@@ -31,9 +32,9 @@ pub fn one_line(error: &anyhow::Error) -> String {
                 .map(ToString::to_string)
                 .collect();
             let what = before.iter().map(String::as_str).chain([ours.message.as_str()]).collect::<Vec<_>>().join(": ");
-            format!("{} {}", cut(&on_one_line(&what)), code(ours))
+            format!("{} {}", escaped(&cut(&on_one_line(&what))), code(ours))
         }
-        None => cut(&on_one_line(&format!("{error:#}"))),
+        None => escaped(&cut(&on_one_line(&format!("{error:#}")))).into_owned(),
     }
 }
 
@@ -58,6 +59,26 @@ pub fn code(error: &ancho_common::error::Error) -> String {
 #[must_use]
 pub fn on_one_line(text: &str) -> String {
     text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// Text that a terminal cannot take for commands: control characters, and those that reverse the writing direction, are
+/// written as `\r`, `\x1b` or `\u{202e}`. Line feeds stay.
+pub(crate) fn escaped(text: &str) -> Cow<'_, str> {
+    let is_unsafe =
+        |c: char| (c.is_control() && c != '\n') || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !text.contains(is_unsafe) {
+        return Cow::Borrowed(text);
+    }
+    let mut shown = String::with_capacity(text.len() + 8);
+    for c in text.chars() {
+        match c {
+            _ if !is_unsafe(c) => shown.push(c),
+            '\r' | '\t' => shown.extend(c.escape_default()),
+            _ if c.is_ascii() => shown.push_str(&format!("\\x{:02x}", u32::from(c))),
+            _ => shown.extend(c.escape_unicode()),
+        }
+    }
+    Cow::Owned(shown)
 }
 
 /// Whether the reader of our output went away, which is no failure.
@@ -161,6 +182,21 @@ mod tests {
         assert_eq!(time(Duration::from_millis(1234)), "1.23 s");
         assert_eq!(time(Duration::from_secs(185)), "3m05s");
         assert_eq!([counted(1, "row"), counted(0, "row")], ["1 row", "0 rows"]);
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        for (text, shown) in [
+            ("plain ä\\", "plain ä\\"),
+            ("a\nb", "a\nb"),
+            ("\x1b[31mred", r"\x1b[31mred"),
+            ("a\rb\tc\0\x7f", r"a\rb\tc\x00\x7f"),
+            ("\u{9b}\u{202e}", r"\u{9b}\u{202e}"),
+        ] {
+            assert_eq!(escaped(text), shown);
+        }
+        assert_eq!(one_line(&anyhow::anyhow!("`\x1b[2J` is not a number")), r"`\x1b[2J` is not a number");
+        assert!(one_line(&Error::invalid("\x07").into()).starts_with(r"\x07 [invalid"));
     }
 
     #[test]

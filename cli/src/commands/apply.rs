@@ -12,6 +12,7 @@ pub use crate::apply::{ApplyReply, Change, send};
 use crate::{
     connection::{Connection, Target},
     output::{Reported, counted, one_line},
+    progress,
 };
 
 /// What to apply.
@@ -30,9 +31,9 @@ pub struct Args {
 /// The spec is wrong (all problems are listed), the cluster cannot do it, or a dataset failed.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let text = read(&args.file)?;
-    check(&text, &args.file)?;
+    let names: Vec<String> = check(&text, &args.file)?.datasets.into_iter().map(|dataset| dataset.name).collect();
     let mut connection = Connection::open(&args.target.url).await?;
-    let reply = send(&mut connection, &text).await?;
+    let reply = progress::of_datasets(connection.clone(), &names, send(&mut connection, &text)).await?;
     for warning in &reply.warnings {
         eprintln!("warning: {warning}");
     }
@@ -71,8 +72,11 @@ fn read(file: &Path) -> anyhow::Result<String> {
     fs::read_to_string(file).with_context(|| format!("read {}", file.display()))
 }
 
-fn check(text: &str, file: &Path) -> anyhow::Result<()> {
-    let Err(problems) = ClusterSpec::parse(text) else { return Ok(()) };
+fn check(text: &str, file: &Path) -> anyhow::Result<ClusterSpec> {
+    let problems = match ClusterSpec::parse(text) {
+        Ok(spec) => return Ok(spec),
+        Err(problems) => problems,
+    };
     let name = if file == Path::new("-") { "standard input".to_owned() } else { file.display().to_string() };
     eprintln!("error: {name} has {}, nothing was applied:", counted(problems.len() as u64, "problem"));
     for problem in problems {

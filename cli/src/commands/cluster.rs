@@ -12,7 +12,7 @@ use crate::{
     cluster_status::ClusterStatus,
     connection::{Connection, Target},
     local::ClusterFile,
-    output::{align_right, grouped, size, table},
+    output::{align_right, escaped, grouped, size, table},
 };
 
 /// What to do.
@@ -155,7 +155,8 @@ async fn rebalance(args: RebalanceArgs) -> anyhow::Result<()> {
     let mut rows = table(&["table", "partition", "id", "from", "to", "size"]);
     for m in &plan.moves {
         let id = m.partition.to_string();
-        rows.add_row([m.table.clone(), m.key.clone(), id, m.from.clone(), m.to.clone(), size(m.bytes)]);
+        let [name, key] = [&m.table, &m.key].map(|text| escaped(text).into_owned());
+        rows.add_row([name, key, id, m.from.clone(), m.to.clone(), size(m.bytes)]);
     }
     align_right(&mut rows, &[2, 5]);
     writeln!(out, "{rows}")?;
@@ -228,7 +229,7 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
         for m in &status.moves {
             let id = m.partition.to_string();
             moves.add_row([
-                m.table.clone(),
+                escaped(&m.table).into_owned(),
                 id,
                 m.from.clone(),
                 m.to.clone(),
@@ -242,7 +243,7 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     }
 
     for p in &status.unserved {
-        writeln!(out, "not served: table {}, partition {}: {}", p.table, p.partition, p.why)?;
+        writeln!(out, "not served: table {}, partition {}: {}", escaped(&p.table), p.partition, escaped(&p.why))?;
     }
     if status.tables.is_empty() {
         writeln!(out, "no tables yet")?;
@@ -251,7 +252,7 @@ fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut tables = table(&["table", "partitions", "unassigned", "rows", "size", "version"]);
     for t in &status.tables {
         tables.add_row([
-            t.name.clone(),
+            escaped(&t.name).into_owned(),
             grouped(t.partitions),
             grouped(t.unassigned),
             grouped(t.rows),

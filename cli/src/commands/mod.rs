@@ -5,6 +5,7 @@ pub mod cluster;
 pub mod demo;
 pub mod down;
 pub mod executor;
+pub mod import;
 pub mod partition;
 pub mod refresh;
 pub mod scheduler;
@@ -30,6 +31,8 @@ pub enum Command {
     Down(down::Args),
     /// Run SQL: interactively, from the command line, a file or a pipe
     Sql(sql::Args),
+    /// Load files from this machine into a table
+    Import(import::Args),
     /// Bring the datasets of a cluster spec into the cluster
     Apply(apply::Args),
     /// Load a dataset from its source now, or have it look for a newer snapshot
@@ -71,6 +74,7 @@ impl Command {
             Self::Up(args) => up::run(args).await,
             Self::Down(args) => down::run(args).await,
             Self::Sql(args) => sql::run(args).await,
+            Self::Import(args) => import::run(args).await,
             Self::Apply(args) => apply::run(args).await,
             Self::Refresh(args) => refresh::run(args).await,
             Self::Cluster(command) => cluster::run(command).await,

@@ -11,7 +11,8 @@ use serde::Deserialize;
 
 use crate::{
     connection::{Connection, Target},
-    output::{align_right, grouped, size, table},
+    names,
+    output::{align_right, escaped, grouped, size, table},
 };
 
 /// What to do with partitions.
@@ -116,7 +117,11 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
         }
         None => {
             let mut connection = Connection::open(&args.target.url).await?;
-            let body = serde_json::json!({ "table": args.table }).to_string();
+            let name = match &args.table {
+                Some(name) => Some(names::table(&mut connection, name).await?.to_quoted_string()),
+                None => None,
+            };
+            let body = serde_json::json!({ "table": name }).to_string();
             let reply = connection.act("ancho.verify", body.into_bytes()).await?;
             serde_json::from_slice(&reply).context("read the cluster's answer")?
         }
@@ -147,7 +152,8 @@ fn print(answer: &Answer, out: &mut dyn Write) -> anyhow::Result<()> {
         let numbers = [grouped(p.files), grouped(p.deletion_vectors), size(p.bytes)];
         let [files, vectors, bytes] = numbers;
         let id = p.partition_id.to_string();
-        rows.add_row([p.table.clone(), p.partition.clone(), id, p.executor.clone(), files, vectors, bytes, state]);
+        let [name, key] = [&p.table, &p.partition].map(|text| escaped(text).into_owned());
+        rows.add_row([name, key, id, p.executor.clone(), files, vectors, bytes, state]);
     }
     align_right(&mut rows, &[2, 4, 5, 6]);
     writeln!(out, "{rows}")?;

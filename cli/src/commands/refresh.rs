@@ -6,7 +6,9 @@ use anyhow::Context;
 use super::apply::Change;
 use crate::{
     connection::{Connection, Target},
+    names,
     output::counted,
+    progress,
 };
 
 /// Which.
@@ -25,8 +27,11 @@ pub struct Args {
 /// There is no such dataset, or its source cannot be read; it keeps its rows.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let mut connection = Connection::open(&args.target.url).await?;
-    let reply =
-        connection.act("ancho.refresh", serde_json::json!({ "table": args.dataset }).to_string().into_bytes()).await?;
+    let table = names::table(&mut connection, &args.dataset).await?;
+    // The action takes the exact name of a table in the default schema.
+    let name = if names::in_default_schema(&table) { table.table().to_owned() } else { args.dataset };
+    let body = serde_json::json!({ "table": name }).to_string();
+    let reply = progress::of_datasets(connection.clone(), &[name], connection.act("ancho.refresh", body)).await?;
     let done: Change = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     Ok(writeln!(
         io::stdout().lock(),

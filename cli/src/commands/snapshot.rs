@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::{
     connection::{Connection, Target},
+    names,
     output::{align_right, grouped, size, table, time},
 };
 
@@ -124,9 +125,9 @@ pub async fn run(command: SnapshotCommand) -> anyhow::Result<()> {
         SnapshotCommand::Verify(args) => (&args.table, &args.target, json!({ "verify": true })),
         SnapshotCommand::TakeOver(args) => (&args.table, &args.target, json!({ "take_over": true })),
     };
-    let mut wanted = wanted;
-    wanted["table"] = json!(table);
     let mut connection = Connection::open(&target.url).await?;
+    let mut wanted = wanted;
+    wanted["table"] = json!(names::table(&mut connection, table).await?.to_quoted_string());
     let reply = connection.act("ancho.snapshots", wanted.to_string()).await?;
     let mut out = io::stdout().lock();
     show(&command, table, &reply, &mut out)

@@ -10,6 +10,8 @@ use arrow::{
 use clap::ValueEnum;
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets::UTF8_FULL_CONDENSED};
 
+use crate::output::escaped;
+
 /// How rows are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
@@ -141,7 +143,8 @@ impl<'w> Renderer<'w> {
         self.waiting_rows = 0;
         let batches = std::mem::take(&mut self.waiting);
         let rows = texts(&batches)?;
-        let natural = natural_widths(&self.schema, &rows);
+        let names: Vec<String> = self.schema.fields().iter().map(|f| escaped(f.name()).into_owned()).collect();
+        let natural = natural_widths(&names, &rows);
         // Three characters of frame around each column, and one at the end.
         let total: usize = natural.iter().map(|width| width + 3).sum::<usize>() + 1;
         let fits = self.width.is_none_or(|width| total <= width);
@@ -152,7 +155,7 @@ impl<'w> Renderer<'w> {
             Expanded::Auto => !fits && !wrappable,
         };
         if expanded && !rows.is_empty() {
-            return self.write_expanded(&rows);
+            return self.write_expanded(&names, &rows);
         }
         let mut table = Table::new();
         table.load_style(UTF8_FULL_CONDENSED);
@@ -165,7 +168,7 @@ impl<'w> Renderer<'w> {
                 table.set_content_arrangement(ContentArrangement::Disabled);
             }
         }
-        table.set_header(self.schema.fields().iter().map(|f| Cell::new(f.name())));
+        table.set_header(names.iter().map(Cell::new));
         for row in rows {
             table.add_row(row.into_iter().map(Cell::new));
         }
@@ -180,8 +183,7 @@ impl<'w> Renderer<'w> {
         Ok(())
     }
 
-    fn write_expanded(&mut self, rows: &[Vec<String>]) -> anyhow::Result<()> {
-        let names: Vec<&str> = self.schema.fields().iter().map(|f| f.name().as_str()).collect();
+    fn write_expanded(&mut self, names: &[String], rows: &[Vec<String>]) -> anyhow::Result<()> {
         let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
         for row in rows {
             self.numbered += 1;
@@ -210,23 +212,24 @@ fn text(formatter: &ArrayFormatter<'_>, row: usize) -> anyhow::Result<String> {
     Ok(formatter.value(row).try_to_string()?)
 }
 
-/// Every value as text, row by row.
+/// Every value as text for a terminal, row by row.
 fn texts(batches: &[RecordBatch]) -> anyhow::Result<Vec<Vec<String>>> {
     let options = options("NULL");
     let mut rows = Vec::with_capacity(batches.iter().map(RecordBatch::num_rows).sum());
     for batch in batches {
         let formatters = formatters(batch, &options)?;
         for row in 0..batch.num_rows() {
-            rows.push(formatters.iter().map(|f| text(f, row)).collect::<anyhow::Result<Vec<_>>>()?);
+            let values = formatters.iter().map(|f| text(f, row).map(|value| escaped(&value).into_owned()));
+            rows.push(values.collect::<anyhow::Result<Vec<_>>>()?);
         }
     }
     Ok(rows)
 }
 
 /// Widest line of each column in characters, its name included.
-fn natural_widths(schema: &Schema, rows: &[Vec<String>]) -> Vec<usize> {
+fn natural_widths(names: &[String], rows: &[Vec<String>]) -> Vec<usize> {
     let widest = |text: &str| text.lines().map(|line| line.chars().count()).max().unwrap_or(0);
-    let mut widths: Vec<usize> = schema.fields().iter().map(|f| widest(f.name())).collect();
+    let mut widths: Vec<usize> = names.iter().map(|name| widest(name)).collect();
     for row in rows {
         for (width, value) in widths.iter_mut().zip(row) {
             *width = (*width).max(widest(value));
@@ -306,6 +309,25 @@ mod tests {
         assert_eq!(shown(Format::Csv), "n,word\n,\"\"\n,\n");
         assert_eq!(shown(Format::Json).lines().next(), Some(r#"{"n":null,"word":""}"#));
         assert_eq!(shown(Format::Table).matches("NULL").count(), 3);
+    }
+
+    #[test]
+    fn tables_escape_control_characters_and_csv_keeps_them() {
+        let value: ArrayRef = Arc::new(StringArray::from(vec!["a\rb\x1b[0m"]));
+        let batch = RecordBatch::try_from_iter([("n\x07", value)]).expect("a batch");
+        let shown = |format, expanded| {
+            let mut out = Vec::new();
+            let mut renderer = Renderer::new(&mut out, format, expanded, None, batch.schema()).expect("started");
+            renderer.add(&batch).expect("added");
+            renderer.finish().expect("finished");
+            String::from_utf8(out).expect("text")
+        };
+        for expanded in [Expanded::Off, Expanded::On] {
+            let text = shown(Format::Table, expanded);
+            assert!(text.contains(r"a\rb\x1b[0m") && text.contains(r"n\x07"), "{text:?}");
+            assert!(!text.contains(['\r', '\x1b', '\x07']), "{text:?}");
+        }
+        assert!(shown(Format::Csv, Expanded::Off).contains("a\rb\x1b[0m"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch, StringArray},
     datatypes::Schema,
 };
+use datafusion::common::TableReference;
 use rustyline::{CompletionType, Config, Editor, error::ReadlineError, history::FileHistory};
 use tokio::runtime::Handle;
 
@@ -19,7 +20,10 @@ use super::{
     runner::{self, Settings},
     split::split,
 };
-use crate::{connection::Connection, output::one_line};
+use crate::{
+    connection::Connection,
+    output::{escaped, one_line},
+};
 
 /// The shell's own commands: name, arguments, what it does.
 pub const COMMANDS: [(&str, &str, &str); 7] = [
@@ -235,24 +239,16 @@ impl Repl {
     }
 
     fn describe(&mut self, name: &str) -> anyhow::Result<()> {
-        let (schema, name) = match name.rsplit_once('.') {
-            Some((schema, name)) => (Some(folded(schema)), folded(name)),
-            None => (None, folded(name)),
-        };
         let handle = self.handle.clone();
-        let tables = handle.block_on(catalog::tables(&mut self.connection, Some(&name)))?;
-        let mut tables: Vec<_> =
-            tables.into_iter().filter(|t| t.name == name && schema.as_ref().is_none_or(|s| *s == t.schema)).collect();
-        // `public` first.
-        tables.sort_by_key(|t| (t.schema != "public", t.schema.clone()));
-        let Some(table) = tables.first() else {
-            anyhow::bail!("there is no table {name}; \\d lists those there are");
+        let tables = handle.block_on(catalog::tables(&mut self.connection, None))?;
+        let Some(table) = find(&tables, name) else {
+            anyhow::bail!("there is no table {}; \\d lists those there are", TableReference::parse_str(name).table());
         };
         let key = handle.block_on(catalog::primary_key(&mut self.connection, table)).unwrap_or_default();
-        println!("{} {}.{}", table.kind.to_lowercase(), table.schema, table.name);
+        println!("{} {}.{}", table.kind.to_lowercase(), table.schema, escaped(&table.name));
         show(columns_of(&table.columns)?)?;
         if !key.is_empty() {
-            println!("primary key: {}", key.join(", "));
+            println!("primary key: {}", escaped(&key.join(", ")));
         }
         let status = handle.block_on(self.connection.cluster_status());
         if let Some(found) = status.ok().and_then(|s| s.tables.into_iter().find(|t| t.name == table.name)) {
@@ -293,12 +289,16 @@ fn show(batch: RecordBatch) -> anyhow::Result<()> {
     Ok(out.flush()?)
 }
 
-/// As a statement would read the name: folded unless it is quoted.
-fn folded(name: &str) -> String {
-    match name.strip_prefix('"').and_then(|n| n.strip_suffix('"')) {
-        Some(quoted) => quoted.replace("\"\"", "\""),
-        None => name.to_lowercase(),
-    }
+/// The table with exactly this name, else the one that SQL would read, else the name in lower case; `public` first.
+fn find<'t>(tables: &'t [catalog::TableEntry], name: &str) -> Option<&'t catalog::TableEntry> {
+    let readings =
+        [TableReference::bare(name), TableReference::parse_str(name), TableReference::parse_str(&name.to_lowercase())];
+    // Quotes keep the case.
+    let readings = &readings[..if name.contains('"') { 2 } else { 3 }];
+    readings.iter().find_map(|wanted| {
+        let named = tables.iter().filter(|t| t.name == wanted.table() && wanted.schema().is_none_or(|s| s == t.schema));
+        named.min_by_key(|t| (t.schema != "public", t.schema.clone()))
+    })
 }
 
 fn on_or_off(argument: &str, otherwise: bool) -> anyhow::Result<bool> {
@@ -330,9 +330,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_folded_unless_quoted() {
-        assert_eq!(folded("Orders"), "orders");
-        assert_eq!(folded("\"Odd\"\"Name\""), "Odd\"Name");
+    fn an_exact_name_comes_before_the_folded_one() {
+        let tables = ["orders", "Mixed", "mixed", "a.b", "Odd\"Name"].map(|name| catalog::TableEntry {
+            catalog: None,
+            schema: "public".into(),
+            name: name.into(),
+            kind: "TABLE".into(),
+            columns: Schema::empty(),
+        });
+        for (written, found) in [
+            ("Orders", Some("orders")),
+            ("PUBLIC.orders", Some("orders")),
+            ("\"Orders\"", None),
+            ("Mixed", Some("Mixed")),
+            ("MIXED", Some("mixed")),
+            ("a.b", Some("a.b")),
+            ("\"a.b\"", Some("a.b")),
+            ("public.\"a.b\"", Some("a.b")),
+            ("\"Odd\"\"Name\"", Some("Odd\"Name")),
+            ("system.orders", None),
+        ] {
+            assert_eq!(find(&tables, written).map(|table| table.name.as_str()), found, "{written}");
+        }
         assert!(on_or_off("maybe", true).is_err());
     }
 }

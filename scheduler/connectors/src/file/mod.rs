@@ -4,17 +4,21 @@ mod hive;
 mod listing;
 mod merge;
 mod provider;
+mod splits;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use ancho_common::{
     error::{Error, Result, panic_text},
     files::{self, Inspect, Inspection},
     object_stores::{ObjectStores, SourceFile},
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
-    source::{Format, ReadOptions, SourceSpec},
+    source::{Format, Location, ReadOptions, SourceSpec},
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
@@ -30,6 +34,7 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use url::Url;
 
+pub use self::splits::{SplitReader, Splits};
 use self::{
     hive::Directory,
     merge::{Merger, Placement},
@@ -118,6 +123,11 @@ struct Listed {
 }
 
 async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
+    open_all(source, std::slice::from_ref(&source.from), columns).await
+}
+
+/// The files of several locations in the store of `source`, each once.
+async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
     let from = &source.from;
     let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
     let s3 = source.s3.clone().unwrap_or_default();
@@ -127,14 +137,19 @@ async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
     let options = Arc::new(origin.options.clone());
 
     let mut merger = Merger::new(columns, lacks_header(&options));
+    let (mut found, mut seen) = (Vec::new(), HashSet::new());
+    for location in locations {
+        let files = listing::list(store.as_ref(), location, &options).await?;
+        found.extend(files.into_iter().filter(|meta| seen.insert(meta.location.clone())));
+    }
     let mut listed = Vec::new();
-    for meta in listing::list(store.as_ref(), from, &options).await? {
+    for meta in found {
         // A text file without a byte has no rows and no columns; in a binary format it is corrupt.
         if meta.size == 0 && is_text(&options) {
             continue;
         }
         let path = meta.location.to_string();
-        let named_alone = path == from.path().trim_start_matches('/');
+        let named_alone = locations.len() == 1 && path == from.path().trim_start_matches('/');
         let directories = if options.hive_partitioning && !named_alone { hive::directories(&path) } else { Vec::new() };
         let file = SourceFile::new(Arc::clone(&store), meta, origin.name_of(&path));
         listed.push(Listed { file, wanted: merger.inspect(&directories), directories });

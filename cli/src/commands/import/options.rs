@@ -1,0 +1,128 @@
+//! The flags that say how files are read, and their names in datasets, which the readers' errors use.
+use std::path::Path;
+
+use ancho_common::{
+    error::{Error, Result},
+    source::SourceSpec,
+};
+
+/// Each flag has an alias named after the dataset parameter.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "File options")]
+pub(super) struct FileOptions {
+    /// Format of the files; by default their extension decides (`file_format` in messages)
+    #[arg(long, alias = "file-format", value_parser = ["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "vortex"])]
+    format: Option<String>,
+    /// Read only the files of directories and patterns that have this extension (`file_extension`)
+    #[arg(long, alias = "file-extension", value_name = "EXT")]
+    extension: Option<String>,
+    /// Compression of text files: gzip, zstd or none; detected by default (`file_compression_type`)
+    #[arg(long, alias = "file-compression-type", value_name = "NAME")]
+    compression: Option<String>,
+    /// Encoding of text files, such as windows-1252; by default a BOM decides, else UTF-8 (`csv_encoding`)
+    #[arg(long, alias = "csv-encoding", value_name = "NAME")]
+    encoding: Option<String>,
+    /// Character between CSV fields, `\t` for a tab; detected by default (`csv_delimiter`)
+    #[arg(long, alias = "csv-delimiter", value_name = "CHAR")]
+    delimiter: Option<String>,
+    /// Character around CSV fields; a double quote by default (`csv_quote`)
+    #[arg(long, alias = "csv-quote", value_name = "CHAR")]
+    quote: Option<String>,
+    /// Character before a quote inside quotes; by default the quote is doubled (`csv_escape`)
+    #[arg(long, alias = "csv-escape", value_name = "CHAR")]
+    escape: Option<String>,
+    /// Character that starts a CSV line to skip (`csv_comment`)
+    #[arg(long, alias = "csv-comment", value_name = "CHAR")]
+    comment: Option<String>,
+    /// The first CSV line holds values, not column names (`csv_has_header`)
+    #[arg(long)]
+    pub(super) no_header: bool,
+    /// CSV field that means NULL (`csv_null`)
+    #[arg(long, alias = "csv-null", value_name = "TEXT", allow_hyphen_values = true)]
+    null: Option<String>,
+    /// Lines to skip above the CSV header; by default a title is detected (`csv_skip_rows`)
+    #[arg(long, alias = "csv-skip-rows", value_name = "N")]
+    skip: Option<usize>,
+    /// Format of dates, such as %d.%m.%Y (`csv_date_format`)
+    #[arg(long, alias = "csv-date-format", value_name = "FORMAT")]
+    date_format: Option<String>,
+    /// Format of timestamps, such as "%d.%m.%Y %H:%M" (`csv_timestamp_format`)
+    #[arg(long, alias = "csv-timestamp-format", value_name = "FORMAT")]
+    timestamp_format: Option<String>,
+    /// Decimal separator of CSV numbers: a point or a comma (`csv_decimal_separator`)
+    #[arg(long, alias = "csv-decimal-separator", value_name = "CHAR")]
+    decimal_separator: Option<String>,
+    /// Make no columns of `name=value` directories (`hive_partitioning_enabled`)
+    #[arg(long)]
+    no_hive_partitioning: bool,
+}
+
+impl FileOptions {
+    /// The dataset parameter, the flag and its value.
+    fn settings(&self) -> [(&'static str, &'static str, Option<String>); 15] {
+        let off = |flag: bool| flag.then(|| "false".to_owned());
+        [
+            ("file_format", "--format", self.format.clone()),
+            ("file_extension", "--extension", self.extension.clone()),
+            ("file_compression_type", "--compression", self.compression.clone()),
+            ("csv_encoding", "--encoding", self.encoding.clone()),
+            ("csv_delimiter", "--delimiter", self.delimiter.clone()),
+            ("csv_quote", "--quote", self.quote.clone()),
+            ("csv_escape", "--escape", self.escape.clone()),
+            ("csv_comment", "--comment", self.comment.clone()),
+            ("csv_has_header", "--no-header", off(self.no_header)),
+            ("csv_null", "--null", self.null.clone()),
+            ("csv_skip_rows", "--skip", self.skip.map(|lines| lines.to_string())),
+            ("csv_date_format", "--date-format", self.date_format.clone()),
+            ("csv_timestamp_format", "--timestamp-format", self.timestamp_format.clone()),
+            ("csv_decimal_separator", "--decimal-separator", self.decimal_separator.clone()),
+            ("hive_partitioning_enabled", "--no-hive-partitioning", off(self.no_hive_partitioning)),
+        ]
+    }
+
+    /// Whether the flags settle the format.
+    pub(super) fn states_format(&self) -> bool {
+        self.format.is_some() || self.extension.is_some()
+    }
+
+    /// The source for an absolute path, checked as a dataset's is.
+    pub(super) fn source(&self, path: &Path) -> Result<SourceSpec> {
+        let path = path.to_str().ok_or_else(|| Error::invalid(format!("{} is not valid UTF-8", path.display())))?;
+        let params = self.settings().into_iter().filter_map(|(key, _, value)| Some((key.to_owned(), value?)));
+        SourceSpec::of(&format!("file://{path}"), params)
+    }
+
+    /// Adds the flags for the parameters that a message names.
+    pub(super) fn with_flags(&self, mut error: Error) -> Error {
+        let words: Vec<&str> = error.message.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+        let named = self.settings().into_iter().filter(|(key, ..)| words.contains(key));
+        let mut hints: Vec<String> = named.map(|(key, flag, _)| format!("{flag} for {key}")).collect();
+        if words.contains(&"COPY") {
+            hints.push("--columns for the column list of COPY".to_owned());
+        }
+        if !hints.is_empty() {
+            error.message = format!("{} (use {})", error.message, hints.join(", "));
+        }
+        error
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_become_read_options() {
+        let flags =
+            FileOptions { delimiter: Some(";".into()), no_header: true, skip: Some(2), ..FileOptions::default() };
+        let csv = flags.source(Path::new("/d/a.csv")).unwrap().read_options().unwrap().csv;
+        assert_eq!((csv.delimiter, csv.has_header, csv.skip_rows), (Some(b';'), false, Some(2)));
+    }
+
+    #[test]
+    fn errors_lead_to_flags() {
+        let told = |message: &str| FileOptions::default().with_flags(Error::invalid(message)).message;
+        assert_eq!(told("set `csv_skip_rows`"), "set `csv_skip_rows` (use --skip for csv_skip_rows)");
+        assert_eq!(told("no csv_nulls"), "no csv_nulls");
+    }
+}

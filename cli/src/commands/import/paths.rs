@@ -1,0 +1,111 @@
+//! Paths on the command line as the locations of one source.
+use std::{
+    fs,
+    path::{Component, Path, PathBuf},
+};
+
+use ancho_common::source::{FileFormat, Format, Location, SourceSpec};
+use anyhow::{Context, bail, ensure};
+
+use super::options::FileOptions;
+
+/// How the files are read, and where they are.
+pub(super) struct Sources {
+    pub(super) spec: SourceSpec,
+    pub(super) locations: Vec<Location>,
+}
+
+/// Whether the path has wildcards that are not just part of an existing name.
+pub(super) fn is_pattern(path: &Path) -> bool {
+    path.to_string_lossy().contains(['*', '?', '[']) && !path.exists()
+}
+
+/// An absolute path without `..`. Other symbolic links stay, since their names may tell the format.
+pub(super) fn absolute(written: &Path) -> anyhow::Result<PathBuf> {
+    let name = written.display();
+    ensure!(
+        !written.to_string_lossy().contains("://"),
+        "{name} is a URL: import reads local files; use COPY or a dataset"
+    );
+    let mut path = PathBuf::new();
+    for part in std::path::absolute(written).with_context(|| format!("find {name}"))?.components() {
+        path.push(part);
+        if part == Component::ParentDir {
+            path = fs::canonicalize(&path).with_context(|| format!("find {name}"))?;
+        }
+    }
+    if !is_pattern(&path) {
+        let found = fs::metadata(&path).with_context(|| format!("read {name}"))?;
+        ensure!(found.is_file() || found.is_dir(), "{name} is a pipe or a device: save its content as a file first");
+    }
+    Ok(path)
+}
+
+/// The source of these absolute paths, which must have one format.
+pub(super) fn sources(paths: &[PathBuf], options: &FileOptions) -> anyhow::Result<Sources> {
+    let mut specs = Vec::new();
+    for path in paths {
+        let is_directory = path.is_dir();
+        let example = if is_directory && !options.states_format() { example_file(path)? } else { None };
+        let spec = options.source(example.as_deref().unwrap_or(path));
+        let spec = spec.map_err(|e| options.with_flags(e)).with_context(|| path.display().to_string())?;
+        // Joining nothing adds the slash that marks a directory.
+        let location = if is_directory { path.join("") } else { path.clone() };
+        specs.push(SourceSpec { from: Location::File(location.display().to_string()), ..spec });
+    }
+    let spec = specs.first().context("no file is named")?.clone();
+    if let Some(other) = specs.iter().find(|other| other.format != spec.format) {
+        bail!("{} and {} differ in format: import them one after the other", spec.from.path(), other.from.path());
+    }
+    Ok(Sources { spec, locations: specs.into_iter().map(|spec| spec.from).collect() })
+}
+
+/// A file in the directory or its Hive directories whose extension tells the format of all.
+fn example_file(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
+    let mut example: Option<(PathBuf, FileFormat)> = None;
+    let mut waiting = vec![directory.to_owned()];
+    while let Some(directory) = waiting.pop() {
+        let listing = || format!("list {}", directory.display());
+        for entry in fs::read_dir(&directory).with_context(listing)? {
+            let entry = entry.with_context(listing)?;
+            let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+            if entry.file_type().with_context(listing)?.is_dir() {
+                if name.contains('=') && !name.starts_with('.') {
+                    waiting.push(path);
+                }
+            } else if !name.starts_with(['.', '_']) && Format::of_path(&name).is_some() {
+                let format = FileOptions::default().source(&path)?.format;
+                let (first, known) = example.get_or_insert_with(|| (path.clone(), format.clone()));
+                ensure!(
+                    *known == format,
+                    "{} and {} differ in format: choose one with --format",
+                    first.display(),
+                    path.display()
+                );
+            }
+        }
+    }
+    Ok(example.map(|(path, _)| path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_has_the_format_of_its_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = [dir.path().to_owned()];
+        fs::create_dir(dir.path().join("k=1")).unwrap();
+        for name in ["k=1/a.tsv", "_log.json", "README"] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        let found = sources(&paths, &FileOptions::default()).unwrap();
+        assert_eq!(found.spec.read_options().unwrap().csv.delimiter, Some(b'\t'));
+        assert_eq!(found.locations, [Location::File(format!("{}/", dir.path().display()))]);
+
+        fs::write(dir.path().join("b.parquet"), "").unwrap();
+        let Err(error) = sources(&paths, &FileOptions::default()) else { panic!("two formats were taken") };
+        assert!(error.to_string().contains("--format"), "{error}");
+    }
+}

@@ -1,0 +1,202 @@
+//! The table that an import writes: its name, its columns and its layout.
+use std::{path::Path, sync::Arc};
+
+use ancho_common::{
+    convert::find_name,
+    error::{Error, ErrorKind, Result},
+    source::Format,
+    sql_text::Scanner,
+};
+use ancho_scheduler::frontend::{edge::edge_type, ingest_options::TableLayout};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use datafusion::{
+    common::TableReference,
+    sql::sqlparser::{dialect::GenericDialect, parser::Parser, tokenizer::Token},
+};
+
+use super::paths::is_pattern;
+use crate::{
+    connection::{Connection, error},
+    shell::{catalog::sql_type, complete::quoted},
+};
+
+/// A plain identifier from the name of a file or directory; for a pattern, from the directory above it.
+pub(super) fn default_name(path: &Path) -> Option<String> {
+    let literal = path.ancestors().find(|path| !is_pattern(path))?;
+    let name = literal.file_name()?.to_str()?;
+    let mut stem = name;
+    // Twice for `a.csv.gz`.
+    while Format::of_path(stem).is_some() {
+        stem = stem.rsplit_once('.')?.0;
+    }
+    if stem == name && !literal.is_dir() {
+        stem = Path::new(name).file_stem()?.to_str()?;
+    }
+    let words: Vec<&str> = stem.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let prefix = if words.first()?.starts_with(|c: char| c.is_ascii_digit()) { "t_" } else { "" };
+    Some(format!("{prefix}{}", words.join("_").to_ascii_lowercase()))
+}
+
+/// The columns of a table, if it exists.
+pub(super) async fn columns(connection: &mut Connection, table: &TableReference) -> Result<Option<Schema>> {
+    let parts: Vec<String> = table.to_vec().iter().map(|part| format!("\"{}\"", part.replace('"', "\"\""))).collect();
+    match result_columns(connection, format!("SELECT * FROM {}", parts.join("."))).await {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {
+    let prepared = connection.client().prepare(sql, None).await.map_err(error)?;
+    prepared.dataset_schema().cloned().map_err(error)
+}
+
+/// Reads `COLUMN=TYPE`.
+pub(super) fn column_type(text: &str) -> Result<(String, String), String> {
+    let (column, sql) = text.rsplit_once('=').filter(|(column, _)| !column.is_empty()).ok_or("write COLUMN=TYPE")?;
+    let parsed = Parser::new(&GenericDialect).try_with_sql(sql).and_then(|mut parser| {
+        let data_type = parser.parse_data_type()?;
+        parser.expect_token(&Token::EOF)?;
+        Ok(data_type)
+    });
+    let data_type = parsed.map_err(|_| format!("`{sql}` is not a SQL type"))?;
+    Ok((column.to_owned(), data_type.to_string()))
+}
+
+/// The declared columns. The cluster says what each SQL type means.
+pub(super) async fn declared(connection: &mut Connection, types: &[(String, String)]) -> Result<Vec<FieldRef>> {
+    let mut fields: Vec<FieldRef> = Vec::new();
+    for (column, sql) in types {
+        if fields.iter().any(|field| field.name() == column) {
+            return Err(Error::invalid(format!("--type names the column `{column}` twice")));
+        }
+        let cast = result_columns(connection, format!("SELECT CAST(NULL AS {sql})")).await;
+        let cast = cast.map_err(|e| e.context(&format!("--type {column}={sql}")))?;
+        let data_type = match cast.fields().first().map(|field| field.data_type()) {
+            // Clients are told Utf8 for what tables store as views.
+            Some(DataType::Utf8) => DataType::Utf8View,
+            Some(other) => other.clone(),
+            None => return Err(Error::internal(format!("the cluster gives no type for {sql}"))),
+        };
+        fields.push(Arc::new(Field::new(column, data_type, true)));
+    }
+    Ok(fields)
+}
+
+/// The column with this name, which may be in double quotes or differ in case.
+pub(super) fn column<'s>(schema: &'s Schema, written: &str) -> Option<&'s FieldRef> {
+    let named = |name: &str| find_name(schema.fields().iter().map(|field| field.name().as_str()), name);
+    let index = named(written).or_else(|| named(&written.strip_prefix('"')?.strip_suffix('"')?.replace("\"\"", "\"")));
+    schema.fields().get(index?)
+}
+
+/// The columns of an existing table that are loaded: those that are `named`, or all. Declared types must be the table's.
+pub(super) fn targets(table: &str, schema: &Schema, named: &[String], declared: &[FieldRef]) -> Result<Vec<FieldRef>> {
+    let find = |name: &str| {
+        column(schema, name).cloned().ok_or_else(|| Error::invalid(format!("table {table} has no column `{name}`")))
+    };
+    for field in declared {
+        let stored = find(field.name())?;
+        if edge_type(stored.data_type()) != edge_type(field.data_type()) {
+            return Err(Error::invalid(format!(
+                "column `{}` of table {table} has the type {}; remove --type, or use --replace",
+                stored.name(),
+                sql_type(stored.data_type())
+            )));
+        }
+    }
+    if named.is_empty() {
+        return Ok(schema.fields().to_vec());
+    }
+    let mut fields = Vec::new();
+    for name in named {
+        let field = find(name.trim())?;
+        if fields.contains(&field) {
+            return Err(Error::invalid(format!("--columns names the column `{name}` twice")));
+        }
+        fields.push(field);
+    }
+    Ok(fields)
+}
+
+/// The layout that the flags state. An item that is a column's name means that column, whatever characters it has.
+pub(super) fn layout(partition_by: &[String], primary_key: &[String], schema: &Schema) -> Result<TableLayout> {
+    let column = |written: &str| self::column(schema, written).map(|field| field.name().as_str());
+    let items = |values: &[String]| -> Vec<String> {
+        let lists = values.iter().map(|value| if column(value).is_some() { vec![value.as_str()] } else { list(value) });
+        lists.flatten().map(str::to_owned).collect()
+    };
+    let key_column = |item: String| {
+        let missing = || Error::invalid(format!("--primary-key: there is no column `{item}`"));
+        column(&item).map(str::to_owned).ok_or_else(missing)
+    };
+    Ok(TableLayout {
+        partition_by: items(partition_by).into_iter().map(|item| column(&item).map_or(item, quoted)).collect(),
+        primary_key: items(primary_key).into_iter().map(key_column).collect::<Result<_>>()?,
+    })
+}
+
+/// The items of `a, f(b, c)`, which may be in parentheses as in `CREATE TABLE`.
+fn list(text: &str) -> Vec<&str> {
+    let text = text.trim();
+    let inner = text.strip_prefix('(').and_then(|text| text.strip_suffix(')'));
+    inner.and_then(split).or_else(|| split(text)).unwrap_or_else(|| vec![text])
+}
+
+/// Splits at the commas outside of parentheses and quotes. `None` if a parenthesis closes that is not open.
+fn split(text: &str) -> Option<Vec<&str>> {
+    let (mut items, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    for token in Scanner::DEFAULT.tokens(text) {
+        match token.text {
+            "(" => depth += 1,
+            ")" => depth = depth.checked_sub(1)?,
+            "," if depth == 0 => {
+                items.push(text[start..token.start].trim());
+                start = token.start + 1;
+            }
+            _ => {}
+        }
+    }
+    items.push(text[start..].trim());
+    Some(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_names_are_plain_identifiers() {
+        for (path, name) in [
+            ("/nonexistent/Sales Report (1).CSV", Some("sales_report_1")),
+            ("/nonexistent/a.b.csv.gz", Some("a_b")),
+            ("/nonexistent/2024-01.parquet", Some("t_2024_01")),
+            ("/nonexistent/notes.txt", Some("notes")),
+            ("/nonexistent/trips/*/*.parquet", Some("trips")),
+            ("/nonexistent/--.csv", None),
+            ("/", None),
+        ] {
+            assert_eq!(default_name(Path::new(path)).as_deref(), name, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_type_is_a_type_and_nothing_more() {
+        assert_eq!(column_type("a=b=decimal(10, 2)"), Ok(("a=b".to_owned(), "DECIMAL(10,2)".to_owned())));
+        for wrong in ["zip", "=INT", "zip=", "zip=INT), 1 AS (x"] {
+            assert!(column_type(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn columns_in_a_layout_are_found_and_quoted() {
+        let schema = Schema::new(["id", "Region", "a, b"].map(|name| Field::new(name, DataType::Int64, true)).to_vec());
+        let of = |partition_by: &str, key: &str| layout(&[partition_by.to_owned()], &[key.to_owned()], &schema);
+        let found = of("(region, bucket(4, id))", "ID,\"a, b\"").unwrap();
+        assert_eq!(found.partition_by, ["\"Region\"", "bucket(4, id)"]);
+        assert_eq!(found.primary_key, ["id", "a, b"]);
+        assert_eq!(of("a, b", "id").unwrap().partition_by, ["\"a, b\""]);
+        assert_eq!(of("(id + 1) % (2)", "id").unwrap().partition_by, ["(id + 1) % (2)"]);
+        assert!(of("id", "nope").unwrap_err().message.contains("no column `nope`"));
+    }
+}

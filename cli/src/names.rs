@@ -1,0 +1,31 @@
+//! Which table a name on the command line means: the one with exactly this name, else the one that SQL would read.
+use anyhow::Context;
+use datafusion::common::TableReference;
+use serde::Deserialize;
+
+use crate::connection::Connection;
+
+#[derive(Deserialize)]
+struct Listed {
+    name: String,
+}
+
+/// The table that `written` means. It need not exist.
+///
+/// # Errors
+/// The cluster does not list its tables.
+pub(crate) async fn table(connection: &mut Connection, written: &str) -> anyhow::Result<TableReference> {
+    let (exact, parsed) = (TableReference::bare(written), TableReference::parse_str(written));
+    if exact == parsed {
+        return Ok(exact);
+    }
+    // Unlike the Flight SQL listing, this one includes datasets that wait for their first snapshot.
+    let reply = connection.act("ancho.datasets", Vec::new()).await?;
+    let tables: Vec<Listed> = serde_json::from_slice(&reply).context("read the cluster's list of tables")?;
+    Ok(if tables.iter().any(|table| table.name == written) { exact } else { parsed })
+}
+
+/// Whether the name is in the schema that holds the tables of users.
+pub(crate) fn in_default_schema(table: &TableReference) -> bool {
+    table.catalog().is_none_or(|catalog| catalog == "ancho") && table.schema().is_none_or(|schema| schema == "public")
+}
