@@ -94,7 +94,11 @@ pub mod planner {
         pub use ancho_planner::distribute::suspects::Suspects;
     }
     pub mod system {
-        pub use ancho_planner::catalog::system::{NAMES, liveness, schema, standing, table};
+        pub use ancho_planner::catalog::system::{liveness, schema, standing, table};
+
+        /// The first eight system tables; the length is part of the constant's type.
+        pub const NAMES: [&str; 8] =
+            ["executors", "leases", "moves", "partitions", "snapshots", "tables", "versions", "writes"];
     }
     pub mod table {
         pub use ancho_control::state::lookup::{awaited, still_loading};

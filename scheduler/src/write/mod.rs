@@ -147,7 +147,7 @@ impl Writer {
         let based_on = based_on(state, table, &input, kind)?;
         let target = target(state, table, kind)?;
         let staged = Staged::new(self, &target);
-        let sent = self.send(attempt, input, &target, caller).await?;
+        let sent = self.send(attempt, in_key_order(table, input)?, &target, caller).await?;
         let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
         let touched: Vec<PartitionId> = sent.keys().copied().collect();
         match self.end(&target, sent, commit, caller, staged).await {
@@ -189,7 +189,7 @@ impl Writer {
     ) -> PlanResult<Option<OwnWrite>> {
         let target = self.target_within(state, table, kind)?;
         let staged = Staged::new(self, &target);
-        let sent = self.send(attempt, input, &target, caller).await?;
+        let sent = self.send(attempt, in_key_order(table, input)?, &target, caller).await?;
         Ok(self.end_within(target, sent, (table, own), caller, staged).await?)
     }
 
@@ -486,4 +486,9 @@ fn merge(reports: Vec<Vec<SentRows>>) -> Result<BTreeMap<PartitionId, SentRows>>
         }
     }
     Ok(total)
+}
+
+/// The last row of a key wins, so the rows of a text file must keep their order.
+fn in_key_order(table: &Table, input: LogicalPlan) -> Result<LogicalPlan> {
+    if table.primary_key.is_empty() { Ok(input) } else { ancho_connectors::file::in_file_order(input) }
 }

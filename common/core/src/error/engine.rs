@@ -165,6 +165,7 @@ fn object_store_kind(error: &object_store::Error) -> ErrorKind {
     match error {
         E::NotFound { .. } => ErrorKind::NotFound,
         E::NotSupported { .. } | E::NotImplemented { .. } => ErrorKind::Unsupported,
+        _ if super::StoreResponse::of(error).is_some_and(|response| response.is_wrong_region()) => ErrorKind::Invalid,
         E::Generic { .. } => ErrorKind::Unavailable,
         _ => ErrorKind::Invalid,
     }

@@ -400,6 +400,9 @@ impl SnapshotStore {
             StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. } => {
                 Error::invalid(format!("{what} is not allowed with these credentials: {error}"))
             }
+            _ if response.as_ref().is_some_and(StoreResponse::is_wrong_region) => {
+                Error::invalid(format!("{what}: the bucket is in another region; set `s3_region`"))
+            }
             // The library has no kind of error for a server that does not know a header.
             _ if code == Some("NotImplemented") || response.as_ref().is_some_and(|r| r.status == 501) => {
                 Error::unsupported(format!("{what}: {error}"))

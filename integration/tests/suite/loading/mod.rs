@@ -6,6 +6,7 @@ mod local;
 mod logged;
 mod retention;
 mod s3;
+mod stores;
 
 use std::{fmt::Write as _, path::Path};
 

@@ -16,7 +16,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result, panic_text},
     files::{self, Inspect, Inspection},
-    object_stores::{ObjectStores, SourceFile},
+    object_stores::SourceFile,
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
     source::{Format, Location, ReadOptions, SourceSpec},
 };
@@ -131,9 +131,9 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
     let from = &source.from;
     let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
     let s3 = source.s3.clone().unwrap_or_default();
-    let origin = FileOrigin { name: from.to_string(), root: from.root(), s3, options };
-    let root = Url::parse(&origin.root).map_err(|e| Error::invalid(format!("{from}: {e}")))?;
-    let store = ObjectStores::new(origin.s3.clone()).get_store(&root)?;
+    let origin = FileOrigin { from: from.clone(), s3, options };
+    let root = Url::parse(&from.root()).map_err(|e| Error::invalid(format!("{from}: {e}")))?;
+    let store = origin.stores().get_store(&root)?;
     let options = Arc::new(origin.options.clone());
 
     let mut merger = Merger::new(columns, lacks_header(&options));
@@ -175,7 +175,7 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
         return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
     }
 
-    let (schema, order) = merger.finish(&origin.name)?;
+    let (schema, order) = merger.finish(&from.to_string())?;
     let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();

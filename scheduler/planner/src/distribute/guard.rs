@@ -161,7 +161,7 @@ fn check_files(scan: &FileScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: 
     if variants.len() == tasks.unwrap_or(1) && read == scan.splits() {
         return Ok(());
     }
-    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().name)))
+    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().from)))
 }
 
 fn unsafe_plan(why: &str) -> PlanError {

@@ -6,7 +6,7 @@ use ancho_common::{
     error::{Condition, Error, Result},
     spec::source::SourceSpec,
 };
-use ancho_connectors::{Columns, connector_for, file::in_file_order};
+use ancho_connectors::{Columns, connector_for};
 use ancho_control::state::{Table, lookup::existing};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::object_name;
@@ -104,6 +104,5 @@ fn rows(files: Arc<dyn TableProvider>, source: &SourceSpec, table: &Table, colum
         }
     };
     let values = table.schema.0.fields().iter().map(value).collect::<Result<Vec<Expr>>>()?;
-    let plan = LogicalPlanBuilder::scan("source", provider_as_source(files), None)?.project(values)?.build()?;
-    if table.primary_key.is_empty() { Ok(plan) } else { in_file_order(plan) }
+    Ok(LogicalPlanBuilder::scan("source", provider_as_source(files), None)?.project(values)?.build()?)
 }

@@ -87,7 +87,7 @@ impl FileScanExec {
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        let stores = ObjectStores::new(work.origin.s3.clone());
+        let stores = work.origin.stores();
         Self { work: Arc::new(work), stores, properties, metrics: ExecutionPlanMetricsSet::new() }
     }
 
@@ -160,7 +160,7 @@ impl DisplayAs for FileScanExec {
         paths.dedup();
         let schema = self.schema();
         let columns: Vec<&str> = schema.fields().iter().map(|field| field.name().as_str()).collect();
-        let FileOrigin { name, options, .. } = self.origin();
+        let FileOrigin { from: name, options, .. } = self.origin();
         write!(f, "FileScanExec: source={name}, format={}, files={}, ", options.format, paths.len())?;
         write!(f, "splits={}, projection=[{}]", self.splits(), columns.join(", "))?;
         self.work.limit.map_or(Ok(()), |limit| write!(f, ", limit={limit}"))
@@ -194,7 +194,7 @@ impl ExecutionPlan for FileScanExec {
     fn execute(&self, number: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let files = self.work.streams.get(number).cloned();
         let files = files.ok_or_else(|| Error::internal(format!("a file scan has no stream {number}")))?;
-        let root = Url::parse(&self.origin().root).map_err(|e| Error::internal(e.to_string()))?;
+        let root = Url::parse(&self.origin().from.root()).map_err(|e| Error::internal(e.to_string()))?;
         let store = self.stores.get_store(&root)?;
         let (work, schema) = (Arc::clone(&self.work), self.schema());
         let options = Arc::new(work.origin.options.clone());
@@ -239,7 +239,7 @@ mod tests {
     fn scan(files: &[ScanFile], streams: usize) -> FileScanExec {
         let s3 = S3Options { region: Some("north".into()), ..S3Options::default() };
         let options = ReadOptions::new(Format::Csv);
-        let origin = FileOrigin { name: "s3://lake/t/".into(), root: "s3://lake/".into(), s3, options };
+        let origin = FileOrigin { from: ancho_core::source::Location::parse("s3://lake/t/").unwrap(), s3, options };
         let schema = Arc::new(Schema::new(vec![Field::new("id", DataType::Int64, true)]));
         FileScanExec::new(origin, schema, vec![vec![Some(2)]], files, streams, Some(5))
     }

@@ -1,7 +1,8 @@
 //! What a file scan reads, and how that is divided among streams.
 use ancho_core::{
     error::{Error, Result},
-    source::{ReadOptions, S3Options},
+    object_stores::ObjectStores,
+    source::{Location, ReadOptions, S3Options},
 };
 use chrono::DateTime;
 use object_store::{ObjectMeta, path::Path};
@@ -21,10 +22,8 @@ const SMALL_FILE_ROWS: u64 = 8192;
 /// Where the files are and how they are read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileOrigin {
-    /// The source as the user wrote it.
-    pub name: String,
-    /// URL of the store.
-    pub root: String,
+    /// The source as the user wrote it, with the settings of a Google or Azure store.
+    pub from: Location,
     /// How S3 is reached. Each scan has its own, as one query may read several buckets.
     pub s3: S3Options,
     pub options: ReadOptions,
@@ -34,7 +33,14 @@ impl FileOrigin {
     /// The name of a file in messages: a local path or a URL.
     #[must_use]
     pub fn name_of(&self, path: &str) -> String {
-        format!("{}{path}", self.root.strip_prefix("file://").unwrap_or(&self.root))
+        let root = self.from.root();
+        format!("{}{path}", root.strip_prefix("file://").unwrap_or(&root))
+    }
+
+    /// The registry that opens the store as the source says.
+    #[must_use]
+    pub fn stores(&self) -> ObjectStores {
+        ObjectStores::for_source(self.from.clone(), self.s3.clone())
     }
 }
 
