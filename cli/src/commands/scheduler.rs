@@ -44,7 +44,7 @@ pub struct Args {
     /// Longest time that a query waits for a partition without a loaded owner
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     partition_wait: Duration,
-    /// Folder with files that COPY may read and write on this machine and on those of the executors; repeatable
+    /// Directory with files that COPY and the read_* functions may use on this machine and on those of the executors; repeatable
     #[arg(long, value_name = "FOLDER", env = "ANCHO_LOCAL_FILES", value_delimiter = ':')]
     local_files: Vec<PathBuf>,
     /// Longest time that nobody goes on with an open transaction before it is rolled back

@@ -27,7 +27,7 @@ pub struct Args {
     /// Streams per task of each executor; by default one per core
     #[arg(long, value_name = "N")]
     streams: Option<u32>,
-    /// Directory with files that COPY may read and write; repeatable. Applies to the schedulers that this call starts
+    /// Directory with files that COPY and the read_* functions may use; repeatable. Applies to the schedulers that this call starts
     #[arg(long, value_name = "DIR")]
     local_files: Vec<PathBuf>,
     /// Longest time until everything is ready
