@@ -2,15 +2,19 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::Result,
+    error::{ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
-    spec::DatasetSpec,
+    spec::{DatasetSpec, SourceSpec},
+    table_options::UnsupportedTypeAction,
 };
-use ancho_connectors::{Columns, connector_for};
+use ancho_connectors::{Columns, connector_for, file::with_unsupported_types};
 use ancho_control::state::{Table, TableName};
-use ancho_planner::catalog::{definition::dataset_schema, loads::LoadProgress};
+use ancho_planner::catalog::{
+    definition::{dataset_schema, with_storable_types},
+    loads::LoadProgress,
+};
 use arrow::datatypes::{Schema, SchemaRef};
-use datafusion::catalog::TableProvider;
+use datafusion::{catalog::TableProvider, execution::SessionState};
 
 use super::{cdc, column_types};
 use crate::context::QueryEngine;
@@ -37,11 +41,7 @@ impl Source {
         engine
             .attempts(|state, attempt| async move {
                 let session = attempt.session();
-                let declared = column_types::resolve(session, &spec.source).await?;
-                let stored = state.table(name).filter(|table| keeps_types(table, spec));
-                let stored = stored.map(|table| Arc::clone(&table.schema.0));
-                let connector = connector_for(&spec.source);
-                let files = connector.open(session, Columns::Inferred { declared, stored }).await?;
+                let files = open_files(session, spec, state.table(name)).await?;
                 let scan = files.scan(session, None, &[], None).await?;
                 let (rows, directory_columns) = match scan.downcast_ref::<FileScanExec>() {
                     Some(scan) => (row_count(scan), directory_columns(scan, &files.schema())),
@@ -72,12 +72,50 @@ impl Source {
     }
 }
 
+/// The files, with the columns that the dataset loads.
+async fn open_files(
+    session: &SessionState,
+    spec: &DatasetSpec,
+    table: Option<&Arc<Table>>,
+) -> Result<Arc<dyn TableProvider>> {
+    let declared = column_types::resolve(session, &spec.source).await?;
+    let connector = connector_for(&spec.source);
+    let columns = |stored: Option<SchemaRef>| Columns::Inferred { declared: declared.clone(), stored };
+    let kept = table.filter(|table| keeps_types(table, spec)).map(|table| Arc::clone(&table.schema.0));
+    let fallback = table.filter(|table| kept.is_none() && was_read_alike(table, spec));
+    let opened = connector.open(session, columns(kept)).await;
+    let files = match (opened, fallback) {
+        // With `mode: file_create` the types are inferred anew; where they are ambiguous, the stored ones decide.
+        (Err(error), Some(table)) if error.kind == ErrorKind::Invalid => {
+            connector.open(session, columns(Some(Arc::clone(&table.schema.0)))).await?
+        }
+        (opened, _) => opened?,
+    };
+    match UnsupportedTypeAction::of(&spec.acceleration.params) {
+        UnsupportedTypeAction::Error => Ok(files),
+        action => with_unsupported_types(files, |schema| with_storable_types(schema, action)),
+    }
+}
+
 /// Whether the stored columns keep their order, and their types where these hold the values. A full load infers them anew when
 /// the options for reading have changed, which would otherwise have no effect on a column that is stored as a string.
 fn keeps_types(table: &Table, spec: &DatasetSpec) -> bool {
+    !spec.acceleration.recreate && (spec.appends() || spec.follows_changes() || was_read_alike(table, spec))
+}
+
+fn was_read_alike(table: &Table, spec: &DatasetSpec) -> bool {
     let former = table.dataset.as_ref().and_then(|dataset| dataset.spec().ok());
-    let reads_alike = former.is_some_and(|former| former.source.read_options() == spec.source.read_options());
-    !spec.acceleration.recreate && (spec.appends() || spec.follows_changes() || reads_alike)
+    former.is_some_and(|former| reads_alike(&former.source, &spec.source))
+}
+
+/// Whether the options that bear on types are equal. Release 0.1.0 did not record whether a comma was stated.
+fn reads_alike(a: &SourceSpec, b: &SourceSpec) -> bool {
+    let relevant = |source: &SourceSpec| {
+        let mut options = source.read_options()?;
+        options.csv.delimiter = options.csv.delimiter.or(Some(b','));
+        Some((options.format, options.encoding, options.csv, options.text, options.column_types))
+    };
+    relevant(a) == relevant(b)
 }
 
 fn row_count(scan: &FileScanExec) -> Option<u64> {
@@ -128,6 +166,22 @@ mod tests {
     use arrow::datatypes::{DataType, Field};
 
     use super::*;
+
+    #[test]
+    fn only_options_that_bear_on_types_count_as_a_change() {
+        let source = |key: &str, value: &str| {
+            let params = [("file_format", "csv"), (key, value)].map(|(k, v)| (k.to_owned(), v.to_owned()));
+            SourceSpec::of("file:///data/", params).unwrap()
+        };
+        for (key, value, alike) in [
+            ("csv_delimiter", ",", true),
+            ("hive_partitioning_enabled", "false", true),
+            ("csv_delimiter", ";", false),
+            ("csv_date_format", "%d/%m/%Y", false),
+        ] {
+            assert_eq!(reads_alike(&source("csv_has_header", "true"), &source(key, value)), alike, "{key}");
+        }
+    }
 
     #[test]
     fn the_first_column_that_does_not_fit_is_named() {

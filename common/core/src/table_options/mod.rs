@@ -196,7 +196,8 @@ table_options! {
     pk_keyset_cache_mb: Option<u64> = None, "a share of an eighth of `--memory`";
     "cayenne_pk_keyset_cache_mb", Storage, Allowed, AtLeast(0, AUTO);
 
-    /// a source column that cannot be stored is refused, stored as a string, or left out with or without a warning
+    /// a column whose type cannot be stored is stored as a string, or left out with or without a warning; with `error`,
+    /// one from files is converted (a map to a list of structs, a duration to `BIGINT`) or else refused
     unsupported_type_action: UnsupportedTypeAction = UnsupportedTypeAction::Error, "`error`";
     "unsupported_type_action" | "cayenne_unsupported_type_action", Storage, Fixed,
     Words(&[

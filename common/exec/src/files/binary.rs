@@ -7,10 +7,13 @@ use ancho_core::{
     object_stores::SourceFile,
     schema::with_small_lists,
     source::Format,
+    storable,
 };
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, RecordBatchOptions},
+    compute::{CastOptions, cast_with_options},
     datatypes::{DataType, Field},
+    util::display::{DurationFormat, FormatOptions},
 };
 use futures::{
     FutureExt, Stream, StreamExt,
@@ -87,7 +90,8 @@ impl Source {
             }
             let viewed = without_extension(field).with_data_type(as_view(field.data_type()));
             let data_type = with_small_lists(&storable_type(&viewed));
-            Column { name, values: Values::Typed { data_type, nullable: field.is_nullable() } }
+            let unsupported = unsupported_type(field.data_type()).filter(|_| self.format == Format::Parquet);
+            Column { name, values: Values::Typed { data_type, nullable: field.is_nullable(), unsupported } }
         });
         Ok(columns.collect())
     }
@@ -97,7 +101,10 @@ impl Source {
         let mut arrays = Vec::with_capacity(columns.len());
         for ((from, array), to) in columns.iter().zip(task.schema.fields()) {
             let failed = |bad: BadValue| self.bad_value(to.name(), first, &bad);
-            let array = convert(array, &without_extension(from), to.data_type()).map_err(failed)?;
+            let array = match durations_as_strings(array, to.data_type()) {
+                Some(strings) => strings,
+                None => convert(array, &without_extension(from), to.data_type()).map_err(failed)?,
+            };
             if !to.is_nullable()
                 && array.null_count() > 0
                 && let Some(row) = (0..array.len()).find(|row| array.is_null(*row))
@@ -119,6 +126,29 @@ impl Source {
             _ => Ok(()),
         }
     }
+}
+
+/// The type, if `CREATE TABLE` could not store it either.
+fn unsupported_type(data_type: &DataType) -> Option<DataType> {
+    let data_type = match data_type {
+        DataType::Null | DataType::FixedSizeBinary(_) => return None,
+        DataType::Dictionary(_, values) => DataType::Dictionary(Box::new(DataType::Int32), values.clone()),
+        other => with_small_lists(other),
+    };
+    storable::check_column(&Field::new("c", data_type.clone(), true)).is_err().then_some(data_type)
+}
+
+/// Durations, and lists of them, as a cast in SQL writes them. `None` for other conversions and for values that fail.
+fn durations_as_strings(array: &ArrayRef, to: &DataType) -> Option<ArrayRef> {
+    let mut leaf = array.data_type();
+    while let DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) = leaf {
+        leaf = item.data_type();
+    }
+    if !to.is_string() || !matches!(leaf, DataType::Duration(_)) {
+        return None;
+    }
+    let format_options = FormatOptions::new().with_duration_format(DurationFormat::Pretty).with_display_error(false);
+    cast_with_options(array, to, &CastOptions { safe: false, format_options }).ok()
 }
 
 /// Marks 16 bytes as a UUID.
@@ -223,7 +253,35 @@ pub(super) mod fixtures {
 
 #[cfg(test)]
 mod tests {
+    use arrow::{
+        array::{AsArray, DurationSecondArray},
+        datatypes::TimeUnit,
+    };
+
     use super::*;
+
+    #[test]
+    fn unsupported_types_are_marked() {
+        let duration = DataType::Duration(TimeUnit::Second);
+        for (data_type, marked) in [
+            (duration.clone(), true),
+            (DataType::new_list(duration, true), true),
+            (DataType::new_list(DataType::FixedSizeBinary(16), true), true),
+            (DataType::FixedSizeBinary(16), false),
+            (DataType::Null, false),
+            (DataType::Dictionary(Box::new(DataType::Int8), Box::new(DataType::Utf8)), false),
+        ] {
+            assert_eq!(unsupported_type(&data_type).is_some(), marked, "{data_type}");
+        }
+    }
+
+    #[test]
+    fn durations_become_the_strings_of_a_cast() {
+        let durations: ArrayRef = Arc::new(DurationSecondArray::from(vec![61]));
+        let strings = durations_as_strings(&durations, &DataType::Utf8).unwrap();
+        assert_eq!(strings.as_string::<i32>().value(0), "0 days 0 hours 1 mins 1 secs");
+        assert!(durations_as_strings(&durations, &DataType::Int64).is_none());
+    }
 
     #[test]
     fn splits_cover_all_rows_and_grow_with_file_and_footer() {

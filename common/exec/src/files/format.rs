@@ -1,5 +1,5 @@
 //! What the readers of all formats take and return.
-use std::ops::Range;
+use std::{collections::HashSet, ops::Range, sync::Arc};
 
 use ancho_core::convert::Guess;
 use arrow::datatypes::{DataType, SchemaRef};
@@ -12,6 +12,8 @@ pub struct Inspect {
     pub types: bool,
     /// The number of columns that the caller expects, if it knows.
     pub columns: Option<usize>,
+    /// The names that the caller expects. A CSV header that has them as it stands is taken literally.
+    pub names: Option<Arc<HashSet<String>>>,
 }
 
 /// The columns of a file, and the parts of it that can be read independently.
@@ -37,8 +39,9 @@ pub struct Column {
 /// What a file says about the values of a column.
 #[derive(Debug, Clone)]
 pub enum Values {
-    /// The format has types. This is the storable one; `Null` if no value tells.
-    Typed { data_type: DataType, nullable: bool },
+    /// The format has types. `data_type` is the storable one; `Null` if no value tells. `unsupported` is the file's own
+    /// type, if `unsupported_type_action` applies to it.
+    Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType> },
     /// The type is inferred from text.
     Text(Guess),
 }

@@ -85,6 +85,28 @@ pub async fn table_as(
     Ok(Arc::new(found.select(schema, &columns)))
 }
 
+/// The table with the columns that `choose` makes of its own, in which converted ones such as maps and durations have
+/// the files' types. They are matched by name.
+///
+/// # Errors
+/// Those of `choose`.
+pub fn with_unsupported_types(
+    files: Arc<dyn TableProvider>,
+    choose: impl FnOnce(&Schema) -> Result<SchemaRef>,
+) -> Result<Arc<dyn TableProvider>> {
+    let Some(table) = files.downcast_ref::<FileTable>().filter(|table| !table.unsupported.is_empty()) else {
+        return Ok(files);
+    };
+    let own = table.schema.fields().iter().map(|field| {
+        let data_type = table.unsupported.get(field.name()).unwrap_or(field.data_type());
+        field.as_ref().clone().with_data_type(data_type.clone())
+    });
+    let schema = choose(&Schema::new(own.collect::<Vec<_>>()))?;
+    let columns: Vec<Option<usize>> =
+        schema.fields().iter().map(|field| table.schema.index_of(field.name()).ok()).collect();
+    Ok(Arc::new(table.select(schema, &columns)))
+}
+
 /// The plan with each text file read from start to end by one stream. A write to a table with a primary key needs that
 /// for the last row of a key to win.
 ///
@@ -179,7 +201,8 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
     let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();
     mappings.sort_by_key(|(_, number)| *number);
     let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
-    let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files };
+    let unsupported = merger.unsupported(&schema, &order);
+    let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());
     table.check_constants()?;
     Ok(table)

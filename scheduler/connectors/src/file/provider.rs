@@ -1,5 +1,8 @@
 //! Inspected files as a table. A scan leaves out the directories and row groups that its filters exclude.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use ancho_common::{
     convert::{self, TextRules},
@@ -11,7 +14,7 @@ use ancho_common::{
 };
 use arrow::{
     array::{Array, AsArray, BooleanArray, RecordBatch},
-    datatypes::{FieldRef, Schema, SchemaRef},
+    datatypes::{DataType, FieldRef, Schema, SchemaRef},
 };
 use async_trait::async_trait;
 use datafusion::{
@@ -35,6 +38,8 @@ pub(super) struct FileTable {
     pub(super) schema: SchemaRef,
     pub(super) mappings: Vec<ColumnMapping>,
     pub(super) files: Vec<ScanFile>,
+    /// The files' own types of the columns to which `unsupported_type_action` applies.
+    pub(super) unsupported: HashMap<String, DataType>,
 }
 
 /// Filters as one expression over some columns of the table.
@@ -59,7 +64,8 @@ impl FileTable {
             file.constants = constants;
         }
         let mappings = self.mappings.iter().map(mapped).collect();
-        Self { origin: self.origin.clone(), store: Arc::clone(&self.store), schema, mappings, files }
+        let unsupported = self.unsupported.clone();
+        Self { origin: self.origin.clone(), store: Arc::clone(&self.store), schema, mappings, files, unsupported }
     }
 
     /// Fails early for a Hive directory whose value is not of its column's type.

@@ -102,3 +102,16 @@ async fn text_files_can_be_kept_in_order() {
     let files = &table.downcast_ref::<FileTable>().unwrap().files;
     assert_eq!(files.iter().filter(|file| file.in_order).count(), 3);
 }
+
+#[tokio::test]
+async fn a_caller_decides_on_unsupported_types() {
+    let directory = hive();
+    let columns = Columns::Inferred { declared: Vec::new(), stored: None };
+    let mut table = open(&source(&directory, "year=2024/region=north/a.csv", &[]), columns).await.unwrap();
+    table.unsupported.insert("id".to_owned(), DataType::FixedSizeBinary(1));
+    let chosen = with_unsupported_types(Arc::new(table), |schema| {
+        assert_eq!(schema.field(0).data_type(), &DataType::FixedSizeBinary(1));
+        Ok(Arc::new(schema.project(&[1])?))
+    });
+    assert_eq!(rows(chosen.unwrap(), "SELECT * FROM t").await, ["x"]);
+}

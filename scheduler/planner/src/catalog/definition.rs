@@ -95,12 +95,17 @@ pub fn stored_type(data_type: &DataType) -> DataType {
     }
 }
 
-/// The schema of a table made from the files of a dataset, which say themselves where there is no NULL.
+/// The schema of a table made from the files of a dataset, which say themselves where there is no NULL. A type that
+/// cannot be stored is converted, unless `unsupported_type_action` says otherwise.
 ///
 /// # Errors
 /// As [`with_storable_types`].
 pub fn dataset_schema(schema: &ArrowSchema, params: &BTreeMap<String, String>) -> Result<SchemaRef> {
-    with_storable_types(&loaded_schema(schema, false), TableOptions::parse(params).unsupported_type_action)
+    let action = TableOptions::parse(params).unsupported_type_action;
+    match with_storable_types(&stored_schema(schema, false), action) {
+        Err(_) if action == UnsupportedTypeAction::Error => with_storable_types(&loaded_schema(schema, false), action),
+        stored => stored,
+    }
 }
 
 /// The schema of a table made for rows that a client sends.
@@ -116,4 +121,23 @@ fn loaded_schema(source: &ArrowSchema, nullable: bool) -> SchemaRef {
         Field::new(field.name(), data_type, field.is_nullable() || field.data_type().is_null())
     };
     stored_schema(&ArrowSchema::new(source.fields().iter().map(loaded).collect::<Vec<_>>()), nullable)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::TimeUnit;
+
+    use super::*;
+
+    #[test]
+    fn a_stated_action_goes_before_conversion() {
+        let schema = ArrowSchema::new(vec![Field::new("d", DataType::Duration(TimeUnit::Second), true)]);
+        for (action, expected) in
+            [("error", Some(DataType::Int64)), ("string", Some(DataType::Utf8)), ("warn", None), ("ignore", None)]
+        {
+            let params = BTreeMap::from([("unsupported_type_action".to_owned(), action.to_owned())]);
+            let stored = dataset_schema(&schema, &params).unwrap();
+            assert_eq!(stored.fields().first().map(|field| field.data_type().clone()), expected, "{action}");
+        }
+    }
 }

@@ -65,8 +65,11 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
         }
         sample
     };
-    let mut samples = vec![sample(syntax.delimiter)];
-    if dialect.delimiter.is_none() {
+    let names = wanted.names.as_deref().filter(|_| dialect.has_header);
+    let literal = names.and_then(|names| Some(Sample::new(syntax, bytes, last)).filter(|plain| plain.has_names(names)));
+    let is_literal = literal.is_some();
+    let mut samples = vec![literal.unwrap_or_else(|| sample(syntax.delimiter))];
+    if dialect.delimiter.is_none() && !is_literal {
         let possible = |byte: &u8| !special.contains(&Some(*byte)) && memchr::memchr(*byte, bytes).is_some();
         samples.extend(OTHER_DELIMITERS.into_iter().filter(possible).map(sample));
     }
@@ -79,7 +82,7 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
     }
     let wanted = Inspect { columns: wanted.columns.filter(|_| !bytes.is_empty()), ..wanted.clone() };
     let chosen = choose(&samples, dialect.has_header, wanted.columns)?;
-    describe(samples.swap_remove(chosen), dialect.has_header, &wanted).map(Some)
+    describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
 }
 
 fn is_table(sample: &Sample) -> bool {
@@ -141,7 +144,7 @@ fn closest(samples: &[Sample], has_header: bool) -> usize {
     likely.max_by_key(|index| (samples[*index].matching(), samples[*index].width())).unwrap_or(0)
 }
 
-fn describe(mut sample: Sample, has_header: bool, wanted: &Inspect) -> Result<Head, Fault> {
+fn describe(mut sample: Sample, has_header: bool, is_literal: bool, wanted: &Inspect) -> Result<Head, Fault> {
     if sample.records.is_empty()
         && let Some(fault) = sample.fault.take()
     {
@@ -163,6 +166,7 @@ fn describe(mut sample: Sample, has_header: bool, wanted: &Inspect) -> Result<He
         _ => {}
     }
     let (names, header) = match first {
+        Some(header) if is_literal => (header.fields.iter().take(columns).cloned().collect(), header.range.clone()),
         Some(header) if has_header => (header.names().take(columns).map(str::to_owned).collect(), header.range.clone()),
         _ => (vec![String::new(); columns], 0..0),
     };

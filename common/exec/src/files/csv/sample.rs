@@ -1,5 +1,5 @@
 //! The first records of a file as one delimiter divides them, and which of them is the header.
-use std::ops::Range;
+use std::{collections::HashSet, ops::Range};
 
 use super::{
     syntax::Syntax,
@@ -107,6 +107,16 @@ impl Sample {
 
     pub fn is_consistent(&self) -> bool {
         self.fault.is_none() && (self.matching() == self.rest().len() || self.has_trailing_delimiter())
+    }
+
+    /// Whether the first record is a header of these names as it stands: all its fields are among them, or one that has
+    /// spaces around it is. A table with such names holds the values with their spaces, too.
+    pub fn has_names(&self, names: &HashSet<String>) -> bool {
+        self.records.first().is_some_and(|header| {
+            let is_padded = |(field, name): (&String, &str)| field != name && names.contains(field);
+            header.fields.iter().zip(header.names()).any(is_padded)
+                || (self.is_consistent() && header.fields.iter().all(|field| names.contains(field)))
+        })
     }
 
     /// Drops the records above the header. In doubt they stay, since a wrong guess would lose a row.

@@ -1,5 +1,8 @@
 //! Files from their bytes to rows.
+use std::sync::Arc;
+
 use ancho_core::{
+    csv::FieldWriter,
     error::{ErrorKind, Result},
     source::{CsvDialect, Format, ReadOptions},
 };
@@ -14,10 +17,10 @@ use crate::files::{
     },
 };
 
-const INFER: Inspect = Inspect { types: true, columns: None };
+const INFER: Inspect = Inspect { types: true, columns: None, names: None };
 
 fn copy(columns: usize) -> Inspect {
-    Inspect { types: false, columns: Some(columns) }
+    Inspect { types: false, columns: Some(columns), names: None }
 }
 
 fn with(csv: CsvDialect) -> ReadOptions {
@@ -94,6 +97,37 @@ async fn options_apply() {
         (CsvDialect { escape: Some(b'\\'), ..plain() }, INFER, "a\n\"\\\"x\\\\\\y\"\n", "a / \"x\\\\y"),
     ] {
         assert_eq!(load(text.as_bytes(), &with(dialect), &wanted, &[]).await.unwrap(), expected, "{text:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_header_of_the_expected_names_is_taken_literally() {
+    for (names, text, expected) in [
+        (&["a", " b"][..], "a, b\n1, x\n", "a| b / 1| x"),
+        (&["a", "a "], "a,a \n1,2\n", "a|a  / 1|2"),
+        (&["a;b"], "a;b\n1;2\n", "a;b / 1;2"),
+        (&["a", "b"], "a, b\n1, x\n", "a|b / 1|x"),
+        (&["a", " b"], "a, \" b\"\n1, x\n", "a| b / 1|x"),
+        (&["a", "b"], "a\na,b\n1,2\n", "a|b / 1|2"),
+    ] {
+        let names = Some(Arc::new(names.iter().map(|name| (*name).to_owned()).collect()));
+        let wanted = Inspect { types: true, columns: None, names };
+        let found = load(text.as_bytes(), &ReadOptions::new(Format::Csv), &wanted, &[]).await.unwrap();
+        assert_eq!(found, expected, "{text:?}");
+    }
+}
+
+#[tokio::test]
+async fn what_is_written_with_an_escape_character_is_read_back() {
+    for escape in *b"\\\"^" {
+        let writer = FieldWriter { escape: Some(escape), ..FieldWriter::STANDARD };
+        let options = with(CsvDialect { escape: Some(escape), ..CsvDialect::default() });
+        for value in ["C:\\new", "end\\", "\\\"", "\\\\", "\"\"", "^é^", "a\\,\nb", ""] {
+            let mut text = b"a,b\n".to_vec();
+            writer.write(value.as_bytes(), false, &mut text);
+            text.extend_from_slice(b",1\n");
+            assert_eq!(load(&text, &options, &copy(2), &[]).await.unwrap(), format!("a|b / {value}|1"));
+        }
     }
 }
 

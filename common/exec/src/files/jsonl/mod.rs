@@ -86,10 +86,10 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
         merge(file, &mut keys, done)?;
     }
     let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
-    let columns = text::fill_names(keys.clone())
-        .into_iter()
-        .zip(shapes)
-        .map(|(name, shape)| Column { name, values: Values::Typed { data_type: shape.data_type(), nullable: true } });
+    let columns = text::fill_names(keys.clone()).into_iter().zip(shapes).map(|(name, shape)| Column {
+        name,
+        values: Values::Typed { data_type: shape.data_type(), nullable: true, unsupported: None },
+    });
     let layout = text::encode_layout(&Layout { keys, is_array, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
 }

@@ -14,7 +14,8 @@ use crate::files::{
 };
 
 async fn rows(text: &str, types: &[DataType]) -> Result<String> {
-    load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &Inspect { types: true, columns: None }, types).await
+    load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &Inspect { types: true, columns: None, names: None }, types)
+        .await
 }
 
 fn struct_of(name: &str, data_type: DataType) -> DataType {

@@ -19,7 +19,7 @@ pub async fn file(bytes: &[u8]) -> SourceFile {
 }
 
 pub async fn inspected(bytes: &[u8], options: &ReadOptions) -> Result<Inspection> {
-    inspect(&file(bytes).await, options, &Inspect { types: true, columns: None }).await
+    inspect(&file(bytes).await, options, &Inspect { types: true, columns: None, names: None }).await
 }
 
 /// The names and rows as `a|b / 1|NULL`. Columns beyond `types` are read as strings.

@@ -14,6 +14,8 @@ pub(super) struct Merged {
     pub(super) in_files: bool,
     /// How many files say that it has no NULL.
     pub(super) required_in: usize,
+    /// Its type in the first file where `unsupported_type_action` applies to it.
+    pub(super) unsupported: Option<DataType>,
     /// The common type of the files that have types, and the file that made it so.
     typed: Option<(DataType, String)>,
     /// The text values, and the file that last changed the type that they suggest.
@@ -32,7 +34,10 @@ impl Merged {
         self.in_files = true;
         match values {
             Values::Text(guess) => self.add_text(file, guess),
-            Values::Typed { data_type, nullable } => {
+            Values::Typed { data_type, nullable, unsupported } => {
+                if self.unsupported.is_none() {
+                    self.unsupported.clone_from(unsupported);
+                }
                 self.required_in += usize::from(!nullable);
                 self.add_typed(file, data_type);
             }
@@ -88,7 +93,7 @@ impl Merged {
         let typed = self.typed.as_ref().filter(|(data_type, _)| !data_type.is_null());
         if let Some(stored) = stored
             && typed.is_none_or(|(found, _)| holds(stored, found))
-            && self.text.as_ref().is_none_or(|(guess, _)| guess.fits(stored))
+            && self.text.as_ref().is_none_or(|(guess, _)| holds_text(stored, guess))
         {
             return Ok(stored.clone());
         }
@@ -114,6 +119,18 @@ impl Merged {
             Err(why) => Err(Error::invalid(format!("file {file}, column `{}`: {why}", self.name))),
         }
     }
+}
+
+/// Whether a stored column can go on taking these text values. Release 0.1.0 chose the two types below for them.
+fn holds_text(stored: &DataType, guess: &Guess) -> bool {
+    guess.fits(stored)
+        || match stored {
+            // All have an offset, and are stored in UTC.
+            DataType::Timestamp(unit, None) => guess.fits(&DataType::Timestamp(*unit, Some("UTC".into()))),
+            // At most 15 digits before the point, so only the fraction is rounded.
+            DataType::Float64 => guess.fits(&DataType::Decimal256(76, 61)),
+            _ => false,
+        }
 }
 
 /// Whether a stored column can go on taking values of the type that was found. A value that it cannot take after all

@@ -1,9 +1,13 @@
 //! Merges the columns of files into the schema of their source. Files are added one by one, so only the result is kept.
 mod column;
+mod names;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use ancho_common::{
     convert::{find_name, match_names},
@@ -11,9 +15,9 @@ use ancho_common::{
     files::{Column, Inspect},
     plan::file_scan::ColumnMapping,
 };
-use arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
-use self::column::Merged;
+use self::{column::Merged, names::match_columns};
 use super::hive::Directory;
 use crate::connector::Columns;
 
@@ -33,6 +37,8 @@ pub(super) struct Placement {
 #[derive(Debug)]
 pub(super) struct Merger {
     wanted: Columns,
+    /// The names in `wanted`, if any.
+    names: Option<Arc<HashSet<String>>>,
     /// The files have no header.
     by_position: bool,
     columns: Vec<Merged>,
@@ -49,15 +55,24 @@ impl Merger {
             Columns::Inferred { .. } => Vec::new(),
             Columns::Given { fields, .. } => fields.iter().map(|field| Merged::named(field.name())).collect(),
         };
-        Self { wanted, by_position, present: vec![false; columns.len()], columns, files: 0, first: None }
+        let names: HashSet<String> = match &wanted {
+            Columns::Inferred { declared, stored } => {
+                let stored = stored.iter().flat_map(|schema| schema.fields().iter());
+                declared.iter().chain(stored).map(|field| field.name().clone()).collect()
+            }
+            Columns::Given { fields, .. } => fields.iter().map(|field| field.name().clone()).collect(),
+        };
+        let names = (!names.is_empty()).then(|| Arc::new(names));
+        Self { wanted, names, by_position, present: vec![false; columns.len()], columns, files: 0, first: None }
     }
 
     /// What has to be found out about a file below these directories.
     pub(super) fn inspect(&self, directories: &[Directory]) -> Inspect {
+        let names = self.names.clone();
         match self.wanted {
-            Columns::Inferred { .. } => Inspect { types: true, columns: None },
+            Columns::Inferred { .. } => Inspect { types: true, columns: None, names },
             Columns::Given { .. } => {
-                Inspect { types: false, columns: self.by_position.then(|| self.not_in(directories).len()) }
+                Inspect { types: false, columns: self.by_position.then(|| self.not_in(directories).len()), names }
             }
         }
     }
@@ -106,7 +121,10 @@ impl Merger {
     fn by_name(&self, columns: &[Column]) -> (ColumnMapping, Vec<usize>) {
         let given: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
         let known: Vec<&str> = self.columns.iter().map(|column| column.name.as_str()).collect();
-        let mapping = match_names(&given, &known);
+        let mapping = match self.wanted {
+            Columns::Inferred { .. } => match_names(&given, &known),
+            Columns::Given { .. } => match_columns(&given, &known),
+        };
         let mut used = vec![false; columns.len()];
         for index in mapping.iter().flatten() {
             used[*index] = true;
@@ -186,18 +204,31 @@ impl Merger {
         Ok((Arc::new(Schema::new(fields)), order))
     }
 
+    /// The files' own types where `unsupported_type_action` applies, by the names in what [`Self::finish`] returned.
+    /// It does not apply to a column whose type is declared.
+    pub(super) fn unsupported(&self, schema: &Schema, order: &[usize]) -> HashMap<String, DataType> {
+        let Columns::Inferred { declared, .. } = &self.wanted else { return HashMap::new() };
+        let names: Vec<&str> = self.columns.iter().map(|column| column.name.as_str()).collect();
+        let declared = match_columns(&names, &declared.iter().map(|field| field.name().as_str()).collect::<Vec<_>>());
+        let marked = schema.fields().iter().zip(order).filter_map(|(field, index)| {
+            let data_type = self.columns[*index].unsupported.as_ref().filter(|_| !declared.contains(&Some(*index)))?;
+            Some((field.name().clone(), data_type.clone()))
+        });
+        marked.collect()
+    }
+
     fn inferred(&self, source: &str, declared: &[FieldRef], stored: Option<&Schema>) -> Result<Vec<(usize, Field)>> {
         let names: Vec<&str> = self.columns.iter().map(|column| column.name.as_str()).collect();
         let locate = |fields: &[FieldRef]| {
-            match_names(&names, &fields.iter().map(|field| field.name().as_str()).collect::<Vec<_>>())
+            match_columns(&names, &fields.iter().map(|field| field.name().as_str()).collect::<Vec<_>>())
         };
-        let mut declared_type = vec![None; names.len()];
+        let mut declared_as: Vec<Option<&FieldRef>> = vec![None; names.len()];
         for (field, index) in declared.iter().zip(locate(declared)) {
             let index = index.ok_or_else(|| {
                 let shown = names[..names.len().min(50)].join(", ");
                 Error::invalid(format!("column `{}` is declared, but {source} has only: {shown}", field.name()))
             })?;
-            declared_type[index] = Some(field.data_type());
+            declared_as[index] = Some(field);
         }
         let stored: &[FieldRef] = stored.map_or(&[], |schema| &schema.fields()[..]);
         let mut position = vec![None; names.len()];
@@ -210,11 +241,12 @@ impl Merger {
         order.sort_by_key(|index| (position[*index].unwrap_or(usize::MAX), !self.columns[*index].in_files));
         let field = |index: usize| -> Result<(usize, Field)> {
             let (column, stored) = (&self.columns[index], position[index].map(|at| &stored[at]));
-            let data_type = match declared_type[index] {
-                Some(declared) => declared.clone(),
+            let data_type = match declared_as[index] {
+                Some(declared) => declared.data_type().clone(),
                 None => column.data_type(stored.map(|field| field.data_type()))?,
             };
-            let name = stored.map_or(&column.name, |field| field.name());
+            let padded = declared_as[index].filter(|field| field.name().trim() != field.name());
+            let name = stored.or(padded).map_or(&column.name, |field| field.name());
             Ok((index, Field::new(name, data_type, column.required_in < self.files)))
         };
         order.into_iter().map(field).collect()

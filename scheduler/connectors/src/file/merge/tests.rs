@@ -11,7 +11,7 @@ use super::*;
 use crate::file::hive::directories;
 
 fn typed(name: &str, data_type: DataType, nullable: bool) -> Column {
-    Column { name: name.into(), values: Values::Typed { data_type, nullable } }
+    Column { name: name.into(), values: Values::Typed { data_type, nullable, unsupported: None } }
 }
 
 fn text(name: &str, value: &str) -> Column {
@@ -115,4 +115,45 @@ fn without_a_header_the_number_of_columns_must_match() {
     let merger = Merger::new(Columns::Inferred { declared: Vec::new(), stored: None }, true);
     let error = merged(merger, &[("a", columns.to_vec()), ("b", columns[..2].to_vec())]).unwrap_err();
     assert!(error.message.contains("file b has 2 columns and file a has 3"), "{error}");
+}
+
+#[test]
+fn names_with_spaces_and_empty_names_match_and_are_kept() {
+    let files = [("a", vec![text("column_1", "0"), text("b", "1")])];
+    let table = [("", Int64), (" b", Int64)];
+    assert_eq!(merged(inferred(&[], &table), &files).unwrap(), fields(&table));
+    assert_eq!(merged(inferred(&table[1..], &[]), &files).unwrap()[1..], fields(&table)[1..]);
+    let given = Merger::new(Columns::Given { fields: fields(&table), strict: true }, false);
+    assert_eq!(merged(given, &files).unwrap(), fields(&table));
+}
+
+#[test]
+fn stored_types_of_text_columns_are_kept() {
+    let at = |unit| Timestamp(unit, None);
+    for (stored, value, kept) in [
+        (Float64, "7", true),
+        (Float64, "0.12345678901234567890123", true),
+        (Float64, "9007199254740993", false),
+        (at(TimeUnit::Second), "2024-01-01T10:00:00+02:00", true),
+        (at(TimeUnit::Second), "2024-01-01 10:00:00.5", false),
+        (at(TimeUnit::Millisecond), "2024-01-01T10:00:00.5Z", true),
+        (at(TimeUnit::Nanosecond), "2024-01-01", true),
+        (Utf8View, "1", true),
+        (Utf8, "01/02/2024", true),
+        (Utf8, "1,5", true),
+    ] {
+        let found = merged(inferred(&[], &[("v", stored.clone())]), &[("a", vec![text("v", value)])]).unwrap();
+        assert_eq!(*found[0].data_type() == stored, kept, "{value} as {stored}");
+    }
+}
+
+#[test]
+fn unsupported_types_are_reported_unless_a_type_is_declared() {
+    let duration = DataType::Duration(TimeUnit::Second);
+    let values = Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()) };
+    let columns = ["a", "b"].map(|name| Column { name: name.into(), values: values.clone() });
+    let mut merger = inferred(&[("a", Int64)], &[("B", Utf8)]);
+    merger.add("f", &columns, &[]).unwrap();
+    let (schema, order) = merger.finish("source").unwrap();
+    assert_eq!(merger.unsupported(&schema, &order), HashMap::from([("B".to_owned(), duration)]));
 }
