@@ -14,7 +14,7 @@ use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use arrow::{
     array::AsArray,
-    datatypes::{DataType, Int64Type, Schema, SchemaRef},
+    datatypes::{DataType, Field, Int64Type, Schema, SchemaRef},
 };
 use datafusion::{
     catalog::TableProvider,
@@ -48,6 +48,13 @@ pub(super) fn columns(source: &Schema, former: Option<&Arc<Table>>) -> Result<Sc
         stored.filter(|_| field.data_type().is_null()).unwrap_or(field).clone()
     });
     Ok(Arc::new(Schema::new(typed.collect::<Vec<_>>())))
+}
+
+/// The stored columns and the position, which is an integer also in a log without rows, where no value shows that.
+pub(super) fn with_position(stored: Option<&Schema>) -> SchemaRef {
+    let stored = stored.into_iter().flat_map(|schema| schema.fields().iter().cloned());
+    let position = Arc::new(Field::new(POSITION, DataType::Int64, true));
+    Arc::new(Schema::new(stored.chain([position]).collect::<Vec<_>>()))
 }
 
 /// The last change that a table has of this very source; `None` if it is to be loaded from the beginning.

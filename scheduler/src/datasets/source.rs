@@ -80,7 +80,10 @@ async fn open_files(
 ) -> Result<Arc<dyn TableProvider>> {
     let declared = column_types::resolve(session, &spec.source).await?;
     let connector = connector_for(&spec.source);
-    let columns = |stored: Option<SchemaRef>| Columns::Inferred { declared: declared.clone(), stored };
+    let columns = |stored: Option<SchemaRef>| Columns::Inferred {
+        declared: declared.clone(),
+        stored: if spec.follows_changes() { Some(cdc::with_position(stored.as_deref())) } else { stored },
+    };
     let kept = table.filter(|table| keeps_types(table, spec)).map(|table| Arc::clone(&table.schema.0));
     let fallback = table.filter(|table| kept.is_none() && was_read_alike(table, spec));
     let opened = connector.open(session, columns(kept)).await;

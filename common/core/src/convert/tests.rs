@@ -1,3 +1,4 @@
+//! Which values and types are accepted, and how the others are reported.
 use std::{collections::HashMap, sync::Arc};
 
 use arrow::{

@@ -2,15 +2,15 @@
 use serde_json::json;
 
 use super::*;
-use crate::spec::ClusterSpec;
 
 /// The source of a dataset with more keys, or its problems.
 fn source(from: &str, keys: &str) -> Result<SourceSpec, String> {
-    let yaml = format!("datasets: [{{name: t, acceleration: {{enabled: true}}, from: '{from}', {keys}}}]");
-    match ClusterSpec::parse(&yaml) {
-        Ok(mut spec) => Ok(spec.datasets.remove(0).source),
-        Err(problems) => Err(problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")),
-    }
+    let dataset: Value = serde_norway::from_str(&format!("{{from: '{from}', {keys}}}")).unwrap();
+    let mut problems = Problems::default();
+    let mut fields = Fields::open(KeyPath::root(), &dataset, "a dataset", &mut problems).unwrap();
+    let source = SourceSpec::read(&mut fields, &mut problems);
+    let problems: Vec<String> = problems.into_errors().iter().map(ToString::to_string).collect();
+    source.filter(|_| problems.is_empty()).ok_or_else(|| problems.join("; "))
 }
 
 fn local(name: &str, params: &str) -> Result<SourceSpec, String> {

@@ -54,6 +54,10 @@ fn changes_are_applied_once_by_key_in_the_order_of_their_positions() {
             file("c.csv", rows)?;
             apply(&client, &spec, "followed").await?;
         }
+        // A log may have no rows.
+        fs::write(dir.path().join("c.csv"), "_position,_op,k,V\n")?;
+        apply(&client, &spec, "followed").await?;
+        file("c.csv", "13,d,2,")?;
         shows("3=31").await?;
         client.update("TRUNCATE TABLE d").await?;
         fails(&client, &spec, "changes 1 to 12 are missing").await?;

@@ -1,3 +1,4 @@
+//! Files opened as tables and scanned.
 use ancho_common::plan::file_scan::FileScanExec;
 use arrow::{
     datatypes::{DataType, Field},

@@ -148,12 +148,10 @@ fn literal(value: &Expr) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{parse::parse_query, passes::run_on_query};
+    use crate::parse::parse_query;
 
     fn taken(sql: &str) -> Result<(String, Vec<FileCall>)> {
-        let mut query = parse_query(sql)?;
-        run_on_query(&mut query)?;
-        let mut statement = Statement::Query(query);
+        let mut statement = Statement::Query(parse_query(sql)?);
         let calls = take(&mut statement)?;
         Ok((statement.to_string(), calls))
     }

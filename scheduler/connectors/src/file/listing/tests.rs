@@ -1,3 +1,4 @@
+//! Which files a location names.
 use ancho_common::error::ErrorKind;
 use object_store::{PutPayload, memory::InMemory};
 

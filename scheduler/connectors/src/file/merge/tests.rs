@@ -1,3 +1,4 @@
+//! How the columns of several files become one schema.
 use ancho_common::{
     convert::{Guess, TextRules},
     files::Values,
