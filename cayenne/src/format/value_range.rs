@@ -1,5 +1,5 @@
 //! Values that the file format cannot hold although their type can be stored: instants outside the
-//! years -9999 to 9999 and times of day outside one day. They are refused before anything is written.
+//! years -9999 to 99999 and times of day outside one day. They are refused before anything is written.
 
 use std::ops::RangeInclusive;
 
@@ -9,7 +9,7 @@ use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 
 /// First and last second that can be stored, since 1970.
 const FIRST_SECOND: i64 = -377_705_023_201;
-const LAST_SECOND: i64 = 253_402_300_799;
+const LAST_SECOND: i64 = 3_093_527_980_799;
 
 /// The last second of Vortex's timestamp type, 9999-12-30 22:00. For later ones see `late_timestamps.rs`.
 const LAST_VORTEX_SECOND: i64 = 253_402_207_200;
@@ -81,7 +81,7 @@ fn outside(array: &ArrayRef, low: i64, high: i64) -> Option<String> {
     let data_type = array.data_type();
     let span = match data_type {
         DataType::Timestamp(TimeUnit::Nanosecond, _) => String::new(),
-        DataType::Timestamp(..) => " (-9999-01-02 01:59:59 to the end of 9999-12-31, UTC)".to_owned(),
+        DataType::Timestamp(..) => " (-9999-01-02 01:59:59 to the end of the year 99999, UTC)".to_owned(),
         _ => " (one day)".to_owned(),
     };
     Some(format!("the value {bad} of type {data_type} is not between {low} and {high}{span}"))

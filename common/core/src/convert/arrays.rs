@@ -13,7 +13,7 @@ use super::{
     BadValue,
     message::{first_value, mismatch, quoted, type_name},
     names::match_names,
-    scalars,
+    range, scalars,
     text::encoded,
     types::{entry_field, is_uuid, names_of, retyped},
 };
@@ -25,7 +25,7 @@ use super::{
 pub fn convert(array: &ArrayRef, from: &Field, to: &DataType) -> Result<ArrayRef, BadValue> {
     use DataType::*;
     if array.data_type() == to {
-        return Ok(Arc::clone(array));
+        return range::check(array).map(|()| Arc::clone(array));
     }
     if array.logical_null_count() == array.len() {
         return Ok(new_null_array(to, array.len()));
@@ -48,7 +48,7 @@ pub fn convert(array: &ArrayRef, from: &Field, to: &DataType) -> Result<ArrayRef
             List(wanted) | LargeList(wanted) | FixedSizeList(wanted, _),
         ) => lists(array, item, wanted, to),
         (FixedSizeBinary(16), _) if is_uuid(from) && to.is_string() => scalars::uuids(array, to),
-        _ => scalars::convert(array, to),
+        _ => scalars::convert(array, to).and_then(|converted| range::check(&converted).map(|()| converted)),
     }
 }
 

@@ -5,6 +5,7 @@ mod guess;
 mod message;
 mod names;
 mod number;
+mod range;
 mod scalars;
 #[cfg(test)]
 mod tests;

@@ -96,6 +96,7 @@ fn a_guessed_type_keeps_every_value() {
         ("9223372036854775808", Decimal128(38, 0)),
         ("true|FALSE", Boolean),
         ("2024-01-01|9999-12-31", Date32),
+        ("2024/01/02|2 Jan 2024|02-Mar-2024", Date32),
         ("2024-01-01|2024-01-02 13:45:00|2024-01-02 13:45", at(Second)),
         ("2024-01-02 13:45:00|2024-01-02T13:45:00.25", at(Millisecond)),
         ("0001-01-01 00:00:00.0000000|9999-12-31 23:59:59", at(Microsecond)),
@@ -186,6 +187,7 @@ fn text_is_parsed_or_reported() {
         ("t|F|1|0|Yes|no", Boolean, "true|false|true|false|true|false"),
         ("\\x6162|6162", Binary, "6162|6162"),
         ("2024-1-5|2024-01-01T00:00:00+02:00", Date32, "2024-01-05|2024-01-01"),
+        ("2024/01/02|2 Jan 2024|02-Mar-2024", Date32, "2024-01-02|2024-01-02|2024-03-02"),
         ("2024-01-01 00:30", Date32, "0: `2024-01-01 00:30` has a time of day, which DATE cannot hold"),
         ("2024-01-01 10:30|9999-12-31 23:59:59", at(Microsecond), "2024-01-01T10:30:00|9999-12-31T23:59:59"),
         ("1969-12-31 23:59:59.9", at(Second), "1969-12-31T23:59:59"),
@@ -237,6 +239,24 @@ fn typed_values_are_kept_or_reported() {
     assert!(converted(&typed("1e300", &Float64), &Float32).ends_with("is out of range for FLOAT"));
     let nanoseconds: ArrayRef = Arc::new(DurationNanosecondArray::from(vec![2_000, 1]));
     assert!(converted(&nanoseconds, &Int64).starts_with("1: a duration is stored as a BIGINT of microseconds"));
+}
+
+#[test]
+fn a_timestamp_that_no_table_holds_is_reported_by_row() {
+    let seconds = |value: i64| -> ArrayRef { Arc::new(TimestampSecondArray::from(vec![0, value])) };
+    let last = *range::SECONDS.end();
+    assert_eq!(converted(&seconds(last), &at(Second)), "1970-01-01T00:00:00|+99999-12-31T23:59:59");
+    for value in [last + 1, *range::SECONDS.start() - 1] {
+        for to in [at(Second), at(Microsecond)] {
+            let message = converted(&seconds(value), &to);
+            assert!(message.starts_with("1: ") && message.ends_with("-9999 to 99999"), "{message}");
+        }
+    }
+    let item = Arc::new(Field::new_list_field(at(Second), true));
+    let lists: ArrayRef =
+        Arc::new(ListArray::new(item, OffsetBuffer::from_lengths([1, 0, 1]), seconds(i64::MAX), None));
+    assert!(converted(&lists.slice(1, 2), &list(at(Second))).starts_with("1: "));
+    assert_eq!(converted(&lists.slice(0, 2), &list(at(Second))), "[1970-01-01T00:00:00]|[]");
 }
 
 #[test]

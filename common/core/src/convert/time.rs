@@ -9,15 +9,13 @@ use chrono::{
     format::{self, Parsed, StrftimeItems},
 };
 
-use super::{TextRules, message::Problem, number::split_digits};
+use super::{TextRules, message::Problem, number::split_digits, range::SECONDS};
 use crate::calendar::{
     instants::{SECOND, datetime, is_utc, nanoseconds, tick},
     offsets::offset_at_local,
 };
 
 const SECONDS_PER_DAY: i64 = 86_400;
-/// 10000-01-01 in seconds since 1970, where the timestamps of a table end.
-const END: i64 = 253_402_300_800;
 
 /// A date or timestamp as it is written.
 #[derive(Debug, Clone, Copy, Default)]
@@ -35,11 +33,25 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// Reads the stated formats, then ISO 8601.
+    /// Reads the stated formats, then ISO 8601, then other dates that can be read in only one way.
     #[inline]
     pub(super) fn read(text: &str, rules: &TextRules) -> Option<Self> {
         let stated = |format: &Option<String>| Self::formatted(text, format.as_deref()?);
-        stated(&rules.timestamp_format).or_else(|| stated(&rules.date_format)).or_else(|| Self::iso(text))
+        stated(&rules.timestamp_format)
+            .or_else(|| stated(&rules.date_format))
+            .or_else(|| Self::iso(text))
+            .or_else(|| if rules.date_format.is_none() { Self::unambiguous(text) } else { None })
+    }
+
+    /// `2024/01/02`, `2 Jan 2024` or `02-Jan-2024`.
+    fn unambiguous(text: &str) -> Option<Self> {
+        let pattern = match text.as_bytes() {
+            [b'1'..=b'9', _, _, _, b'/', _, _, b'/', _, _] => "%Y/%m/%d",
+            [b'0'..=b'9', .., b' ', b'1'..=b'9', _, _, _] if text.len() <= 11 => "%d %b %Y",
+            [b'0'..=b'9', .., b'-', b'1'..=b'9', _, _, _] if text.len() <= 11 => "%d-%b-%Y",
+            _ => return None,
+        };
+        Self::formatted(text, pattern)
     }
 
     /// Also reads the other dates that a cast takes, such as `2024-1-5`, `20240105` and `+10000-01-01`.
@@ -154,7 +166,7 @@ impl Written {
         };
         let seconds = self.seconds - i64::from(offset);
         let ticks = nanoseconds(seconds, SECOND / tick(unit)) + i128::from(i64::from(self.nanoseconds) / tick(unit));
-        i64::try_from(ticks).ok().filter(|_| seconds < END).ok_or(Problem::OutOfRange)
+        i64::try_from(ticks).ok().filter(|_| SECONDS.contains(&seconds)).ok_or(Problem::OutOfRange)
     }
 }
 

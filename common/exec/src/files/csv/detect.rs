@@ -82,7 +82,22 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
     }
     let wanted = Inspect { columns: wanted.columns.filter(|_| !bytes.is_empty()), ..wanted.clone() };
     let chosen = choose(&samples, dialect.has_header, wanted.columns)?;
+    if wanted.types && dialect.has_header && dialect.skip_rows.is_none() && samples[chosen].width() == 1 {
+        check_one_column(&samples[1..])?;
+    }
     describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
+}
+
+/// Refuses a file of one column that another delimiter shows as a table below a title.
+fn check_one_column(others: &[Sample]) -> Result<(), Fault> {
+    let found = others.iter().find_map(|sample| Some((sample.doubtful_header()?, sample.syntax.delimiter)));
+    let Some((header, delimiter)) = found else { return Ok(()) };
+    let message = format!(
+        "this may be a header with the delimiter {:?} below a title; set csv_skip_rows to the number of lines above \
+         it, or csv_delimiter to ',' if the file has one column",
+        char::from(delimiter)
+    );
+    Err(Fault::new(header.range.start, message))
 }
 
 fn is_table(sample: &Sample) -> bool {
@@ -95,10 +110,10 @@ fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Resul
     let mut tables: Vec<usize> = (0..samples.len()).filter(|index| is_table(&samples[*index])).collect();
     if columns == Some(comma.width()) && comma.is_consistent() {
         // Commas give the expected columns. Only a first line that divides otherwise speaks against them.
-        if !has_header {
+        tables.retain(|index| samples[*index].title == 0);
+        if !has_header || tables.is_empty() {
             return Ok(0);
         }
-        tables.retain(|index| samples[*index].title == 0);
     }
     if !has_header && tables.iter().any(|index| Some(samples[*index].width()) == columns) {
         tables.retain(|index| Some(samples[*index].width()) == columns);
@@ -120,14 +135,15 @@ fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Resul
     }
 }
 
-/// Both divide the file evenly, but the commas are decimal commas, or lie within tab-separated values.
+/// Both divide the file evenly, but the commas are decimal commas, or lie within the values of a wider table.
 fn beats_comma(other: &Sample, comma: &Sample, has_header: bool) -> bool {
     let wider = other.width() > comma.width();
     let rows = if has_header { other.rest() } else { other.records.as_slice() };
     let mut with_comma = rows.iter().flat_map(|row| &row.fields).filter(|value| value.contains(','));
     let decimal = !rows.is_empty() && with_comma.all(|value| is_numeric(value) && value.matches(',').count() == 1);
     let prose = other.records[0].fields.iter().all(|name| name.matches(',').count() == name.matches(", ").count());
-    (wider && other.syntax.delimiter == b'\t') || (decimal && (wider || prose || !has_header))
+    let within_values = wider && (other.syntax.delimiter == b'\t' || (prose && has_header));
+    within_values || (decimal && (wider || prose || !has_header))
 }
 
 /// No delimiter divides the file evenly: it has one column, or a faulty row that is reported with the likeliest one.

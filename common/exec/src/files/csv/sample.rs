@@ -131,6 +131,19 @@ impl Sample {
         }
     }
 
+    /// A record that may be a header as well as a value: lines of one field precede it, and rows of its width follow.
+    pub fn doubtful_header(&self) -> Option<&Record> {
+        let index = self.records.iter().position(|record| record.fields.len() > 1)?;
+        let (header, rows) = (&self.records[index], &self.records[index + 1..]);
+        let names: HashSet<&str> = header.filled().collect();
+        let matching = rows.iter().filter(|row| row.fields.len() == header.fields.len()).count();
+        // The items of a list, such as tags, tend to recur.
+        let recurring = rows.iter().filter(|row| row.filled().any(|value| names.contains(value))).count();
+        let has_names = names.len() > 1 && !names.iter().any(|name| is_numeric(name) && !is_year(name));
+        let has_rows = matching * 10 >= rows.len() * 9 && recurring * 2 < rows.len();
+        ((1..=MAX_TITLE_RECORDS).contains(&index) && has_names && has_rows).then_some(header)
+    }
+
     fn is_header_below_title(&self, index: usize) -> bool {
         let (title, header, rows) = (&self.records[..index], &self.records[index], &self.records[index + 1..]);
         let (names, width) = (header.filled().count(), header.fields.len());

@@ -66,7 +66,9 @@ async fn values_and_names_are_kept() {
         ("a;b\n1,5;2\n", "a|b / 1,5|2"),
         ("a;b, net\nx;1,5\n", "a|b, net / x|1,5"),
         ("a,b;c\nx,y;z\n", "a|b;c / x|y;z"),
-        ("tags\nx;y\nz;w\n", "tags / x;y / z;w"),
+        ("a;b;c, d\n1;x;y, z\n", "a|b|c, d / 1|x|y, z"),
+        ("tags\nx;y\ny;z\n", "tags / x;y / y;z"),
+        ("tags\nx;y\nz\n", "tags / x;y / z"),
         ("a;b\nx\ny\n", "a;b / x / y"),
         (",a\n0,x\n", "column_1|a / 0|x"),
         ("a,column_3,,\n1,2,,\n", "a|column_3|column_3_|column_4 / 1|2|NULL|NULL"),
@@ -85,6 +87,9 @@ async fn options_apply() {
     for (dialect, wanted, text, expected) in [
         (plain(), copy(2), "a,b\n,\n\n1,2\n", "a|b / NULL|NULL / 1|2"),
         (plain(), copy(2), "a,b,,\n1,2,,\n", "a|b / 1|2"),
+        (plain(), copy(1), "a\n\nx;y\nz;w\n", "a / NULL / x;y / z;w"),
+        (CsvDialect { delimiter: Some(b','), ..plain() }, INFER, "T\na;b\nx;y\n", "T / a;b / x;y"),
+        (CsvDialect { skip_rows: Some(1), ..plain() }, INFER, "T\na;b\nx;y\n", "a|b / x|y"),
         (headless(), copy(2), ",\n1,2\n", "column_1|column_2 / NULL|NULL / 1|2"),
         (headless(), copy(2), "1|a|\n2||\n", "column_1|column_2 / 1|a / 2|NULL"),
         (headless(), copy(1), "\n\n", "column_1 / NULL / NULL"),
@@ -134,7 +139,8 @@ async fn what_is_written_with_an_escape_character_is_read_back() {
 #[tokio::test]
 async fn faults_name_their_line() {
     let wide = format!("a{}\n", ",".repeat(MAX_COLUMNS));
-    let cases: [(&[u8], &str, &str); 16] = [
+    let cases: [(&[u8], &str, &str); 17] = [
+        (b"Report\nname;city\nAnna;Bonn\n", "line 2:", "csv_skip_rows"),
         (b"a,b\n\"x\ny\",1\n1,2,3\n", "line 4:", "3 fields instead of 2"),
         (b"a;b\r1;2\r\n3\r", "line 3:", "1 field instead of 2"),
         (b"a\nx,y\nz,w\n", "line 2:", "csv_skip_rows"),
