@@ -11,7 +11,6 @@ use ancho_common::{
         settings::{IN_MEMORY, keeps_repeats},
     },
 };
-use ancho_connectors::file::in_file_order;
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted, fixed_difference},
@@ -296,8 +295,6 @@ impl<'a> Applier<'a> {
                 if appends {
                     plan = Box::pin(append::new_rows(&attempt, spec, &table, plan)).await?;
                     kind = WriteKind::Extend(dataset);
-                } else if !table.primary_key.is_empty() {
-                    plan = in_file_order(plan)?;
                 }
                 if let Some(lost) = lost {
                     kind = WriteKind::Reload(dataset, lost);
@@ -440,6 +437,9 @@ fn only_params_differ(dataset: &Dataset, spec: &DatasetSpec) -> bool {
     DatasetSpec::from_definition(&dataset.definition).is_ok_and(|mut former| {
         former.acceleration.params.clone_from(&spec.acceleration.params);
         former.acceleration.snapshots.clone_from(&spec.acceleration.snapshots);
+        if former.source.same_source(&spec.source) {
+            former.source = spec.source.clone();
+        }
         former.definition() == spec.definition()
     })
 }

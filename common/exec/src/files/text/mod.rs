@@ -22,7 +22,7 @@ use futures::{
 use serde::{Serialize, de::DeserializeOwned};
 
 pub(super) use self::{
-    chunks::{Chunk, Chunks, Cut, Cutter, Splits, Start},
+    chunks::{Chunks, Cut, Cutter, Splits, Start},
     tasks::Tasks,
 };
 
