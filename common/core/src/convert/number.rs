@@ -48,9 +48,12 @@ impl<'a> Number<'a> {
         Some(Self { text, negative, whole, fraction, exponent })
     }
 
-    /// Whether it is written as codes and phone numbers are: with a leading zero or `+`.
+    /// Whether it is written as codes and phone numbers are: with a leading zero or `+`, or like `12E3`.
     pub(super) fn is_code(&self) -> bool {
-        matches!(self.whole, [b'0', _, ..]) || self.text.starts_with('+')
+        let has_bare_exponent = self.exponent.is_some()
+            && self.fraction.is_none()
+            && self.text.as_bytes().windows(2).any(|pair| matches!(pair, [b'E', b'0'..=b'9']));
+        matches!(self.whole, [b'0', _, ..]) || self.text.starts_with('+') || has_bare_exponent
     }
 
     /// Whether it has neither a point nor an exponent.

@@ -67,7 +67,7 @@ fn converted(array: &ArrayRef, to: &DataType) -> String {
 
 /// An array made by Arrow's own cast.
 fn typed(values: &str, data_type: &DataType) -> ArrayRef {
-    cast(&StringArray::from_iter_values(values.split('|')), data_type).unwrap()
+    cast(&StringArray::from(values.split('|').collect::<Vec<&str>>()), data_type).unwrap()
 }
 
 /// Observes the values in one part and in many, which must give the same type.
@@ -94,6 +94,7 @@ fn a_guessed_type_keeps_every_value() {
         ("12345678901234567.89|1", Decimal128(38, 2)),
         ("9007199254740993|0.5", Decimal128(38, 1)),
         ("9223372036854775808", Decimal128(38, 0)),
+        ("1E+5|1E-5|1.5E3", Float64),
         ("true|FALSE", Boolean),
         ("2024-01-01|9999-12-31", Date32),
         ("2024/01/02|2 Jan 2024|02-Mar-2024", Date32),
@@ -113,6 +114,7 @@ fn a_guessed_type_keeps_every_value() {
         "003.1",
         "+4930123",
         "12E345",
+        "4512|12E3|1E5",
         "1e-400",
         "nan",
         "1|true",

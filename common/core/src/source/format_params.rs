@@ -163,12 +163,14 @@ fn read_dialect(params: &mut Fields<'_>, problems: &mut Problems) -> CsvDialect 
 fn read_text_rules(params: &mut Fields<'_>, problems: &mut Problems) -> TextRules {
     TextRules {
         date_format: checked(params, "csv_date_format", problems, |format| {
+            refuse_zone_name(format)?;
             example(format)
                 .filter(|text| NaiveDate::parse_from_str(text, format).is_ok())
                 .map(|_| format.to_owned())
                 .ok_or("write a strftime format with year, month and day, such as `%d.%m.%Y`")
         }),
         timestamp_format: checked(params, "csv_timestamp_format", problems, |format| {
+            refuse_zone_name(format)?;
             example(format)
                 .filter(|text| NaiveDateTime::parse_from_str(text, format).is_ok())
                 .map(|_| format.to_owned())
@@ -180,6 +182,14 @@ fn read_text_rules(params: &mut Fields<'_>, problems: &mut Problems) -> TextRule
             _ => Err("write `.` or `,`"),
         }),
     }
+}
+
+/// The parser skips whatever stands at `%Z`, so times of different zones would be read as the same.
+fn refuse_zone_name(format: &str) -> Result<(), &'static str> {
+    if format.replace("%%", "").contains("%Z") {
+        return Err("`%Z` would discard the time zone; use `%z` for an offset, or write the name literally");
+    }
+    Ok(())
 }
 
 /// Some instant in a strftime format, if the format is valid. A format that cannot read it back reads nothing.

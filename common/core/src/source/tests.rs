@@ -115,6 +115,8 @@ fn wrong_options_are_refused_by_name() {
         ("a.csv", "csv_date_format: DD.MM.YYYY", "csv_date_format: `DD.MM.YYYY`"),
         ("a.csv", "csv_date_format: '%Y-%m-%d%'", "csv_date_format: "),
         ("a.csv", "csv_timestamp_format: '%H:%M'", "csv_timestamp_format: "),
+        ("a.csv", "csv_timestamp_format: '%F %T %Z'", "csv_timestamp_format: "),
+        ("a.csv", "csv_date_format: '%F %Z'", "csv_date_format: "),
         ("a.csv", "csv_decimal_separator: ';'", "csv_decimal_separator: "),
     ] {
         let problem = local(name, params).unwrap_err();

@@ -85,7 +85,20 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
     if wanted.types && dialect.has_header && dialect.skip_rows.is_none() && samples[chosen].width() == 1 {
         check_one_column(&samples[1..])?;
     }
+    if dialect.has_header && dialect.skip_rows.is_none() && !is_literal {
+        check_title(&samples[chosen])?;
+    }
     describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
+}
+
+/// Refuses a first line of which a wrong reading would lose a row or make one of the header.
+fn check_title(sample: &Sample) -> Result<(), Fault> {
+    let Some(first) = sample.doubtful_title() else { return Ok(()) };
+    let message = match first.range.start {
+        0 => "line 1 may be a title or a header with empty names; set csv_skip_rows to 1 or 0",
+        _ => "this may be a title or a header with empty names; set csv_skip_rows to the lines above the header",
+    };
+    Err(Fault::new(first.range.start, message))
 }
 
 /// Refuses a file of one column that another delimiter shows as a table below a title.

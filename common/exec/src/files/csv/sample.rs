@@ -26,6 +26,10 @@ impl Record {
         self.fields.iter().zip(&self.quoted).map(|(name, quoted)| if *quoted { name.as_str() } else { name.trim() })
     }
 
+    fn is_all_names(&self) -> bool {
+        self.filled().count() == self.fields.len() && !self.filled().any(is_numeric)
+    }
+
     fn filled(&self) -> impl Iterator<Item = &str> {
         self.fields.iter().map(|field| field.trim()).filter(|field| !field.is_empty())
     }
@@ -144,7 +148,41 @@ impl Sample {
         ((1..=MAX_TITLE_RECORDS).contains(&index) && has_names && has_rows).then_some(header)
     }
 
+    /// The first record, if it was kept but may be a title as well as a header with empty names.
+    pub fn doubtful_title(&self) -> Option<&Record> {
+        let [first, next, row, ..] = self.records.as_slice() else { return None };
+        let width = first.fields.len();
+        let has_one_name = first.filled().count() == 1 && !first.fields[0].trim().is_empty();
+        let is_table = self.title == 0 && width > 1 && next.fields.len() == width && row.fields.len() == width;
+        (is_table && has_one_name && (next.is_all_names() || self.stands_out(1))).then_some(first)
+    }
+
     fn is_header_below_title(&self, index: usize) -> bool {
+        if !self.stands_out(index) {
+            return false;
+        }
+        let (first, header) = (&self.records[0], &self.records[index]);
+        let width = header.fields.len();
+        if index > 1 || first.fields.len() != width || first.fields[0].starts_with("# ") {
+            return true;
+        }
+        // A single line as wide as the table may be a header with empty names.
+        let is_typed = width > 2 && header.is_all_names() && self.names_numbers(index);
+        first.filled().count() == 1 && (header.after_gap || is_typed)
+    }
+
+    /// Whether a field of the record is a name above nothing but numbers or dates.
+    fn names_numbers(&self, index: usize) -> bool {
+        let rows = &self.records[index + 1..];
+        self.records[index].fields.iter().map(|name| name.trim()).enumerate().any(|(column, name)| {
+            let values = rows.iter().filter_map(|row| row.fields.get(column)).map(|value| value.trim());
+            let mut values = values.filter(|value| !value.is_empty()).peekable();
+            !name.is_empty() && !is_numeric(name) && values.peek().is_some() && values.all(is_numeric)
+        })
+    }
+
+    /// Whether the record looks like a header, and those above it like a title.
+    fn stands_out(&self, index: usize) -> bool {
         let (title, header, rows) = (&self.records[..index], &self.records[index], &self.records[index + 1..]);
         let (names, width) = (header.filled().count(), header.fields.len());
         let is_title = |record: &Record| {
@@ -160,18 +198,12 @@ impl Sample {
             return false;
         }
         // The record must stand out from the rows, or it may be the first of them.
-        let names_numbers = |column: usize| {
-            let name = header.fields[column].trim();
-            let values = rows.iter().filter_map(|row| row.fields.get(column)).map(|value| value.trim());
-            let mut values = values.filter(|value| !value.is_empty()).peekable();
-            !name.is_empty() && !is_numeric(name) && values.peek().is_some() && values.all(is_numeric)
-        };
         let is_padded = width > 2 && names == width && title.iter().all(|record| record.fields.len() == width);
         let is_comment = title.iter().all(|record| record.fields[0].starts_with("# "));
         let has_years = header.filled().any(is_year);
         // Below an empty line, `Doe, Jane` may still be a value that lacks its quotes.
         let is_apart = header.after_gap && !self.syntax.spaced;
-        is_apart || (!has_years && (is_padded || is_comment)) || (0..width).any(names_numbers)
+        is_apart || (!has_years && (is_padded || is_comment)) || self.names_numbers(index)
     }
 }
 

@@ -72,8 +72,9 @@ async fn values_and_names_are_kept() {
         ("a;b\nx\ny\n", "a;b / x / y"),
         (",a\n0,x\n", "column_1|a / 0|x"),
         ("a,column_3,,\n1,2,,\n", "a|column_3|column_3_|column_4 / 1|2|NULL|NULL"),
-        ("a,\nx,y\nz,w\n", "a|column_2 / x|y / z|w"),
-        ("Report,,\na,b,c\nx,y,z\n", "a|b|c / x|y|z"),
+        ("a,\nx,1\nz,2\n", "a|column_2 / x|1 / z|2"),
+        ("Report,,\na,b,c\nx,y,1\n", "a|b|c / x|y|1"),
+        ("a,b,,\n\nc,d,x,y\ne,f,z,w\n", "a|b|column_3|column_4 / c|d|x|y / e|f|z|w"),
         ("a,b\n1, x\n", "a|b / 1| x"),
     ] {
         assert_eq!(rows(text.as_bytes()).await.unwrap(), expected, "{text:?}");
@@ -90,6 +91,7 @@ async fn options_apply() {
         (plain(), copy(1), "a\n\nx;y\nz;w\n", "a / NULL / x;y / z;w"),
         (CsvDialect { delimiter: Some(b','), ..plain() }, INFER, "T\na;b\nx;y\n", "T / a;b / x;y"),
         (CsvDialect { skip_rows: Some(1), ..plain() }, INFER, "T\na;b\nx;y\n", "a|b / x|y"),
+        (CsvDialect { skip_rows: Some(0), ..plain() }, INFER, "a,\nx,y\nz,w\n", "a|column_2 / x|y / z|w"),
         (headless(), copy(2), ",\n1,2\n", "column_1|column_2 / NULL|NULL / 1|2"),
         (headless(), copy(2), "1|a|\n2||\n", "column_1|column_2 / 1|a / 2|NULL"),
         (headless(), copy(1), "\n\n", "column_1 / NULL / NULL"),
@@ -139,7 +141,9 @@ async fn what_is_written_with_an_escape_character_is_read_back() {
 #[tokio::test]
 async fn faults_name_their_line() {
     let wide = format!("a{}\n", ",".repeat(MAX_COLUMNS));
-    let cases: [(&[u8], &str, &str); 17] = [
+    let cases: [(&[u8], &str, &str); 19] = [
+        (b"name,,\nAnna,x,y\nBo,z,w\n", "line 1:", "csv_skip_rows to 1 or 0"),
+        (b"name,\nAnna,n/a\nBo,3\nCy,4\n", "line 1:", "csv_skip_rows to 1 or 0"),
         (b"Report\nname;city\nAnna;Bonn\n", "line 2:", "csv_skip_rows"),
         (b"a,b\n\"x\ny\",1\n1,2,3\n", "line 4:", "3 fields instead of 2"),
         (b"a;b\r1;2\r\n3\r", "line 3:", "1 field instead of 2"),

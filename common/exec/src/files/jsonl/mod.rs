@@ -42,6 +42,8 @@ const BATCH_VALUES: usize = 4 << 20;
 struct Layout {
     /// Of the columns.
     keys: Vec<String>,
+    /// Other spellings of keys, each with its column.
+    aliases: Vec<(String, usize)>,
     is_array: bool,
     start: Start,
 }
@@ -85,12 +87,13 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
     while let Some(done) = tasks.pop().await? {
         merge(file, &mut keys, done)?;
     }
+    let (keys, aliases) = keys.join_spellings(wanted.names.as_deref());
     let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
     let columns = text::fill_names(keys.clone()).into_iter().zip(shapes).map(|(name, shape)| Column {
         name,
         values: Values::Typed { data_type: shape.data_type(), nullable: true, unsupported: None },
     });
-    let layout = text::encode_layout(&Layout { keys, is_array, start: splits.start() })?;
+    let layout = text::encode_layout(&Layout { keys, aliases, is_array, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
 }
 
@@ -124,12 +127,13 @@ struct Reader {
 
 impl Reader {
     async fn open(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> Result<Self> {
-        let Layout { keys, is_array, start } = text::decode_layout(&task.layout)?;
+        let Layout { keys, aliases, is_array, start } = text::decode_layout(&task.layout)?;
         let wanted: Option<HashMap<String, usize>> =
             task.columns.iter().map(|column| Some((keys.get(*column)?.clone(), *column))).collect();
-        let Some(wanted) = wanted else {
+        let Some(mut wanted) = wanted else {
             return Err(Error::internal(format!("a scan asks for a column that file {} lacks", file.name())));
         };
+        wanted.extend(aliases.into_iter().filter(|(_, column)| task.columns.contains(column)));
         let leaves: usize = task.schema.fields().iter().map(|field| arrays::leaves(field.data_type())).sum();
         let max_rows = task.batch_size.min(BATCH_VALUES / leaves.max(1));
         let chunks = Chunks::of_split(&file, &options, start, &task.split).await?;

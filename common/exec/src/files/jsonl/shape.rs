@@ -1,5 +1,5 @@
 //! Infers the types of JSON values.
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use ancho_core::convert::{Guess, TextRules};
 use arrow::datatypes::{DataType, Field};
@@ -22,7 +22,7 @@ pub(super) enum Shape {
     /// Other strings, or values of several kinds.
     Text,
     List(Box<Shape>),
-    Struct(Keys),
+    Struct(Box<Keys>),
 }
 
 /// The keys of objects, in the order in which they first occur.
@@ -30,6 +30,10 @@ pub(super) enum Shape {
 pub(super) struct Keys {
     pub entries: Vec<(String, Shape)>,
     index: HashMap<String, usize>,
+    /// The keys in lower case.
+    folded: HashSet<String>,
+    /// Those of `folded` that one object has in several spellings.
+    distinct: HashSet<String>,
 }
 
 /// Observes the records of one chunk.
@@ -51,16 +55,22 @@ impl<'r> Observer<'r> {
     }
 
     pub fn object<'a>(&mut self, keys: &mut Keys, object: &'a str, depth: usize) -> Result<(), Invalid<'a>> {
-        for (position, (key, value)) in value::members(object)?.into_iter().enumerate() {
+        let members = value::members(object)?;
+        for (position, (key, value)) in members.iter().enumerate() {
+            let value: &'a str = value;
             let known = keys.entries.len();
-            let index = keys.find_or_add(&key, position);
+            let index = keys.find_or_add(key, position);
             self.keys += keys.entries.len() - known;
             if self.keys > MAX_COLUMNS {
                 return Err(Invalid::new(value, too_many_keys()));
             }
             if self.types {
-                self.value(&mut keys.entries[index].1, value, depth).map_err(|invalid| invalid.under(&key))?;
+                self.value(&mut keys.entries[index].1, value, depth).map_err(|invalid| invalid.under(key))?;
             }
+        }
+        if keys.folded.len() < keys.entries.len() {
+            let mut seen = HashSet::new();
+            keys.distinct.extend(members.iter().map(|(key, _)| fold(key)).filter(|key| !seen.insert(key.clone())));
         }
         Ok(())
     }
@@ -74,11 +84,15 @@ impl<'r> Observer<'r> {
                 Kind::Number => Shape::Number(Guess::default()),
                 Kind::String => Shape::Temporal(Guess::default()),
                 Kind::Array => Shape::List(Box::default()),
-                Kind::Object => Shape::Struct(Keys::default()),
+                Kind::Object => Shape::Struct(Box::default()),
             };
         }
         match (&mut *shape, kind) {
             (_, Kind::Null) | (Shape::Text, _) | (Shape::Boolean, Kind::Boolean) => {}
+            // In other text, `12E3` is a code.
+            (Shape::Number(guess), Kind::Number) if value.contains('E') => {
+                guess.observe(&value.to_ascii_lowercase(), self.rules);
+            }
             (Shape::Number(guess), Kind::Number) => guess.observe(value, self.rules),
             (Shape::Temporal(guess), Kind::String) if self.may_be_temporal(value) => {
                 guess.observe(&value::text(value)?, self.rules);
@@ -114,12 +128,38 @@ impl Keys {
         if let Some(index) = self.index.get(key) {
             return *index;
         }
+        self.folded.insert(fold(key));
         self.index.insert(key.to_owned(), self.entries.len());
         self.entries.push((key.to_owned(), Shape::Null));
         self.entries.len() - 1
     }
 
+    /// Joins keys that differ only in case, unless one object or `names` has several of their spellings. Also returns
+    /// the spellings that were dropped on the top level, each with the index of its key.
+    pub fn join_spellings(mut self, names: Option<&HashSet<String>>) -> (Self, Vec<(String, usize)>) {
+        let mut seen = HashSet::new();
+        self.distinct
+            .extend(names.into_iter().flatten().map(|name| fold(name)).filter(|key| !seen.insert(key.clone())));
+        let (mut joined, mut aliases) = (Self::default(), Vec::new());
+        let mut first: HashMap<String, usize> = HashMap::new();
+        for (key, shape) in self.entries {
+            let (folded, next) = (fold(&key), joined.entries.len());
+            let mut index = if self.distinct.contains(&folded) { next } else { *first.entry(folded).or_insert(next) };
+            if index == next {
+                index = joined.find_or_add(&key, next);
+            } else {
+                aliases.push((key, index));
+            }
+            joined.entries[index].1.merge(shape);
+        }
+        for (_, shape) in &mut joined.entries {
+            shape.join_spellings();
+        }
+        (joined, aliases)
+    }
+
     pub fn merge(&mut self, other: Self) {
+        self.distinct.extend(other.distinct);
         for (position, (key, shape)) in other.entries.into_iter().enumerate() {
             let index = self.find_or_add(&key, position);
             self.entries[index].1.merge(shape);
@@ -132,7 +172,20 @@ impl Keys {
     }
 }
 
+fn fold(key: &str) -> String {
+    key.chars().flat_map(char::to_lowercase).collect()
+}
+
 impl Shape {
+    /// The reader matches the fields of structs ignoring case, so it needs no aliases.
+    fn join_spellings(&mut self) {
+        match self {
+            Self::List(item) => item.join_spellings(),
+            Self::Struct(keys) => **keys = std::mem::take(&mut **keys).join_spellings(None).0,
+            _ => {}
+        }
+    }
+
     fn merge(&mut self, other: Self) {
         match (&mut *self, other) {
             (_, Self::Null) | (Self::Boolean, Self::Boolean) => {}
@@ -141,7 +194,7 @@ impl Shape {
                 guess.merge(&other);
             }
             (Self::List(item), Self::List(other)) => item.merge(*other),
-            (Self::Struct(keys), Self::Struct(other)) => keys.merge(other),
+            (Self::Struct(keys), Self::Struct(other)) => keys.merge(*other),
             _ => *self = Self::Text,
         }
     }

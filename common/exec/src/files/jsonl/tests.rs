@@ -37,12 +37,24 @@ async fn lines_and_arrays_give_the_same_rows() {
 }
 
 #[tokio::test]
+async fn keys_that_differ_in_case_are_one_unless_an_object_has_both() {
+    for (text, expected) in [
+        ("{\"amount\":5}\n{\"Amount\":7}", "amount / 5 / 7"),
+        ("{\"v\":{\"k\":5}}\n{\"V\":{\"K\":7}}", "v / {k: 5} / {k: 7}"),
+        ("{\"a\":1}\n{\"A\":2,\"a\":3}", "a|A / 1|NULL / 3|2"),
+    ] {
+        assert_eq!(rows(text, &[]).await.unwrap(), expected, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn types_hold_all_values() {
     for (first, second, expected) in [
         ("null", "null", DataType::Null),
         ("null", "true", DataType::Boolean),
         ("1", "9007199254740993", DataType::Int64),
         ("1", "1.5", DataType::Float64),
+        ("1", "12E3", DataType::Float64),
         ("1", "12345678901234567.89", DataType::Decimal128(38, 2)),
         ("\"1\"", "\"2\"", DataType::Utf8),
         ("\"2024-01-01\"", "\"2024-02-29\"", DataType::Date32),
