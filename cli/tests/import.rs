@@ -92,6 +92,11 @@ fn creates_appends_and_replaces(cluster: &Cluster) {
     cluster.good(&["import", "other.jsonl", "--table", "zip_codes", "--replace"]);
     assert_eq!(cluster.rows("SELECT * FROM zip_codes"), "5\n");
 
+    cluster.write("codes.csv", "n\n007\n");
+    cluster.bad(&["import", "codes.csv", "--table", "zip_codes"], &["codes.csv", "`n`", "--replace", "n=BIGINT"]);
+    cluster.good(&["import", "codes.csv", "--table", "zip_codes", "--type", "n=BIGINT"]);
+    assert_eq!(cluster.rows("SELECT * FROM zip_codes ORDER BY n"), "5\n7\n");
+
     cluster.write("empty.csv", "a,b\n");
     cluster.good(&["import", "empty.csv"]);
     assert_eq!(cluster.rows("SELECT count(b) FROM empty"), "0\n");

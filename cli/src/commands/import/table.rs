@@ -97,7 +97,12 @@ pub(super) fn targets(table: &str, schema: &Schema, named: &[String], declared: 
     };
     for field in declared {
         let stored = find(field.name())?;
-        if edge_type(stored.data_type()) != edge_type(field.data_type()) {
+        // SQL cannot name the zone of a column.
+        let both_zoned = matches!(
+            (stored.data_type(), field.data_type()),
+            (DataType::Timestamp(a, Some(_)), DataType::Timestamp(b, Some(_))) if a == b
+        );
+        if !both_zoned && edge_type(stored.data_type()) != edge_type(field.data_type()) {
             return Err(Error::invalid(format!(
                 "column `{}` of table {table} has the type {}; remove --type, or use --replace",
                 stored.name(),
@@ -117,6 +122,17 @@ pub(super) fn targets(table: &str, schema: &Schema, named: &[String], declared: 
         fields.push(field);
     }
     Ok(fields)
+}
+
+/// The columns of an existing table whose type may have been inferred from other values, and is not declared now.
+pub(super) fn exact(schema: &Schema, declared: &[FieldRef]) -> Vec<FieldRef> {
+    let confirmed: Vec<&FieldRef> = declared.iter().filter_map(|field| column(schema, field.name())).collect();
+    let mut fields = schema.fields().to_vec();
+    fields.retain(|field| {
+        matches!(field.data_type(), DataType::Int64 | DataType::Float64 | DataType::Timestamp(..))
+            && !confirmed.contains(&field)
+    });
+    fields
 }
 
 /// The layout that the flags state. An item that is a column's name means that column, whatever characters it has.

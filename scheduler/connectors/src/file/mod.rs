@@ -20,7 +20,7 @@ use ancho_common::{
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
     source::{Format, Location, ReadOptions, SourceSpec},
 };
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::{
     catalog::TableProvider,
     common::{
@@ -145,11 +145,17 @@ struct Listed {
 }
 
 async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
-    open_all(source, std::slice::from_ref(&source.from), columns).await
+    Ok(open_all(source, std::slice::from_ref(&source.from), columns, None).await?.0)
 }
 
-/// The files of several locations in the store of `source`, each once.
-async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
+/// The files of several locations in the store of `source`, each once, and the error for the first of the `exact` columns
+/// whose type does not keep the values of a text file.
+async fn open_all(
+    source: &SourceSpec,
+    locations: &[Location],
+    columns: Columns,
+    exact: Option<Vec<FieldRef>>,
+) -> Result<(FileTable, Option<Error>)> {
     let from = &source.from;
     let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
     let s3 = source.s3.clone().unwrap_or_default();
@@ -158,7 +164,10 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
     let store = origin.stores().get_store(&root)?;
     let options = Arc::new(origin.options.clone());
 
+    let inferred = matches!(columns, Columns::Inferred { .. });
+    let must_share = inferred && options.format == Format::Csv;
     let mut merger = Merger::new(columns, lacks_header(&options));
+    merger.exact = exact.filter(|_| is_text(&options));
     let (mut found, mut seen) = (Vec::new(), HashSet::new());
     for location in locations {
         let files = listing::list(store.as_ref(), location, &options).await?;
@@ -172,9 +181,12 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
         }
         let path = meta.location.to_string();
         let named_alone = locations.len() == 1 && path == from.path().trim_start_matches('/');
-        let directories = if options.hive_partitioning && !named_alone { hive::directories(&path) } else { Vec::new() };
+        let has_directories = options.hive_partitioning && !(named_alone && inferred);
+        let directories = if has_directories { hive::directories(&path) } else { Vec::new() };
+        // Without a header, a file that is named alone is first expected to have all columns.
+        let wanted = merger.inspect(if named_alone { &[] } else { directories.as_slice() });
         let file = SourceFile::new(Arc::clone(&store), meta, origin.name_of(&path));
-        listed.push(Listed { file, wanted: merger.inspect(&directories), directories });
+        listed.push(Listed { file, wanted, directories });
     }
 
     let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
@@ -185,6 +197,13 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
         let Inspection { columns, splits, layout } = inspection;
         if columns.is_empty() && splits.is_empty() {
             continue;
+        }
+        if must_share && any_column && !columns.is_empty() && !merger.knows_any(&columns) {
+            return Err(Error::invalid(format!(
+                "file {} shares no column with the files before it, so its first line may be a row; add a header, \
+                 set csv_has_header to false if no file has one, or load the files separately",
+                file.name()
+            )));
         }
         any_column |= !columns.is_empty();
         let Placement { mapping, constants } = merger.add(file.name(), &columns, &directories)?;
@@ -205,7 +224,7 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
     let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());
     table.check_constants()?;
-    Ok(table)
+    Ok((table, merger.inexact))
 }
 
 /// Inspects files in parallel, and returns them in order.

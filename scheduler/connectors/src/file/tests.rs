@@ -116,3 +116,22 @@ async fn a_caller_decides_on_unsupported_types() {
     });
     assert_eq!(rows(chosen.unwrap(), "SELECT * FROM t").await, ["x"]);
 }
+
+#[tokio::test]
+async fn given_columns_come_from_the_directories_of_a_single_file() {
+    let directory = hive();
+    let fields = ["id", "year"].map(|name| Arc::new(Field::new(name, DataType::Int64, true))).to_vec();
+    let source = source(&directory, "year=2024/region=north/a.csv", &[]);
+    let table = open(&source, Columns::Given { fields, strict: false }).await.unwrap();
+    assert_eq!(rows(Arc::new(table), "SELECT * FROM t").await, ["1,2024"]);
+}
+
+#[tokio::test]
+async fn a_part_without_a_header_is_an_error() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("a.csv"), "id,v\n1,2\n").unwrap();
+    std::fs::write(directory.path().join("b.csv"), "3,4\n5,6\n").unwrap();
+    let columns = Columns::Inferred { declared: Vec::new(), stored: None };
+    let error = open(&source(&directory, "", &[]), columns).await.unwrap_err();
+    assert!(error.message.contains("b.csv") && error.message.contains("csv_has_header"), "{error}");
+}

@@ -154,6 +154,12 @@ impl Listing<'_> {
 
     /// The candidates that are read.
     async fn readable(&self, candidates: Vec<Candidate>) -> Result<Vec<ObjectMeta>> {
+        if let Some(other) = names::of_another_kind(&candidates) {
+            return Err(Error::invalid(format!(
+                "{} holds delimited files of several kinds, such as /{}; choose one with `file_extension`",
+                self.from, other.file.location
+            )));
+        }
         let plain = any_has_extension(&candidates);
         let mut files = Vec::with_capacity(candidates.len());
         for candidates in candidates.chunks(AT_ONCE) {

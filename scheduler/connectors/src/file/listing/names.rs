@@ -90,6 +90,12 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
+    /// Whether it is a delimited file that must not be skipped, as `.dat` and `.txt` files may be.
+    fn is_surely_data(&self) -> bool {
+        self.file.size > 0
+            && matches!(self.evidence, Evidence::Delimited(at) if !matches!(DELIMITED[at], "dat" | "txt"))
+    }
+
     /// Whether the name says that it is compressed in a way that the format's reader does not undo.
     pub(super) fn is_packed(&self, format: Format) -> bool {
         let text = matches!(format, Format::Csv | Format::Jsonl);
@@ -123,7 +129,17 @@ pub(super) fn candidates(files: Vec<ObjectMeta>, options: &ReadOptions, spelled:
         Some(Candidate { file, evidence, compression })
     };
     let mut found: Vec<Candidate> = files.into_iter().filter_map(judge).collect();
-    let best = found.iter().map(|c| c.evidence).filter(|evidence| *evidence != Evidence::NoExtension).min();
-    found.retain(|candidate| candidate.evidence == Evidence::NoExtension || Some(candidate.evidence) == best);
+    let best = best_evidence(&found);
+    found.retain(|c| c.evidence == Evidence::NoExtension || Some(c.evidence) == best || c.is_surely_data());
     found
+}
+
+fn best_evidence(candidates: &[Candidate]) -> Option<Evidence> {
+    candidates.iter().map(|c| c.evidence).filter(|evidence| *evidence != Evidence::NoExtension).min()
+}
+
+/// A delimited file of another kind than those that are read.
+pub(super) fn of_another_kind(candidates: &[Candidate]) -> Option<&Candidate> {
+    let best = best_evidence(candidates);
+    candidates.iter().find(|c| c.is_surely_data() && Some(c.evidence) != best)
 }

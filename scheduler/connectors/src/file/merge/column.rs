@@ -47,7 +47,9 @@ impl Merged {
     /// Takes the value of a Hive directory into account.
     pub(super) fn add_directory(&mut self, file: &str, value: &str) {
         let mut guess = Guess::default();
-        guess.observe(value, &TextRules::default());
+        // As numbers, `1.10` and `1.1` would be one value.
+        let is_padded = value.contains('.') && value.ends_with('0') && value.parse::<f64>().is_ok();
+        guess.observe(if is_padded { "a string" } else { value }, &TextRules::default());
         self.add_text(file, &guess);
     }
 

@@ -12,10 +12,10 @@ use std::{
 use ancho_common::{
     convert::{find_name, match_names},
     error::{Error, Result},
-    files::{Column, Inspect},
+    files::{Column, Inspect, Values},
     plan::file_scan::ColumnMapping,
 };
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
 
 use self::{column::Merged, names::match_columns};
 use super::hive::Directory;
@@ -47,6 +47,10 @@ pub(super) struct Merger {
     files: usize,
     /// The first file and its number of columns.
     first: Option<(String, usize)>,
+    /// If set, types are inferred for given columns too, and these must keep the values.
+    pub(super) exact: Option<Vec<FieldRef>>,
+    /// The error for the first of them that does not.
+    pub(super) inexact: Option<Error>,
 }
 
 impl Merger {
@@ -63,7 +67,8 @@ impl Merger {
             Columns::Given { fields, .. } => fields.iter().map(|field| field.name().clone()).collect(),
         };
         let names = (!names.is_empty()).then(|| Arc::new(names));
-        Self { wanted, names, by_position, present: vec![false; columns.len()], columns, files: 0, first: None }
+        let present = vec![false; columns.len()];
+        Self { wanted, names, by_position, present, columns, files: 0, first: None, exact: None, inexact: None }
     }
 
     /// What has to be found out about a file below these directories.
@@ -72,7 +77,8 @@ impl Merger {
         match self.wanted {
             Columns::Inferred { .. } => Inspect { types: true, columns: None, names },
             Columns::Given { .. } => {
-                Inspect { types: false, columns: self.by_position.then(|| self.not_in(directories).len()), names }
+                let columns = self.by_position.then(|| self.not_in(directories).len());
+                Inspect { types: self.exact.is_some(), columns, names }
             }
         }
     }
@@ -132,6 +138,11 @@ impl Merger {
         (mapping, (0..columns.len()).filter(|index| !used[*index]).collect())
     }
 
+    /// Whether any of these columns is known already.
+    pub(super) fn knows_any(&self, columns: &[Column]) -> bool {
+        self.by_name(columns).1.len() < columns.len()
+    }
+
     fn add_inferred(&mut self, file: &str, columns: &[Column]) -> Result<ColumnMapping> {
         let (first, count) = self.first.get_or_insert_with(|| (file.to_owned(), columns.len()));
         if self.by_position && *count != columns.len() {
@@ -160,7 +171,10 @@ impl Merger {
         let mapping = if self.by_position {
             self.positional(file, columns.len(), directories)?
         } else {
-            let (mapping, others) = self.by_name(columns);
+            let (mapping, mut others) = self.by_name(columns);
+            if self.exact.is_some() {
+                others.retain(|index| !is_padding(&columns[*index], *index));
+            }
             if let (Columns::Given { strict: true, .. }, Some(other)) = (&self.wanted, others.first()) {
                 return Err(Error::invalid(format!(
                     "file {file} has a column `{}`, which the table does not have; name the columns to load, as in \
@@ -173,7 +187,32 @@ impl Merger {
         for (present, index) in self.present.iter_mut().zip(&mapping) {
             *present |= index.is_some();
         }
+        if self.inexact.is_none() {
+            self.inexact = self.first_inexact(file, columns, &mapping);
+        }
         Ok(mapping)
+    }
+
+    fn first_inexact(&self, file: &str, columns: &[Column], mapping: &[Option<usize>]) -> Option<Error> {
+        self.exact.as_ref()?.iter().find_map(|field| {
+            let (name, data_type) = (field.name(), field.data_type());
+            let index = mapping[self.find(name)?]?;
+            let fits = match &columns[index].values {
+                Values::Text(guess) => guess.fits(data_type),
+                // JSON numbers are decimals only if a double does not hold them.
+                Values::Typed { data_type: found, .. } => {
+                    !matches!((found, data_type), (DataType::Decimal128(..), DataType::Float64))
+                }
+            };
+            if fits {
+                return None;
+            }
+            let sql = sql_name(data_type);
+            Some(Error::invalid(format!(
+                "file {file}, column `{name}`: the table's type {sql} does not keep all values as they are written; \
+                 load all files anew with --replace, or confirm the conversion with --type '{name}={sql}'"
+            )))
+        })
     }
 
     /// A file without a header has all given columns, or all but those of its directories.
@@ -250,5 +289,29 @@ impl Merger {
             Ok((index, Field::new(name, data_type, column.required_in < self.files)))
         };
         order.into_iter().map(field).collect()
+    }
+}
+
+/// A column without a name or a value, as a delimiter at the end of each line makes.
+fn is_padding(column: &Column, index: usize) -> bool {
+    column.name == format!("column_{}", index + 1)
+        && matches!(&column.values, Values::Text(guess) if matches!(guess.data_type(), Ok(DataType::Null)))
+}
+
+/// A number or timestamp type as `--type` takes it.
+fn sql_name(data_type: &DataType) -> String {
+    match data_type {
+        DataType::Int64 => "BIGINT".to_owned(),
+        DataType::Float64 => "DOUBLE".to_owned(),
+        DataType::Timestamp(unit, zone) => {
+            let digits = match unit {
+                TimeUnit::Second => 0,
+                TimeUnit::Millisecond => 3,
+                TimeUnit::Microsecond => 6,
+                TimeUnit::Nanosecond => 9,
+            };
+            format!("TIMESTAMP({digits}){}", if zone.is_some() { " WITH TIME ZONE" } else { "" })
+        }
+        other => other.to_string(),
     }
 }

@@ -158,3 +158,27 @@ fn unsupported_types_are_reported_unless_a_type_is_declared() {
     let (schema, order) = merger.finish("source").unwrap();
     assert_eq!(merger.unsupported(&schema, &order), HashMap::from([("B".to_owned(), duration)]));
 }
+
+#[test]
+fn directory_values_with_a_fraction_that_ends_in_zero_are_strings() {
+    for (path, is_string) in [("v=1.10/b", true), ("v=1.2/b", false), ("v=10/b", false)] {
+        let files = ["v=1.1/a", path].map(|path| (path, vec![text("id", "1")]));
+        assert_eq!(merged(inferred(&[], &[]), &files).unwrap()[1].data_type().is_string(), is_string, "{path}");
+    }
+}
+
+#[test]
+fn exact_columns_must_keep_the_values() {
+    for (data_type, value, refused) in [
+        (Int64, "7", None),
+        (Int64, "007", Some("v=BIGINT")),
+        (Float64, "12345678901234567.89", Some("v=DOUBLE")),
+        (Timestamp(TimeUnit::Second, None), "2024-01-01 10:00:00.750", Some("v=TIMESTAMP(0)")),
+    ] {
+        let fields = fields(&[("v", data_type)]);
+        let mut merger = Merger::new(Columns::Given { fields: fields.clone(), strict: true }, false);
+        merger.exact = Some(fields);
+        merger.add("a", &[text("v", value)], &[]).unwrap();
+        assert_eq!(merger.inexact.as_ref().and_then(|error| error.message.rsplit('\'').nth(1)), refused, "{value}");
+    }
+}
