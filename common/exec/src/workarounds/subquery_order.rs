@@ -1,7 +1,7 @@
 //! Keeps the `ORDER BY` of a derived table or `WITH` query where a user can see it, as PostgreSQL and DuckDB do.
 //!
 //! DataFusion drops it even below an outer `LIMIT`. That is switched off in [`options`](super::options), and the sorts
-//! that nothing observes are removed here instead.
+//! that nothing observes are removed here instead. No upstream report is known.
 use std::sync::Arc;
 
 use datafusion::{

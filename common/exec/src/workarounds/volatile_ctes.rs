@@ -1,4 +1,4 @@
-//! Refuses a `WITH` query that is volatile and read more than once.
+//! Refuses a `WITH` query that is volatile and read more than once. No upstream report is known.
 //!
 //! SQL evaluates it once. DataFusion evaluates a copy for each use, and each copy would have other rows.
 use std::ops::ControlFlow;

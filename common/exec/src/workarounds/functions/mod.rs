@@ -8,6 +8,7 @@ mod identity;
 mod lists;
 mod null_slots;
 mod numeric;
+mod offsets;
 mod patched;
 mod regexp;
 mod time_of_day;
@@ -16,7 +17,7 @@ mod windows;
 
 use std::sync::Arc;
 
-use ancho_core::expressions::{changed, columns_of};
+use ancho_core::expressions::{changed, columns_of, try_changed};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     config::ConfigOptions,
@@ -68,14 +69,16 @@ impl AnalyzerRule for FenceCalls {
                 expr.apply(|part| clauses::check_distinct(part).map(|()| TreeNodeRecursion::Continue))
             })?;
             let schema = columns_of(&node)?;
-            changed(node, |expr| match expr {
-                Expr::ScalarFunction(_) => then(lists::patch_operator(expr), numeric::type_digits),
-                Expr::AggregateFunction(_) => then(clauses::order_any_value(expr), clauses::drop_needless_order),
+            try_changed(node, |expr| match expr {
+                Expr::ScalarFunction(_) => Ok(then(lists::patch_operator(expr), numeric::type_digits)),
+                Expr::AggregateFunction(_) => Ok(then(clauses::order_any_value(expr), clauses::drop_needless_order)),
                 Expr::WindowFunction(_) => {
                     let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
-                    then(fenced, |expr| windows::frame_by_peers(expr, &schema))
+                    let widened = then(fenced, |expr| offsets::fit_default(expr, &schema));
+                    let framed = then(widened, |expr| windows::frame_by_peers(expr, &schema));
+                    framed.transform_data(|expr| offsets::fit_range(expr, &schema))
                 }
-                _ => Transformed::no(expr),
+                _ => Ok(Transformed::no(expr)),
             })
         })
         .data()
