@@ -1,17 +1,13 @@
 //! How long an interval is, to compare it with others.
 use std::sync::Arc;
 
-use arrow::{
-    array::{ArrayRef, Decimal128Array},
-    datatypes::DataType,
-};
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{Result, plan_err},
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
 };
 
-const DAY: i128 = 24 * 3_600 * 1_000_000_000;
-const MONTH: i128 = 30 * DAY;
+use crate::workarounds::time::interval_choices::lengths;
 
 /// The function: the nanoseconds of an interval or a duration, with 30 days for a month and 24 hours for a day.
 #[must_use]
@@ -48,29 +44,18 @@ impl ScalarUDFImpl for IntervalLength {
     }
 }
 
-fn lengths(intervals: &ArrayRef) -> Result<ArrayRef> {
-    let intervals = crate::workarounds::time::intervals::to_intervals(intervals)?;
-    let lengths: Decimal128Array = intervals
-        .iter()
-        .map(|interval| {
-            let interval = interval?;
-            let (months, days) = (i128::from(interval.months), i128::from(interval.days));
-            Some(months * MONTH + days * DAY + i128::from(interval.nanoseconds))
-        })
-        .collect();
-    Ok(Arc::new(lengths.with_precision_and_scale(26, 0)?))
-}
-
 #[cfg(test)]
 mod tests {
     use arrow::{
         array::{
-            AsArray, DurationSecondArray, IntervalDayTimeArray, IntervalMonthDayNanoArray, IntervalYearMonthArray,
+            ArrayRef, AsArray, DurationSecondArray, IntervalDayTimeArray, IntervalMonthDayNanoArray,
+            IntervalYearMonthArray,
         },
         datatypes::{Decimal128Type, IntervalDayTime, IntervalMonthDayNano},
     };
 
     use super::*;
+    use crate::workarounds::time::interval_choices::{DAY, MONTH};
 
     #[test]
     fn intervals_of_all_kinds_have_a_length() {

@@ -10,6 +10,7 @@ pub mod barrier;
 mod canary;
 pub mod casts;
 pub mod correlated;
+mod decimal_to_double;
 pub mod float_precision;
 pub mod floats;
 pub mod functions;
@@ -37,7 +38,9 @@ use datafusion::{
 /// Scalar functions that every session registers.
 #[must_use]
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    [floats::functions(), time::functions(), functions::functions(), spellings::functions()].concat()
+    let mut all = [floats::functions(), time::functions(), functions::functions(), spellings::functions()].concat();
+    all.push(decimal_to_double::function());
+    all
 }
 
 /// Aggregate functions that every session registers.
@@ -55,5 +58,9 @@ pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    [vec![spellings::rule()], time::after_coercion(), functions::after_coercion(), floats::after_coercion()].concat()
+    let mut rules =
+        [vec![spellings::rule()], time::after_coercion(), functions::after_coercion(), floats::after_coercion()]
+            .concat();
+    rules.push(Arc::new(decimal_to_double::RoundOnce));
+    rules
 }

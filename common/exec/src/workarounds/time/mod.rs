@@ -13,6 +13,7 @@ pub mod distant;
 mod distant_truncation;
 mod expressions;
 pub mod extract;
+pub(crate) mod interval_choices;
 pub mod intervals;
 mod template;
 mod to_char;
@@ -41,7 +42,12 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         untyped::function(),
         zones::function(),
     ];
-    single.into_iter().chain(intervals::functions()).chain(to_char::functions()).collect()
+    single
+        .into_iter()
+        .chain(intervals::functions())
+        .chain(interval_choices::functions())
+        .chain(to_char::functions())
+        .collect()
 }
 
 /// Aggregate functions that every session registers, in place of built-in ones of the same name.
@@ -65,5 +71,9 @@ pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
 /// Analyzer rules that run after type coercion.
 #[must_use]
 pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    vec![Arc::new(comparisons::ExactComparisons), Arc::new(days::DayNumbers)]
+    vec![
+        Arc::new(comparisons::ExactComparisons),
+        Arc::new(days::DayNumbers),
+        Arc::new(interval_choices::ChooseByLength),
+    ]
 }
