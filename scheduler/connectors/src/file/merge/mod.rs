@@ -199,10 +199,12 @@ impl Merger {
             let index = mapping[self.find(name)?]?;
             let fits = match &columns[index].values {
                 Values::Text(guess) => guess.fits(data_type),
-                // JSON numbers are decimals only if a double does not hold them.
-                Values::Typed { data_type: found, .. } => {
-                    !matches!((found, data_type), (DataType::Decimal128(..), DataType::Float64))
-                }
+                // JSON tells only its inferred type. Numbers are decimals only if a double does not hold them.
+                Values::Typed { data_type: found, .. } => match (found, data_type) {
+                    (DataType::Decimal128(..), DataType::Float64) => false,
+                    (DataType::Timestamp(needed, _), DataType::Timestamp(unit, _)) => needed <= unit,
+                    _ => !found.is_string(),
+                },
             };
             if fits {
                 return None;
