@@ -38,13 +38,13 @@ async fn lines_and_arrays_give_the_same_rows() {
 
 #[tokio::test]
 async fn keys_that_differ_in_case_are_one_unless_an_object_has_both() {
-    for (text, expected) in [
-        ("{\"amount\":5}\n{\"Amount\":7}", "amount / 5 / 7"),
-        ("{\"v\":{\"k\":5}}\n{\"V\":{\"K\":7}}", "v / {k: 5} / {k: 7}"),
-        ("{\"a\":1}\n{\"A\":2,\"a\":3}", "a|A / 1|NULL / 3|2"),
-    ] {
+    for (text, expected) in
+        [("{\"amount\":5}\n{\"Amount\":7}", "amount / 5 / 7"), ("{\"a\":1}\n{\"A\":2,\"a\":3}", "a|A / 1|NULL / 3|2")]
+    {
         assert_eq!(rows(text, &[]).await.unwrap(), expected, "{text}");
     }
+    let nested = rows("{\"v\":{\"k\":5}}\n{\"V\":{\"K\":7}}", &[struct_of("k", DataType::Int64)]).await;
+    assert_eq!(nested.unwrap(), "v / {k: 5} / {k: 7}");
 }
 
 #[tokio::test]
