@@ -348,7 +348,7 @@ struct InSlices {
     size: usize,
     /// Rows of the last slice, and the consumer's work before it.
     sent: Option<(usize, (Duration, Duration))>,
-    /// The time of the quickest slice.
+    /// The time of the quickest slice since the last one of a single row.
     least: Duration,
 }
 
@@ -384,7 +384,8 @@ impl Stream for InSlices {
             && rows > 0
         {
             let (took, charged) = (now.0.saturating_sub(before.0), now.1.saturating_sub(before.1));
-            self.least = self.least.min(took);
+            // Earlier rows may have skipped most of the expression.
+            self.least = if rows == 1 { took } else { self.least.min(took) };
             self.size = next_size(self.size, rows, scaled(took, self.least) + charged);
         }
         // A join that finds no pair asks for the next slice without handing anything on.
