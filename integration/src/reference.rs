@@ -6,6 +6,7 @@ use ancho_common::{
     exact,
     functions::{aggregates, analyzer_rules, configure, functions},
     partition::functions,
+    walk::Shared,
 };
 use datafusion::{
     error::Result,
@@ -86,7 +87,7 @@ async fn frame(context: &SessionContext, sql: &str) -> Result<DataFrame> {
     let dialect = state.config().options().sql_parser.dialect;
     let mut statement = state.sql_to_statement(sql, &dialect)?;
     if let Statement::Statement(statement) = &mut statement {
-        exact::literals::mark_doubles(statement.as_mut());
+        exact::literals::mark_doubles(&mut Shared(statement));
     }
     context.execute_logical_plan(state.statement_to_plan(statement).await?).await
 }

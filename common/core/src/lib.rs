@@ -28,5 +28,6 @@ pub mod spec;
 pub mod sql_text;
 pub mod storable;
 pub mod table_options;
+pub mod walk;
 
 pub use self::table_options::durability;

@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
 use datafusion::sql::sqlparser::{
-    ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Visit, Visitor, visit_expressions},
+    ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Visitor},
     parser::Parser,
     tokenizer::Token,
 };
@@ -16,6 +16,7 @@ use crate::{
     fields::{Fields, KeyPath, Problems, kind, scalar},
     partition::{PartitionSpec, hash::MAX_BUCKETS},
     table_options::{TableOptions, durability},
+    walk::{Walk, walk_expressions},
 };
 
 /// A checked `acceleration` section. The engine is always Cayenne.
@@ -372,12 +373,12 @@ fn parse_expression(sql: &str) -> Result<Vec<String>, String> {
     if rest.token != Token::EOF {
         return Err(format!("`{sql}` is not one expression: `{}` is left over", rest.token));
     }
-    if expr.visit(&mut Depth(0)).is_break() {
+    if expr.walk(&mut Depth(0)).is_break() {
         return Err(format!("the expression is nested too deep: the limit is {MAX_EXPRESSION_DEPTH} operators"));
     }
     check_bucket(&expr)?;
     let mut columns: Vec<String> = Vec::new();
-    let _ = visit_expressions(&expr, |inner| {
+    let _ = walk_expressions(&expr, |inner| {
         let name = match inner {
             // Unquoted names are folded, as in a query.
             Expr::Identifier(name) if name.quote_style.is_none() => Some(name.value.to_lowercase()),

@@ -10,7 +10,10 @@
 //! * numbers in a column of `VALUES` that also has a float, which would otherwise become a decimal.
 use std::ops::ControlFlow;
 
-use ancho_core::limits::chain_sql::divided_operands;
+use ancho_core::{
+    limits::chain_sql::divided_operands,
+    walk::{Walk, walk_any_mut},
+};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, ValueWithSpan, VisitMut,
     VisitorMut,
@@ -38,7 +41,7 @@ const APPROXIMATE: &[&str] = &[
 /// Marks the numbers of a query or statement that are DOUBLE, for a planner that takes all others for decimals.
 pub fn mark_doubles(query: &mut impl VisitMut) {
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = query.visit(&mut MarkDoubles { is_nested: false });
+    let _: ControlFlow<()> = walk_any_mut(query, &mut MarkDoubles { is_nested: false });
 }
 
 /// Marks the numbers in those columns of a `VALUES` list that also have a float. [`mark_doubles`] does so for all but the
@@ -86,7 +89,7 @@ impl VisitorMut for MarkDoubles {
                 make_operand_double(right);
             }
             Expr::Function(function) if is_approximate(&function.name.to_string()) => {
-                let _: ControlFlow<()> = function.args.visit(&mut AllDoubles);
+                let _: ControlFlow<()> = function.args.walk_mut(&mut AllDoubles);
             }
             Expr::Function(_) => divided_operands(expr, false).into_iter().for_each(make_operand_double),
             _ if number(expr).is_some_and(|digits| !fits_decimal(digits)) => make_double(expr),

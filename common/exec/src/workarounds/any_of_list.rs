@@ -3,13 +3,12 @@
 //! DataFusion gets `ALL` right, so they are written as `NOT (x <= ALL(list))`. `= ANY` is mended with `array_has`.
 use std::{mem, ops::ControlFlow};
 
-use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, UnaryOperator, Value, VisitMut, visit_expressions_mut,
-};
+use ancho_core::walk::{Walk, walk_expressions_mut};
+use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
 /// Rewrites such comparisons.
-pub fn as_all(statement: &mut impl VisitMut) {
-    let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
+pub fn as_all(statement: &mut impl Walk) {
+    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
         if let Expr::AnyOp { left, compare_op, right, .. } = expr
             && !matches!(**right, Expr::Subquery(_))
             && let Some(compare_op) = opposite(compare_op)

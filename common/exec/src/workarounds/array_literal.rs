@@ -4,14 +4,14 @@
 //! yield the same expression under the same name.
 use std::ops::ControlFlow;
 
+use ancho_core::walk::{Walk, walk_expressions_mut};
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName, VisitMut,
-    visit_expressions_mut,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName,
 };
 
 /// Turns array literals with other elements than constants into calls.
-pub fn to_calls(statement: &mut impl VisitMut) {
-    let _: ControlFlow<()> = visit_expressions_mut(statement, |expr| {
+pub fn to_calls(statement: &mut impl Walk) {
+    let _: ControlFlow<()> = walk_expressions_mut(statement, |expr| {
         if let Expr::Array(array) = expr
             && array.elem.iter().any(|element| !matches!(element, Expr::Value(_) | Expr::Array(_)))
         {

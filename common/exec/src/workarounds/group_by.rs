@@ -8,6 +8,7 @@
 //! DataFusion also rejects a `HAVING` without aggregates or `GROUP BY`, which in SQL makes one group of all rows.
 use std::ops::ControlFlow;
 
+use ancho_core::walk::{Walk, walk_expressions};
 use datafusion::{
     common::{
         ScalarValue,
@@ -18,7 +19,7 @@ use datafusion::{
     logical_expr::{
         Expr, GroupingSet, LogicalPlan,
         sqlparser::{
-            ast::{self, GroupByExpr, Select, Value, Visit, VisitMut, VisitorMut},
+            ast::{self, GroupByExpr, Select, Value, VisitorMut},
             dialect::GenericDialect,
             parser::Parser,
         },
@@ -29,7 +30,7 @@ use datafusion::{
 const MARKER: &str = "__ancho_end_of_keys";
 
 /// Gives each `HAVING` without a `GROUP BY` an aggregate, in a condition that always holds.
-pub fn group_all_rows(statement: &mut impl VisitMut) {
+pub fn group_all_rows(statement: &mut impl Walk) {
     let always = || Parser::new(&GenericDialect).try_with_sql("count(*) >= 0")?.parse_expr();
     visit_selects(statement, |select| {
         if let (false, Some(having)) = (is_grouped(select), &mut select.having)
@@ -44,14 +45,14 @@ pub fn group_all_rows(statement: &mut impl VisitMut) {
 
 /// A marked copy of a statement, if it needs one: a dependency comes from one `GROUP BY`, and does harm only with
 /// another one or with an `unnest`.
-pub fn mark<S: Visit + VisitMut + Clone>(statement: &mut S) -> Option<S> {
+pub fn mark<S: Walk + Clone>(statement: &mut S) -> Option<S> {
     let mut grouped = 0;
     visit_selects(statement, |select| grouped += usize::from(is_grouped(select)));
     let find_unnest = |expr: &ast::Expr| match expr {
         ast::Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("unnest") => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    if grouped == 0 || (grouped == 1 && ast::visit_expressions(&*statement, find_unnest).is_continue()) {
+    if grouped == 0 || (grouped == 1 && walk_expressions(&*statement, find_unnest).is_continue()) {
         return None;
     }
     let mut marked = statement.clone();
@@ -72,7 +73,7 @@ fn is_grouped(select: &Select) -> bool {
     !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
 }
 
-fn visit_selects(statement: &mut impl VisitMut, visit: impl FnMut(&mut Select)) {
+fn visit_selects(statement: &mut impl Walk, visit: impl FnMut(&mut Select)) {
     struct Selects<F>(F);
     impl<F: FnMut(&mut Select)> VisitorMut for Selects<F> {
         type Break = ();
@@ -82,7 +83,7 @@ fn visit_selects(statement: &mut impl VisitMut, visit: impl FnMut(&mut Select)) 
             ControlFlow::Continue(())
         }
     }
-    let _: ControlFlow<()> = statement.visit(&mut Selects(visit));
+    let _: ControlFlow<()> = statement.walk_mut(&mut Selects(visit));
 }
 
 /// The plan of a marked statement, grouped by its own keys.

@@ -5,7 +5,10 @@
 //! names of their own, and an outer query sorts by them and leaves them out.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_core::dialect::folded;
+use ancho_core::{
+    dialect::folded,
+    walk::{Walk, walk_expressions, walk_expressions_mut},
+};
 use datafusion::{
     common::DFSchema,
     error::Result,
@@ -15,7 +18,7 @@ use datafusion::{
         sqlparser::{
             ast::{
                 BinaryOperator, Distinct, Expr, Function, GroupByExpr, Ident, OrderByExpr, OrderByKind, Query, Select,
-                SelectItem, SetExpr, TableFactor, VisitMut, VisitorMut, visit_expressions, visit_expressions_mut,
+                SelectItem, SetExpr, TableFactor, VisitorMut,
             },
             dialect::GenericDialect,
             parser::Parser,
@@ -31,7 +34,7 @@ const COLUMN_OR: &str = "ancho_column_or";
 type IsAggregate<'a> = &'a dyn Fn(&str) -> bool;
 
 /// Rewrites the queries of a statement whose sort keys may be misread. Its session needs [`expr_planner`].
-pub fn separate(statement: &mut impl VisitMut, is_aggregate: IsAggregate<'_>) {
+pub fn separate(statement: &mut impl Walk, is_aggregate: IsAggregate<'_>) {
     struct Queries<'a>(IsAggregate<'a>);
     impl VisitorMut for Queries<'_> {
         type Break = ();
@@ -51,7 +54,7 @@ pub fn separate(statement: &mut impl VisitMut, is_aggregate: IsAggregate<'_>) {
             ControlFlow::Continue(())
         }
     }
-    let _: ControlFlow<()> = statement.visit(&mut Queries(is_aggregate));
+    let _: ControlFlow<()> = statement.walk_mut(&mut Queries(is_aggregate));
 }
 
 /// `(SELECT …) ORDER BY …` is the same without the parentheses.
@@ -108,7 +111,7 @@ fn rewrite(select: &Select, keys: &mut [OrderByExpr], is_aggregate: IsAggregate<
     let mut binder = Binder::new(select, is_aggregate);
     let mut bound = keys.to_vec();
     for key in bound.iter_mut().filter(|key| !is_output(&key.expr, select)) {
-        key.expr.visit(&mut binder).continue_value()?;
+        key.expr.walk_mut(&mut binder).continue_value()?;
     }
     if !binder.may_read_input {
         return None;
@@ -119,7 +122,7 @@ fn rewrite(select: &Select, keys: &mut [OrderByExpr], is_aggregate: IsAggregate<
 }
 
 fn contains(expr: &Expr, wanted: impl Fn(&Expr) -> bool) -> bool {
-    visit_expressions(expr, |part| if wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    walk_expressions(expr, |part| if wanted(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         .is_break()
 }
 
@@ -171,7 +174,7 @@ fn is_output(key: &Expr, select: &Select) -> bool {
 
 /// Replaces the parts of a key that the select list computes by their aliases.
 fn name_outputs(key: &mut Expr, select: &Select) {
-    let _: ControlFlow<()> = visit_expressions_mut(key, |part| {
+    let _: ControlFlow<()> = walk_expressions_mut(key, |part| {
         if !matches!(part, Expr::Identifier(_) | Expr::Value(_))
             && let Some((alias, _)) = aliases(select).find(|(_, value)| *value == part)
         {

@@ -6,8 +6,9 @@ use std::ops::ControlFlow;
 use ancho_core::{
     dialect::folded,
     error::{Error, Result},
+    walk::{Walk, walk_expressions, walk_relations},
 };
-use datafusion::logical_expr::sqlparser::ast::{Expr, Query, Visit, Visitor, visit_expressions, visit_relations};
+use datafusion::logical_expr::sqlparser::ast::{Expr, Query, Visitor};
 
 use super::sort_keys::is_volatile;
 
@@ -15,24 +16,24 @@ use super::sort_keys::is_volatile;
 ///
 /// # Errors
 /// `Unsupported`, with what to write instead.
-pub fn check(statement: &impl Visit) -> Result<()> {
+pub fn check(statement: &impl Walk) -> Result<()> {
     if !calls_volatile(statement) {
         return Ok(());
     }
-    statement.visit(&mut Check).break_value().map_or(Ok(()), Err)
+    statement.walk(&mut Check).break_value().map_or(Ok(()), Err)
 }
 
-fn calls_volatile(node: &impl Visit) -> bool {
-    visit_expressions(
+fn calls_volatile(node: &impl Walk) -> bool {
+    walk_expressions(
         node,
         |part: &Expr| if is_volatile(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },
     )
     .is_break()
 }
 
-fn uses(node: &impl Visit, name: &str) -> usize {
+fn uses(node: &impl Walk, name: &str) -> usize {
     let mut count = 0;
-    let _: ControlFlow<()> = visit_relations(node, |table| {
+    let _: ControlFlow<()> = walk_relations(node, |table| {
         count +=
             usize::from(matches!(table.0.as_slice(), [only] if only.as_ident().is_some_and(|t| folded(t) == name)));
         ControlFlow::Continue(())

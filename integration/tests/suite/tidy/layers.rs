@@ -104,6 +104,22 @@ fn one_module_builds_grpc_channels_and_servers() {
 }
 
 #[test]
+fn one_module_instantiates_the_walk_over_syntax_trees() {
+    let patterns = [
+        ".visit(&mut ",
+        ".visit(visitor",
+        ".visit(self",
+        "Visit::visit",
+        "VisitMut::visit",
+        "visit_expressions",
+        "visit_relations",
+        "visit_statements",
+    ];
+    let found = lines_with(&patterns, "common/core/src/walk.rs");
+    assert!(found.is_empty(), "use ancho_core::walk, or the whole walk is compiled once more: {found:#?}");
+}
+
+#[test]
 fn one_module_matches_the_text_of_errors() {
     let patterns = [
         "message.contains(",

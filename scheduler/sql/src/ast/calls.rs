@@ -4,11 +4,13 @@
 //! * `lag(a, 1, b)`: a default that is no constant is chosen where there is no row that far away
 use std::ops::ControlFlow;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    error::{Condition, Error, Result},
+    walk::{Walk, walk_any_mut, walk_expressions},
+};
 use datafusion::logical_expr::sqlparser::ast::{
     CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
     NullTreatment, Select, SelectItem, Value, VisitMut, Visitor, VisitorMut, helpers::attached_token::AttachedToken,
-    visit_expressions,
 };
 
 use crate::syntax::{argument, function};
@@ -18,7 +20,7 @@ use crate::syntax::{argument, function};
 /// # Errors
 /// `Invalid` for an escape that is not one character, or a pattern that ends in it.
 pub fn rewrite(query: &mut impl VisitMut) -> Result<()> {
-    match query.visit(&mut Rewrite) {
+    match walk_any_mut(query, &mut Rewrite) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
@@ -38,7 +40,7 @@ impl VisitorMut for Rewrite {
             }
             let name = expr.to_string();
             let mut expr = expr.clone();
-            expr.visit(self)?;
+            expr.walk_mut(self)?;
             if expr.to_string() != name {
                 // Clients see the text that they wrote.
                 *item = SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', name) };
@@ -71,7 +73,7 @@ impl VisitorMut for Rewrite {
 }
 
 fn has_rewritten_part(expr: &Expr) -> bool {
-    let found = visit_expressions(expr, |part| match part {
+    let found = walk_expressions(expr, |part| match part {
         Expr::Like { escape_char: Some(_), .. } | Expr::ILike { escape_char: Some(_), .. } => ControlFlow::Break(()),
         Expr::Function(call) if chosen_default(call).is_some() => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
@@ -178,7 +180,6 @@ fn unnamed(argument: &FunctionArg) -> Option<&Expr> {
 }
 
 fn depends_on_rows(expr: &Expr) -> bool {
-    use datafusion::logical_expr::sqlparser::ast::Visit;
     struct Finds;
     impl Visitor for Finds {
         type Break = ();
@@ -192,7 +193,7 @@ fn depends_on_rows(expr: &Expr) -> bool {
             }
         }
     }
-    expr.visit(&mut Finds).is_break()
+    expr.walk(&mut Finds).is_break()
 }
 
 fn case(condition: Expr, result: Expr, otherwise: Option<Expr>) -> Expr {

@@ -5,16 +5,15 @@
 //! upstream report is known.
 use std::ops::ControlFlow;
 
-use datafusion::logical_expr::sqlparser::ast::{
-    CaseWhen, Expr, Query, SetExpr, Value, Values, VisitMut, VisitorMut, visit_expressions_mut,
-};
+use ancho_common::walk::{Walk, walk_expressions_mut};
+use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Query, SetExpr, Value, Values, VisitorMut};
 
 use crate::syntax::function;
 
 /// Types the `CASE`s of all `VALUES` in a statement.
-pub fn rewrite(statement: &mut impl VisitMut) {
+pub fn rewrite(statement: &mut impl Walk) {
     each_list(statement, |list| {
-        let _ = visit_expressions_mut(list, |expr| {
+        let _ = walk_expressions_mut(list, |expr| {
             if let Expr::Case { operand, conditions, else_result, .. } = expr {
                 let results = conditions.iter().map(|when| &when.result).chain(else_result.as_deref());
                 let typed: Vec<Expr> = results.filter(|result| has_own_type(result)).map(of_same_type).collect();
@@ -30,8 +29,8 @@ pub fn rewrite(statement: &mut impl VisitMut) {
 }
 
 /// Calls `visit` with each `VALUES` of a statement, outer ones last.
-pub(super) fn each_list(statement: &mut impl VisitMut, visit: impl FnMut(&mut Values)) {
-    let _ = statement.visit(&mut Lists(visit));
+pub(super) fn each_list(statement: &mut impl Walk, visit: impl FnMut(&mut Values)) {
+    let _ = statement.walk_mut(&mut Lists(visit));
 }
 
 struct Lists<F>(F);
@@ -61,7 +60,7 @@ fn has_own_type(result: &Expr) -> bool {
 /// expression with each level.
 fn of_same_type(result: &Expr) -> Expr {
     let mut copy = result.clone();
-    let _ = visit_expressions_mut(&mut copy, |expr| {
+    let _ = walk_expressions_mut(&mut copy, |expr| {
         if let Expr::Case { conditions, else_result, .. } = expr
             && let Some(first) = conditions
                 .iter()

@@ -8,10 +8,13 @@ use std::{
     ops::ControlFlow,
 };
 
-use ancho_common::{dialect::folded, exact::named_cast};
+use ancho_common::{
+    dialect::folded,
+    exact::named_cast,
+    walk::{Walk, walk_any_mut, walk_expressions, walk_expressions_mut},
+};
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, GroupByExpr, OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Value, VisitMut, VisitorMut,
-    visit_expressions, visit_expressions_mut,
 };
 
 use crate::syntax::function;
@@ -19,7 +22,7 @@ use crate::syntax::function;
 /// Names the casts of a query where it has to be.
 pub fn name_casts(query: &mut impl VisitMut) {
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = query.visit(&mut NameCasts);
+    let _: ControlFlow<()> = walk_any_mut(query, &mut NameCasts);
 }
 
 struct NameCasts;
@@ -37,11 +40,11 @@ impl VisitorMut for NameCasts {
             ambiguous.extend(casts_of_sort_keys(select, by));
         }
         if !ambiguous.is_empty() {
-            let _: ControlFlow<()> = select.visit(&mut Rename(&ambiguous));
+            let _: ControlFlow<()> = select.walk_mut(&mut Rename(&ambiguous));
             if let Some(order) = &mut query.order_by
                 && let OrderByKind::Expressions(by) = &mut order.kind
             {
-                let _: ControlFlow<()> = by.visit(&mut Rename(&ambiguous));
+                let _: ControlFlow<()> = by.walk_mut(&mut Rename(&ambiguous));
             }
         }
         ControlFlow::Continue(())
@@ -57,7 +60,7 @@ fn name_in_branches(body: &mut SetExpr) {
             SetExpr::Select(select) => {
                 let ambiguous = ambiguous_casts(select);
                 if !ambiguous.is_empty() {
-                    let _: ControlFlow<()> = select.visit(&mut Rename(&ambiguous));
+                    let _: ControlFlow<()> = select.walk_mut(&mut Rename(&ambiguous));
                 }
             }
             _ => {}
@@ -73,11 +76,11 @@ fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
     }
     for item in &select.projection {
         if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
-            let _: ControlFlow<()> = expr.clone().visit(&mut compared);
+            let _: ControlFlow<()> = expr.clone().walk_mut(&mut compared);
         }
     }
     if let Some(having) = &select.having {
-        let _: ControlFlow<()> = having.clone().visit(&mut compared);
+        let _: ControlFlow<()> = having.clone().walk_mut(&mut compared);
     }
     let several = compared.0.into_values().filter(|written| written.len() > 1);
     several.flat_map(|written| written.into_values().flatten()).collect()
@@ -87,7 +90,7 @@ fn ambiguous_casts(select: &Select) -> BTreeSet<String> {
 fn casts_of_sort_keys(select: &Select, by: &[OrderByExpr]) -> Vec<String> {
     let mut parts = Vec::new();
     for key in by {
-        let _: ControlFlow<()> = visit_expressions(&key.expr, |part| {
+        let _: ControlFlow<()> = walk_expressions(&key.expr, |part| {
             parts.push(part.clone());
             ControlFlow::Continue(())
         });
@@ -108,8 +111,8 @@ fn casts_of_sort_keys(select: &Select, by: &[OrderByExpr]) -> Vec<String> {
 /// An expression without casts and table names, and its casts.
 fn planned_name(expr: &Expr) -> (String, Vec<String>) {
     let (mut plain, mut casts) = (expr.clone(), Casts::default());
-    let _: ControlFlow<()> = plain.visit(&mut casts);
-    let _: ControlFlow<()> = visit_expressions_mut(&mut plain, |part| {
+    let _: ControlFlow<()> = plain.walk_mut(&mut casts);
+    let _: ControlFlow<()> = walk_expressions_mut(&mut plain, |part| {
         if let Expr::CompoundIdentifier(names) = part
             && let Some(column) = names.pop()
         {
@@ -158,7 +161,7 @@ impl Compared {
     fn add(&mut self, expr: &Expr) {
         let mut plain = expr.clone();
         let mut casts = Casts::default();
-        let _: ControlFlow<()> = plain.visit(&mut casts);
+        let _: ControlFlow<()> = plain.walk_mut(&mut casts);
         self.0.entry(plain.to_string()).or_default().insert(expr.to_string(), casts.0);
     }
 }

@@ -8,14 +8,14 @@ use ancho_common::{
     error::{Condition, Error, Result},
     functions::functions,
     partition,
+    walk::{Walk, walk_expressions, walk_relations},
 };
 use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{
         BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
         GroupByExpr, GroupByWithModifier, JoinOperator, ObjectName, PipeOperator, Query, Select, SelectFlavor,
-        SelectItem, SetExpr, TableAlias, TableFactor, VisitMut, VisitorMut, WildcardAdditionalOptions,
-        visit_expressions, visit_relations,
+        SelectItem, SetExpr, TableAlias, TableFactor, VisitorMut, WildcardAdditionalOptions,
     },
 };
 
@@ -26,8 +26,8 @@ use crate::parse::parse_query;
 ///
 /// # Errors
 /// `Unsupported` names the clause; `Invalid` for a clause of aggregates on another function.
-pub(crate) fn resolve(statement: &mut impl VisitMut) -> Result<()> {
-    statement.visit(&mut Resolve).break_value().map_or(Ok(()), Err)
+pub(crate) fn resolve(statement: &mut impl Walk) -> Result<()> {
+    statement.walk_mut(&mut Resolve).break_value().map_or(Ok(()), Err)
 }
 
 struct Resolve;
@@ -106,7 +106,7 @@ fn of_recursive(cte: &mut Cte) -> Result<()> {
         [only] if only.as_ident().is_some_and(|table| folded(table) == name) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    let is_recursive = visit_relations(body, is_itself).is_break();
+    let is_recursive = walk_relations(body, is_itself).is_break();
     refuse(&[(is_recursive, "WITH, ORDER BY, LIMIT or OFFSET on the UNION of a recursive query")])?;
     let inner = mem::replace(&mut cte.query, parse_query("SELECT 1")?);
     *cte.query.body = SetExpr::Query(inner);
@@ -152,8 +152,7 @@ fn counts_outer_rows(select: &Select) -> bool {
         _ => ControlFlow::Continue(()),
     };
     joins.any(|join| matches!(join, Left(_) | LeftOuter(_) | Right(_) | RightOuter(_) | FullOuter(_)))
-        && (visit_expressions(&select.projection, find).is_break()
-            || visit_expressions(&select.having, find).is_break())
+        && (walk_expressions(&select.projection, find).is_break() || walk_expressions(&select.having, find).is_break())
 }
 
 /// `GROUP BY a, b WITH ROLLUP` is `GROUP BY ROLLUP (a, b)`.

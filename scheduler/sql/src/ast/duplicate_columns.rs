@@ -8,11 +8,10 @@
 //! what refers to the name would silently mean one of them.
 use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 
-use ancho_common::dialect::folded;
+use ancho_common::{dialect::folded, walk::Walk};
 use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use datafusion::logical_expr::sqlparser::ast::{
-    Distinct, Expr, Ident, ObjectNamePart, OrderByKind, Query, Select, SelectItem, SetExpr, VisitMut, Visitor,
-    VisitorMut,
+    Distinct, Expr, Ident, ObjectNamePart, OrderByKind, Query, Select, SelectItem, SetExpr, Visitor, VisitorMut,
 };
 
 /// Starts a mark.
@@ -29,7 +28,7 @@ pub fn mark_duplicates(query: &mut Query) {
     }
     mark_body(&mut query.body, &order);
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = query.visit(&mut InSubqueries);
+    let _: ControlFlow<()> = query.walk_mut(&mut InSubqueries);
 }
 
 /// The columns as a client sees them.
@@ -183,7 +182,7 @@ impl PlannedName {
             }
         }
         let mut plain = expr.clone();
-        let _: ControlFlow<()> = plain.visit(&mut Plain(alone));
+        let _: ControlFlow<()> = plain.walk_mut(&mut Plain(alone));
         ColumnName::of(&plain).map_or_else(|| Self::Text(plain.to_string()), Self::Column)
     }
 }
@@ -314,7 +313,6 @@ fn only_item(body: &SetExpr) -> Option<&SelectItem> {
 }
 
 fn has_subquery(expr: &Expr) -> bool {
-    use datafusion::logical_expr::sqlparser::ast::Visit;
     struct Finds;
     impl Visitor for Finds {
         type Break = ();
@@ -323,7 +321,7 @@ fn has_subquery(expr: &Expr) -> bool {
             if let Expr::Subquery(_) = expr { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         }
     }
-    expr.visit(&mut Finds).is_break()
+    expr.walk(&mut Finds).is_break()
 }
 
 fn note_names(expr: &mut Expr, names: &mut HashSet<String>) {
@@ -338,7 +336,7 @@ fn note_names(expr: &mut Expr, names: &mut HashSet<String>) {
             ControlFlow::Continue(())
         }
     }
-    let _: ControlFlow<()> = expr.visit(&mut Names(names));
+    let _: ControlFlow<()> = expr.walk_mut(&mut Names(names));
 }
 
 #[cfg(test)]

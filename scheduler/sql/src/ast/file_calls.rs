@@ -6,10 +6,11 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
     spec::source::{Format, long_option_name},
+    walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Statement, TableAlias, TableFactor, Value,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
 
 const FUNCTIONS: [(&str, Format); 4] = [
@@ -50,7 +51,7 @@ pub fn stand_in(index: usize) -> String {
 /// `Invalid`: an argument is missing, repeated or not a literal, or there are too many calls.
 pub fn take(statement: &mut Statement) -> Result<Vec<FileCall>> {
     let mut calls = Calls(Vec::new());
-    match VisitMut::visit(statement, &mut calls) {
+    match statement.walk_mut(&mut calls) {
         ControlFlow::Continue(()) => Ok(calls.0),
         ControlFlow::Break(error) => Err(error),
     }

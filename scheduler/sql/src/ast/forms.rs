@@ -1,7 +1,10 @@
 //! Forms of queries that mean the same as others which the planner takes.
 use std::ops::ControlFlow;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    walk::walk_any_mut,
+};
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, LimitClause, Query, Select, SetExpr, Top, TopQuantity, Value, VisitMut, VisitorMut,
 };
@@ -11,7 +14,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 /// # Errors
 /// `Unsupported`: `WITH TIES`, a percentage, `FOR UPDATE`, which would promise a lock.
 pub fn simplify(query: &mut impl VisitMut) -> Result<()> {
-    match query.visit(&mut Simplify) {
+    match walk_any_mut(query, &mut Simplify) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }

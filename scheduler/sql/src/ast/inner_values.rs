@@ -2,14 +2,14 @@
 //! read from: `SELECT x * 2 FROM (VALUES (1.5)) AS v(x)` would store 2 in an integer. Such a query is planned by itself.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::{error::Result, workarounds::group_by};
+use ancho_common::{error::Result, walk::Walk, workarounds::group_by};
 use datafusion::{
     error::Result as DfResult,
     execution::SessionState,
     logical_expr::{
         LogicalPlan,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
-        sqlparser::ast::{Query, SetExpr, Statement as Sql, TableFactor, Visit, Visitor},
+        sqlparser::ast::{Query, SetExpr, Statement as Sql, TableFactor, Visitor},
     },
     sql::parser::Statement,
 };
@@ -52,7 +52,7 @@ fn source_of(statement: &mut Statement) -> Option<&mut Box<Query>> {
 
 fn has_inner_values(query: &Query) -> bool {
     let mut lists = Lists(0);
-    let _ = query.visit(&mut lists);
+    let _ = query.walk(&mut lists);
     lists.0 > usize::from(is_list(query))
 }
 

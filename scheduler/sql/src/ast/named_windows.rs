@@ -7,10 +7,10 @@ use std::{collections::HashMap, ops::ControlFlow};
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
+    walk::{Walk, walk_expressions_mut},
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr, Ident, NamedWindowDefinition, NamedWindowExpr, Query, Select, SetExpr, VisitMut, VisitorMut, WindowSpec,
-    WindowType, visit_expressions_mut,
+    Expr, Ident, NamedWindowDefinition, NamedWindowExpr, Query, Select, SetExpr, VisitorMut, WindowSpec, WindowType,
 };
 
 use super::clauses::flow;
@@ -19,8 +19,8 @@ use super::clauses::flow;
 ///
 /// # Errors
 /// `Invalid` for a name that is not defined, and for a clause that the named window already has.
-pub(crate) fn resolve(query: &mut impl VisitMut) -> Result<()> {
-    query.visit(&mut Resolve).break_value().map_or(Ok(()), Err)
+pub(crate) fn resolve(query: &mut impl Walk) -> Result<()> {
+    query.walk_mut(&mut Resolve).break_value().map_or(Ok(()), Err)
 }
 
 /// Subqueries come first, so the references that are left belong to the current query.
@@ -58,8 +58,8 @@ fn defined(select: &Select) -> Result<Windows> {
     Ok(windows)
 }
 
-fn write_out(part: &mut impl VisitMut, windows: &Windows) -> Result<()> {
-    let outcome = visit_expressions_mut(part, |expr| {
+fn write_out(part: &mut impl Walk, windows: &Windows) -> Result<()> {
+    let outcome = walk_expressions_mut(part, |expr| {
         let Expr::Function(call) = expr else { return ControlFlow::Continue(()) };
         let whole = match &call.over {
             Some(WindowType::NamedWindow(name)) => named(name, windows).cloned(),

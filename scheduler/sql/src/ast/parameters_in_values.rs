@@ -4,12 +4,14 @@
 //! No upstream report is known.
 use std::ops::ControlFlow;
 
-use ancho_common::exact::literals::mark_double_columns;
+use ancho_common::{
+    exact::literals::mark_double_columns,
+    walk::{Walk, walk_expressions_mut},
+};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, VisitMut, VisitorMut,
-        visit_expressions_mut,
+        CastKind, DataType as SqlType, Expr, Query, SetExpr, Statement as Sql, Value, VisitorMut,
     },
     sql::parser::Statement,
 };
@@ -30,10 +32,10 @@ pub fn rewrite(statement: &mut Statement, parameters: Option<&RecordBatch>) -> b
     cast_in_lists(sql, parameters)
 }
 
-fn cast_in_lists(sql: &mut impl VisitMut, parameters: &RecordBatch) -> bool {
+fn cast_in_lists(sql: &mut impl Walk, parameters: &RecordBatch) -> bool {
     let mut changed = false;
     each_list(sql, |list| {
-        let _ = visit_expressions_mut(list, |expr| {
+        let _ = walk_expressions_mut(list, |expr| {
             if let Some(data_type) = type_of(expr, parameters) {
                 *expr = cast(expr.clone(), data_type);
                 changed = true;
@@ -42,7 +44,7 @@ fn cast_in_lists(sql: &mut impl VisitMut, parameters: &RecordBatch) -> bool {
         });
     });
     if changed {
-        let _ = sql.visit(&mut DoubleColumns);
+        let _ = sql.walk_mut(&mut DoubleColumns);
     }
     changed
 }

@@ -9,6 +9,7 @@ use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::LazyLock};
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
+    walk::{Walk, walk_any_mut},
 };
 use datafusion::{
     functions_aggregate::all_default_aggregate_functions,
@@ -28,7 +29,7 @@ pub const ROWS: &str = "__ancho_row";
 /// # Errors
 /// `Invalid` for rows of different length; `Unsupported` for an `IN` in another place.
 pub fn take_apart(query: &mut impl VisitMut) -> Result<()> {
-    match query.visit(&mut TakeApart) {
+    match walk_any_mut(query, &mut TakeApart) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
@@ -116,7 +117,7 @@ fn the_aggregate(row: &mut [Expr], items: &[SelectItem]) -> Result<Option<usize>
     }
     for value in row.iter_mut() {
         // Nothing breaks off the walk.
-        let _: ControlFlow<()> = value.visit(&mut Named(items));
+        let _: ControlFlow<()> = value.walk_mut(&mut Named(items));
     }
     let mut aggregates = row.iter().enumerate().filter(|(_, value)| has_aggregate(value)).map(|(index, _)| index);
     match (aggregates.next(), aggregates.next()) {
@@ -129,7 +130,6 @@ fn the_aggregate(row: &mut [Expr], items: &[SelectItem]) -> Result<Option<usize>
 }
 
 fn has_aggregate(expr: &Expr) -> bool {
-    use datafusion::logical_expr::sqlparser::ast::Visit;
     static NAMES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
         let functions = all_default_aggregate_functions();
         functions.iter().flat_map(|f| std::iter::once(f.name().to_owned()).chain(f.aliases().iter().cloned())).collect()
@@ -149,7 +149,7 @@ fn has_aggregate(expr: &Expr) -> bool {
             }
         }
     }
-    expr.visit(&mut Finds).is_break()
+    expr.walk(&mut Finds).is_break()
 }
 
 fn unnested(mut expr: &mut Expr) -> &mut Expr {

@@ -3,11 +3,11 @@ use std::{mem, ops::ControlFlow};
 
 use ancho_common::{
     dialect::folded,
+    walk::{Walk, walk_expressions_mut},
     workarounds::time::{distant::is_distant, untyped, zones},
 };
 use datafusion::logical_expr::sqlparser::ast::{
     DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, UnaryOperator, Value, ValueWithSpan,
-    VisitMut, visit_expressions_mut,
 };
 
 use crate::syntax::function;
@@ -16,8 +16,8 @@ use crate::syntax::function;
 const OF_ONE_TYPE: [&str; 5] = ["coalesce", "greatest", "ifnull", "least", "nvl"];
 
 /// Rewrites them.
-pub(crate) fn rewrite(query: &mut impl VisitMut) {
-    let _: ControlFlow<()> = visit_expressions_mut(query, |expr| {
+pub(crate) fn rewrite(query: &mut impl Walk) {
+    let _: ControlFlow<()> = walk_expressions_mut(query, |expr| {
         rewrite_one(expr);
         ControlFlow::Continue(())
     });

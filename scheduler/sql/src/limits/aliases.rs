@@ -3,10 +3,10 @@
 //! DataFusion names such a call after its arguments, each with its own name, so nesting doubles the name at each level.
 use std::{collections::HashMap, ops::ControlFlow, sync::LazyLock};
 
-use ancho_common::{dialect::folded, functions::functions};
+use ancho_common::{dialect::folded, functions::functions, walk::walk_expressions_mut};
 use datafusion::{
     execution::SessionStateDefaults,
-    logical_expr::sqlparser::ast::{Expr, Ident, ObjectName, visit_expressions_mut},
+    logical_expr::sqlparser::ast::{Expr, Ident, ObjectName},
 };
 
 /// The function's own name, by each alias.
@@ -34,7 +34,7 @@ pub(super) fn own_name(expr: &Expr) -> Option<&'static str> {
 
 /// Calls all functions in `expr` by their own names.
 pub(super) fn resolve(expr: &mut Expr) {
-    let _: ControlFlow<()> = visit_expressions_mut(expr, |part| {
+    let _: ControlFlow<()> = walk_expressions_mut(expr, |part| {
         if let (Some(name), Expr::Function(function)) = (own_name(part), part) {
             function.name = ObjectName::from(vec![Ident::new(name)]);
         }

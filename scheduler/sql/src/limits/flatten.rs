@@ -6,9 +6,10 @@ use std::{mem, ops::ControlFlow};
 use ancho_common::{
     functions::marker::Marker,
     limits::chain_sql::{self, Link},
+    walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, CaseWhen, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitMut, VisitorMut,
+    BinaryOperator, CaseWhen, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitorMut,
 };
 
 use super::{aliases, measure::MAX_EXPRESSION_DEPTH};
@@ -24,8 +25,8 @@ const NESTED_CASES: usize = 6;
 const NESTED_ALIASES: usize = 9;
 
 /// Flattens the chains in a part of a statement. It gives up where that is too deep anyway.
-pub(super) fn flatten(node: &mut impl VisitMut) {
-    let _: ControlFlow<()> = node.visit(&mut Flatten::default());
+pub(super) fn flatten(node: &mut impl Walk) {
+    let _: ControlFlow<()> = node.walk_mut(&mut Flatten::default());
 }
 
 /// Joins items in their order, as a tree of logarithmic depth.

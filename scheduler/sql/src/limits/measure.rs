@@ -5,8 +5,9 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
     limits::too_complex,
+    walk::Walk,
 };
-use datafusion::logical_expr::sqlparser::ast::{Expr, ObjectName, Query, Select, SetExpr, TableFactor, Visit, Visitor};
+use datafusion::logical_expr::sqlparser::ast::{Expr, ObjectName, Query, Select, SetExpr, TableFactor, Visitor};
 
 /// Most levels of an expression.
 pub(super) const MAX_EXPRESSION_DEPTH: usize = 500;
@@ -26,8 +27,8 @@ const MAX_COPYING_DEPTH: usize = 10;
 /// Most items of a CUBE, each of which doubles its grouping sets.
 const MAX_CUBE: usize = 16;
 
-pub(super) fn check(node: &impl Visit) -> Result<()> {
-    match node.visit(&mut Measure::default()) {
+pub(super) fn check(node: &impl Walk) -> Result<()> {
+    match node.walk(&mut Measure::default()) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }

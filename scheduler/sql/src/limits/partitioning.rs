@@ -1,9 +1,9 @@
 //! The limit on a new table's partition expressions. They are stored as written, so no rewrite can make them cheaper.
 use std::ops::ControlFlow;
 
-use ancho_common::{dialect::folded, error::Result, limits::too_complex};
+use ancho_common::{dialect::folded, error::Result, limits::too_complex, walk::Walk};
 use datafusion::logical_expr::sqlparser::{
-    ast::{Expr, Visit, Visitor},
+    ast::{Expr, Visitor},
     parser::Parser,
 };
 
@@ -18,7 +18,7 @@ pub fn admit_partitioning(sql: &str) -> Result<()> {
         Ok(Parser::new(dialect).try_with_sql(sql).and_then(|mut parser| parser.parse_expr()))
     })?;
     match parsed {
-        Ok(expr) if expr.visit(&mut Doublings(0)).is_break() => Err(too_complex(format!(
+        Ok(expr) if expr.walk(&mut Doublings(0)).is_break() => Err(too_complex(format!(
             "a partition expression exceeds the limit of {MAX_DOUBLINGS} levels of CASE, BETWEEN, coalesce and the like"
         ))),
         _ => Ok(()),

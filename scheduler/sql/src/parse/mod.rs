@@ -8,6 +8,7 @@ mod tests;
 use ancho_common::{
     dialect::tokens,
     error::{Error, Result},
+    walk::Shared,
 };
 use datafusion::{
     logical_expr::sqlparser::ast::{self, Statement as Sql},
@@ -27,8 +28,8 @@ pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
         DfStatement::Statement(statement) => match *statement {
             Sql::Query(mut query) => {
                 limits::admit_query(&mut query)?;
-                precedence::restore(&mut query);
-                positions::resolve(&mut query)?;
+                precedence::restore(&mut Shared(&mut query));
+                positions::resolve(&mut Shared(&mut query))?;
                 Ok(query)
             }
             other => Err(wrong(other.to_string())),

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use ancho_common::{
     dialect::folded,
     error::{Error, Result},
+    walk::walk_any_mut,
 };
 use datafusion::logical_expr::sqlparser::ast::{
     CastKind, DataType, Distinct, Expr, Function, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident,
@@ -18,7 +19,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 /// # Errors
 /// A position that is no column of the SELECT, or that of a `*`.
 pub fn resolve(statement: &mut impl VisitMut) -> Result<()> {
-    match statement.visit(&mut Resolve) {
+    match walk_any_mut(statement, &mut Resolve) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }

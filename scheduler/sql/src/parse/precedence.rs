@@ -5,12 +5,13 @@
 //! node of its own and stays.
 use std::{mem, ops::ControlFlow};
 
+use ancho_common::walk::walk_any_mut;
 use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value, VisitMut, VisitorMut};
 
 /// Turns the expressions of a statement.
 pub fn restore(statement: &mut impl VisitMut) {
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = statement.visit(&mut Restore);
+    let _: ControlFlow<()> = walk_any_mut(statement, &mut Restore);
 }
 
 struct Restore;
@@ -68,6 +69,8 @@ fn turn(expr: &mut Expr) {
 
 #[cfg(test)]
 mod tests {
+    use ancho_common::walk::Walk;
+
     use super::*;
     use crate::parse::parse_query;
 
@@ -87,7 +90,7 @@ mod tests {
         }
         let mut query = parse_query(&format!("SELECT 1 WHERE {condition}")).unwrap();
         restore(&mut query);
-        let _: ControlFlow<()> = query.visit(&mut Shown);
+        let _: ControlFlow<()> = query.walk_mut(&mut Shown);
         query.to_string().split_once("WHERE ").unwrap().1.to_owned()
     }
 

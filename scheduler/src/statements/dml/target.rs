@@ -4,13 +4,12 @@ use std::ops::ControlFlow;
 use ancho_common::{
     error::{Error, Result},
     plan::row_ids,
+    walk::walk_expressions_mut,
 };
 use ancho_control::state::{Table, TableName};
 use ancho_planner::catalog::{CATALOG, DEFAULT_SCHEMA, ROWS_SCHEMA, object_name};
 use ancho_sql::parse::parse_query;
-use datafusion::logical_expr::sqlparser::ast::{
-    Expr as SqlExpr, Ident, Query, SelectItem, TableAlias, TableFactor, visit_expressions_mut,
-};
+use datafusion::logical_expr::sqlparser::ast::{Expr as SqlExpr, Ident, Query, SelectItem, TableAlias, TableFactor};
 
 use super::{folded, quoted};
 
@@ -76,7 +75,7 @@ impl<'a> Target<'a> {
     /// The target is called by its alias in the query: `public.t.a` becomes `t.a`.
     pub(super) fn unqualify(&self, query: &mut Query) {
         let own = [quoted(CATALOG), quoted(DEFAULT_SCHEMA), quoted(&self.table.name.table)].map(|part| part.value);
-        let _: ControlFlow<()> = visit_expressions_mut(query, |expr| {
+        let _: ControlFlow<()> = walk_expressions_mut(query, |expr| {
             if let SqlExpr::CompoundIdentifier(parts) = expr
                 && parts.len() > 2
             {

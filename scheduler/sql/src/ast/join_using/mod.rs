@@ -18,12 +18,13 @@ use std::ops::ControlFlow;
 use ancho_common::{
     dialect::folded,
     error::{Error, Result},
+    walk::Walk,
 };
 use datafusion::{
     execution::SessionState,
     logical_expr::sqlparser::ast::{
         BinaryOperator, Cte, Expr, JoinConstraint, JoinOperator, OrderBy, Query, Select, SetExpr, Statement as Sql,
-        TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, Value, VisitMut, Visitor, With,
+        TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, Value, Visitor, With,
     },
     sql::parser::Statement as DfStatement,
 };
@@ -64,7 +65,6 @@ pub fn separate(sql: &mut Sql, session: &SessionState) -> Result<()> {
 
 /// Whether any join in it merges columns.
 fn merges(statement: &Sql) -> bool {
-    use datafusion::logical_expr::sqlparser::ast::Visit;
     struct Merges;
     impl Visitor for Merges {
         type Break = ();
@@ -73,7 +73,7 @@ fn merges(statement: &Sql) -> bool {
             if select.from.iter().any(joins_merge) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         }
     }
-    statement.visit(&mut Merges).is_break()
+    statement.walk(&mut Merges).is_break()
 }
 
 fn joins_merge(from: &TableWithJoins) -> bool {
@@ -161,7 +161,7 @@ impl Separate<'_> {
         let mut inside = InExpressions::of(self);
         let mut visited = expressions(select, &mut inside);
         if let (ControlFlow::Continue(()), Some(order)) = (&visited, order.as_deref_mut()) {
-            visited = order.visit(&mut inside);
+            visited = order.walk_mut(&mut inside);
         }
         if let ControlFlow::Break(error) = visited {
             return Err(error);
@@ -173,9 +173,9 @@ impl Separate<'_> {
         let mut refer = Refer::to(&merged.renamed);
         // Nothing breaks off these walks.
         let _: ControlFlow<()> = expressions(select, &mut refer);
-        let _: ControlFlow<()> = select.from.visit(&mut refer);
+        let _: ControlFlow<()> = select.from.walk_mut(&mut refer);
         if let Some(order) = order {
-            let _: ControlFlow<()> = order.visit(&mut refer);
+            let _: ControlFlow<()> = order.walk_mut(&mut refer);
         }
         Ok(())
     }
@@ -223,7 +223,7 @@ impl Separate<'_> {
         }
         let mut left = TableWithJoins { relation: from.relation.clone(), joins: from.joins[..number].to_vec() };
         // Conditions of joins before may name what has other names now.
-        let _: ControlFlow<()> = left.visit(&mut Refer::to(&merged.renamed));
+        let _: ControlFlow<()> = left.walk_mut(&mut Refer::to(&merged.renamed));
         let right = TableWithJoins { relation: from.joins[number].relation.clone(), joins: Vec::new() };
         let (true, Some(columns)) = (can_rename(&right.relation), self.columns(&right)) else {
             return not_told(keeps).map(|()| number + 1);

@@ -1,23 +1,23 @@
 //! Ways through the expressions of a SELECT.
 use std::ops::ControlFlow;
 
-use ancho_common::error::Error;
-use datafusion::logical_expr::sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitMut, VisitorMut};
+use ancho_common::{error::Error, walk::Walk};
+use datafusion::logical_expr::sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitorMut};
 
 use super::Separate;
 
 /// Visits the expressions of a SELECT, without those of its FROM clause's subqueries.
 pub(super) fn expressions<V: VisitorMut>(select: &mut Select, visitor: &mut V) -> ControlFlow<V::Break> {
-    select.distinct.visit(visitor)?;
-    select.projection.visit(visitor)?;
+    select.distinct.walk_mut(visitor)?;
+    select.projection.walk_mut(visitor)?;
     for from in &mut select.from {
         conditions(from, visitor)?;
     }
-    select.selection.visit(visitor)?;
-    select.group_by.visit(visitor)?;
-    select.having.visit(visitor)?;
-    select.named_window.visit(visitor)?;
-    select.qualify.visit(visitor)
+    select.selection.walk_mut(visitor)?;
+    select.group_by.walk_mut(visitor)?;
+    select.having.walk_mut(visitor)?;
+    select.named_window.walk_mut(visitor)?;
+    select.qualify.walk_mut(visitor)
 }
 
 /// Visits the conditions of joins.
@@ -29,7 +29,7 @@ pub(super) fn conditions<V: VisitorMut>(from: &mut TableWithJoins, visitor: &mut
         if let TableFactor::NestedJoin { table_with_joins, .. } = &mut join.relation {
             conditions(table_with_joins, visitor)?;
         }
-        join.join_operator.visit(visitor)?;
+        join.join_operator.walk_mut(visitor)?;
     }
     ControlFlow::Continue(())
 }

@@ -7,9 +7,10 @@ use std::{
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
+    walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut,
+    BinaryOperator, Expr, JoinConstraint, SetExpr, TableAlias, TableFactor, TableWithJoins,
 };
 
 use super::{
@@ -63,7 +64,7 @@ impl Separate<'_> {
         let mut left = TableWithJoins { relation: from.relation.clone(), joins: from.joins[..number].to_vec() };
         let mut right = TableWithJoins { relation: from.joins[number].relation.clone(), joins: Vec::new() };
         for side in [&mut left, &mut right] {
-            let _: ControlFlow<()> = side.visit(&mut Refer::to(&merged.renamed));
+            let _: ControlFlow<()> = side.walk_mut(&mut Refer::to(&merged.renamed));
         }
         let (Some(lefts), Some(rights)) = (self.qualified(&left), self.qualified(&right)) else {
             // The engine says what is wrong.
@@ -99,7 +100,7 @@ impl Separate<'_> {
     /// Makes a subquery of a join in parentheses.
     pub(super) fn wrap_factor(&mut self, factor: &mut TableFactor, merged: &mut Merged) -> Result<()> {
         let mut inner = TableWithJoins { relation: factor.clone(), joins: Vec::new() };
-        let _: ControlFlow<()> = inner.visit(&mut Refer::to(&merged.renamed));
+        let _: ControlFlow<()> = inner.walk_mut(&mut Refer::to(&merged.renamed));
         let Some(columns) = self.qualified(&inner) else { return not_told(Keeps::Left) };
         *factor = self.wrapped(inner, columns, &Keys { pairs: Vec::new(), keeps: Keeps::None }, merged)?;
         Ok(())
