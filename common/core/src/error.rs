@@ -8,6 +8,7 @@
 mod condition;
 mod engine;
 mod panics;
+mod stores;
 mod texts;
 mod variant;
 
@@ -21,6 +22,7 @@ use variant::Variant;
 
 pub use condition::Condition;
 pub use panics::panic_text;
+pub(crate) use stores::store_kind;
 pub use texts::{
     library_phrases,
     questions::{is_not_grpc, unknown_explain_format},

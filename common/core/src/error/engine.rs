@@ -5,7 +5,7 @@ use arrow::error::ArrowError;
 use datafusion::{common::SchemaError, error::DataFusionError, logical_expr::sqlparser::parser::ParserError};
 
 use super::{
-    Condition, Error, ErrorKind,
+    Condition, Error, ErrorKind, store_kind,
     texts::{self, wording},
     variant::{self, Variant},
 };
@@ -67,7 +67,7 @@ fn of_root(root: &DataFusionError) -> Error {
         }
         (Variant::NotImplemented, _) => return Error::unsupported(wording::not_implemented(&message)),
         (Variant::Internal, _) => ErrorKind::Internal,
-        (_, DataFusionError::ObjectStore(e)) => object_store_kind(e),
+        (_, DataFusionError::ObjectStore(e)) => store_kind(e),
         (
             _,
             // A file that somebody else wrote; Ancho's own are not Parquet.
@@ -156,18 +156,6 @@ fn of_syntax(error: &ParserError) -> Error {
             Error::invalid("expressions are nested too deep; write the statement with fewer levels")
                 .with(Condition::TooComplex)
         }
-    }
-}
-
-/// What a failure of a bucket or directory with source files means to who named it.
-fn object_store_kind(error: &object_store::Error) -> ErrorKind {
-    use object_store::Error as E;
-    match error {
-        E::NotFound { .. } => ErrorKind::NotFound,
-        E::NotSupported { .. } | E::NotImplemented { .. } => ErrorKind::Unsupported,
-        _ if super::StoreResponse::of(error).is_some_and(|response| response.is_wrong_region()) => ErrorKind::Invalid,
-        E::Generic { .. } => ErrorKind::Unavailable,
-        _ => ErrorKind::Invalid,
     }
 }
 

@@ -10,7 +10,7 @@ use object_store::{
 use sha2::{Digest, Sha256};
 
 use super::{folder::Folder, set::StoredObject};
-use crate::error::{Error, ErrorKind, Result, StoreResponse};
+use crate::error::{Error, ErrorKind, Result, StoreResponse, store_kind};
 
 /// Files are uploaded in parts of so many bytes.
 const PART_BYTES: u64 = 8 << 20;
@@ -389,24 +389,20 @@ impl SnapshotStore {
         let what = format!("{}: {doing} {key}", self.place);
         let response = StoreResponse::of(&error);
         let code = response.as_ref().and_then(StoreResponse::code);
-        match error {
-            StoreError::NotFound { .. } => Error::not_found(format!("{what}: there is no such object")),
-            StoreError::NotSupported { .. } | StoreError::NotImplemented { .. } => {
-                Error::unsupported(format!("{what}: {error}"))
-            }
+        let denied = matches!(error, StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. });
+        match store_kind(&error) {
+            ErrorKind::NotFound => Error::not_found(format!("{what}: there is no such object")),
+            ErrorKind::Unsupported => Error::unsupported(format!("{what}: {error}")),
             _ if code == Some("RequestTimeTooSkewed") => Error::unavailable(format!(
                 "{what}: this machine's clock is too far off the store's; set it, and try again"
             )),
-            StoreError::PermissionDenied { .. } | StoreError::Unauthenticated { .. } => {
+            ErrorKind::Invalid if denied => {
                 Error::invalid(format!("{what} is not allowed with these credentials: {error}"))
             }
-            _ if response.as_ref().is_some_and(StoreResponse::is_wrong_region) => {
+            ErrorKind::Invalid if response.as_ref().is_some_and(StoreResponse::is_wrong_region) => {
                 Error::invalid(format!("{what}: the bucket is in another region; set `s3_region`"))
             }
-            // The library has no kind of error for a server that does not know a header.
-            _ if code == Some("NotImplemented") || response.as_ref().is_some_and(|r| r.status == 501) => {
-                Error::unsupported(format!("{what}: {error}"))
-            }
+            // Other refusals too, such as an expired token: a change of a head goes on only after this kind.
             _ => Error::unavailable(format!("{what}: {error}")),
         }
     }

@@ -2,7 +2,7 @@
 use std::{error::Error as StdError, fmt, iter::successors};
 
 /// How the message of that type starts.
-pub(super) const ANSWER: &str = "Server returned non-2xx status code: ";
+pub(in crate::error) const ANSWER: &str = "Server returned non-2xx status code: ";
 /// How it starts for a redirect without a target, which is how S3 answers in the wrong region.
 const BARE_REDIRECT: &str = "Received redirect without LOCATION";
 
