@@ -35,10 +35,14 @@ use crate::{
 /// # Errors
 /// `Invalid` if a variable that the source names is not set here, or its settings make no client.
 pub fn open_store(source: &SourceSpec) -> Result<Arc<dyn ObjectStore>> {
-    open(&source.from, source.s3.as_ref().unwrap_or(&S3Options::default()))
+    open_location(&source.from, source.s3.as_ref().unwrap_or(&S3Options::default()))
 }
 
-fn open(location: &Location, options: &S3Options) -> Result<Arc<dyn ObjectStore>> {
+/// As [`open_store`], from the parts of a source. `options` apply to S3 only.
+///
+/// # Errors
+/// As [`open_store`].
+pub fn open_location(location: &Location, options: &S3Options) -> Result<Arc<dyn ObjectStore>> {
     match location {
         Location::File(_) => Ok(Arc::new(LocalFileSystem::new())),
         Location::S3 { bucket, .. } => s3::build(bucket, bucket_builder(bucket, options)?),
@@ -70,8 +74,6 @@ impl HttpConnector for NetworkConnector {
 pub struct ObjectStores {
     local: DefaultObjectStoreRegistry,
     s3: S3Options,
-    /// A location whose own settings apply to its bucket or container.
-    source: Option<Location>,
     buckets: Mutex<HashMap<String, Arc<dyn ObjectStore>>>,
 }
 
@@ -82,12 +84,6 @@ impl ObjectStores {
         Self { s3, ..Self::default() }
     }
 
-    /// The store of `from` is reached with the settings that it carries, as by [`open_store`].
-    #[must_use]
-    pub fn for_source(from: Location, s3: S3Options) -> Self {
-        Self { s3, source: Some(from), ..Self::default() }
-    }
-
     fn bucket(&self, url: &Url) -> Result<Arc<dyn ObjectStore>> {
         // Azure has the container in the place of a user name.
         let root = &url[..Position::BeforePath];
@@ -95,10 +91,7 @@ impl ObjectStores {
         if let Some(store) = buckets.get(root) {
             return Ok(Arc::clone(store));
         }
-        let store = match self.source.as_ref().filter(|from| from.root().trim_end_matches('/') == root) {
-            Some(from) => open(from, &self.s3)?,
-            None => open(&Location::parse(root).map_err(Error::invalid)?, &self.s3)?,
-        };
+        let store = open_location(&Location::parse(root).map_err(Error::invalid)?, &self.s3)?;
         buckets.insert(root.to_owned(), Arc::clone(&store));
         Ok(store)
     }
@@ -136,10 +129,7 @@ mod tests {
     fn the_settings_of_a_source_reach_its_client() {
         let source =
             SourceSpec::of("abfs://c/*.csv", [("azure_account_name".to_owned(), "stated".to_owned())]).unwrap();
-        let stores = ObjectStores::for_source(source.from.clone(), S3Options::default());
-        let registered = stores.get_store(&Url::parse(&source.from.root()).unwrap()).unwrap();
-        for store in [registered, open_store(&source).unwrap()] {
-            assert!(store.to_string().contains("account: stated"), "{store}");
-        }
+        let store = open_store(&source).unwrap();
+        assert!(store.to_string().contains("account: stated"), "{store}");
     }
 }

@@ -16,7 +16,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result, panic_text},
     files::{self, Inspect, Inspection},
-    object_stores::SourceFile,
+    object_stores::{SourceFile, open_store},
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
     source::{Format, Location, ReadOptions, SourceSpec},
 };
@@ -28,11 +28,10 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult},
     },
     datasource::{provider_as_source, source_as_provider},
-    execution::{SessionState, object_store::ObjectStoreRegistry},
+    execution::SessionState,
     logical_expr::LogicalPlan,
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
-use url::Url;
 
 pub use self::splits::{SplitReader, Splits};
 use self::{
@@ -160,8 +159,7 @@ async fn open_all(
     let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
     let s3 = source.s3.clone().unwrap_or_default();
     let origin = FileOrigin { from: from.clone(), s3, options };
-    let root = Url::parse(&from.root()).map_err(|e| Error::invalid(format!("{from}: {e}")))?;
-    let store = origin.stores().get_store(&root)?;
+    let store = open_store(source)?;
     let options = Arc::new(origin.options.clone());
 
     let inferred = matches!(columns, Columns::Inferred { .. });

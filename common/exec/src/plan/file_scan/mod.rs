@@ -7,19 +7,19 @@ mod work;
 
 use std::{
     fmt::{self, Formatter},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use ancho_core::{
     error::Error,
-    object_stores::{ObjectStores, SourceFile},
+    object_stores::{SourceFile, open_location},
     schema,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{Statistics, stats::Precision, tree_node::TreeNodeRecursion},
     error::{DataFusionError, Result},
-    execution::{SendableRecordBatchStream, TaskContext, object_store::ObjectStoreRegistry},
+    execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
@@ -31,8 +31,8 @@ use datafusion::{
     },
 };
 use futures::{StreamExt, TryStreamExt, stream};
+use object_store::ObjectStore;
 use serde::{Deserialize, Serialize};
-use url::Url;
 
 pub use self::{
     read::directory_value,
@@ -61,7 +61,7 @@ struct Work {
 pub struct FileScanExec {
     work: Arc<Work>,
     /// Keeps one client for all streams.
-    stores: ObjectStores,
+    store: OnceLock<Result<Arc<dyn ObjectStore>, Error>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -87,8 +87,7 @@ impl FileScanExec {
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        let stores = work.origin.stores();
-        Self { work: Arc::new(work), stores, properties, metrics: ExecutionPlanMetricsSet::new() }
+        Self { work: Arc::new(work), store: OnceLock::new(), properties, metrics: ExecutionPlanMetricsSet::new() }
     }
 
     /// Where the files are.
@@ -194,8 +193,7 @@ impl ExecutionPlan for FileScanExec {
     fn execute(&self, number: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let files = self.work.streams.get(number).cloned();
         let files = files.ok_or_else(|| Error::internal(format!("a file scan has no stream {number}")))?;
-        let root = Url::parse(&self.origin().from.root()).map_err(|e| Error::internal(e.to_string()))?;
-        let store = self.stores.get_store(&root)?;
+        let store = self.store.get_or_init(|| open_location(&self.origin().from, &self.origin().s3)).clone()?;
         let (work, schema) = (Arc::clone(&self.work), self.schema());
         let options = Arc::new(work.origin.options.clone());
         let batch_size = context.session_config().batch_size();

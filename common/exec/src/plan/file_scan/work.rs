@@ -1,7 +1,6 @@
 //! What a file scan reads, and how that is divided among streams.
 use ancho_core::{
     error::{Error, Result},
-    object_stores::ObjectStores,
     source::{Location, ReadOptions, S3Options},
 };
 use chrono::DateTime;
@@ -35,12 +34,6 @@ impl FileOrigin {
     pub fn name_of(&self, path: &str) -> String {
         let root = self.from.root();
         format!("{}{path}", root.strip_prefix("file://").unwrap_or(&root))
-    }
-
-    /// The registry that opens the store as the source says.
-    #[must_use]
-    pub fn stores(&self) -> ObjectStores {
-        ObjectStores::for_source(self.from.clone(), self.s3.clone())
     }
 }
 
