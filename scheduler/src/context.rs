@@ -25,7 +25,7 @@ use super::{
     write::{WriteKind, Writer, asked_by},
 };
 use crate::{
-    files::CallOpener,
+    files::{AnnouncedFiles, CallOpener, Purpose},
     plan_cache::RecentPlans,
     snapshot::Publisher,
     write::{
@@ -52,6 +52,7 @@ pub struct QueryEngine {
     local_files: Arc<[PathBuf]>,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
     kept_files: Option<Arc<FileTables>>,
+    announced_files: Arc<AnnouncedFiles>,
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
 }
@@ -94,6 +95,7 @@ impl QueryEngine {
             disabled_rules: DisabledRules::default(),
             local_files,
             kept_files: None,
+            announced_files: Arc::default(),
             balance_tolerance,
         }
     }
@@ -118,8 +120,12 @@ impl QueryEngine {
     }
 
     fn file_tables(&self) -> Arc<FileTables> {
-        let fresh = || Arc::new(FileTables::new(Box::new(CallOpener(Arc::clone(&self.local_files)))));
-        self.kept_files.clone().unwrap_or_else(fresh)
+        self.kept_files.clone().unwrap_or_else(|| self.new_file_tables(Purpose::Run))
+    }
+
+    fn new_file_tables(&self, purpose: Purpose) -> Arc<FileTables> {
+        let (local_files, announced) = (Arc::clone(&self.local_files), Arc::clone(&self.announced_files));
+        Arc::new(FileTables::new(Box::new(CallOpener { local_files, announced, purpose })))
     }
 
     /// The dataset loads that this scheduler runs.
@@ -134,6 +140,11 @@ impl QueryEngine {
 
     pub(crate) fn attempt(&self, state: &Arc<ClusterState>, options: PlanOptions) -> Result<Attempt> {
         self.attempt_with(state, options, self.file_tables())
+    }
+
+    /// An attempt that only plans. The files that it inspects are kept for the statement's run.
+    pub(crate) fn announcing(&self, state: &Arc<ClusterState>) -> Result<Attempt> {
+        self.attempt_with(state, PlanOptions::default(), self.new_file_tables(Purpose::Announce))
     }
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {

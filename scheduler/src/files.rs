@@ -1,4 +1,6 @@
 //! Files that SQL names, in `COPY` and in calls like `read_csv`: their source, and which local ones may be used.
+mod announced;
+
 use std::{
     path::{Component, Path, PathBuf},
     sync::Arc,
@@ -13,6 +15,8 @@ use ancho_planner::catalog::files::FileOpener;
 use ancho_sql::ast::file_calls::FileCall;
 use datafusion::{catalog::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;
+
+pub(crate) use self::announced::AnnouncedFiles;
 
 const FILE_FORMAT: &str = "file_format";
 
@@ -51,9 +55,22 @@ pub(crate) fn check_local(user: &str, location: &Location, allowed: &[PathBuf]) 
     )))
 }
 
-/// Opens calls through the connectors; local files only in these directories.
+/// Opens calls through the connectors.
 #[derive(Debug)]
-pub(crate) struct CallOpener(pub(crate) Arc<[PathBuf]>);
+pub(crate) struct CallOpener {
+    /// Local files are opened only in these directories.
+    pub(crate) local_files: Arc<[PathBuf]>,
+    pub(crate) announced: Arc<AnnouncedFiles>,
+    pub(crate) purpose: Purpose,
+}
+
+/// Why a statement is planned.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Purpose {
+    /// To tell a client its columns and parameters.
+    Announce,
+    Run,
+}
 
 impl FileOpener for CallOpener {
     fn open<'a>(
@@ -63,9 +80,16 @@ impl FileOpener for CallOpener {
     ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
         Box::pin(async move {
             let source = source_of_call(call).map_err(|e| e.context(call.function))?;
-            check_local(call.function, &source.from, &self.0)?;
+            check_local(call.function, &source.from, &self.local_files)?;
             let connector = connector_for(&source);
-            connector.open(session, Columns::Inferred { declared: Vec::new(), stored: None }).await
+            let inspect = connector.open(session, Columns::Inferred { declared: Vec::new(), stored: None });
+            match self.purpose {
+                Purpose::Announce => self.announced.keep(&source, inspect).await,
+                Purpose::Run => match self.announced.take(&source).await {
+                    Some(table) => Ok(table),
+                    None => inspect.await,
+                },
+            }
         })
     }
 }

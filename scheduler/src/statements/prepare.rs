@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_common::error::Result;
 use ancho_control::state::lookup::existing;
 use ancho_frontend::{binding::as_operand, service::PreparedStatement};
-use ancho_planner::{explain, options::PlanOptions};
+use ancho_planner::explain;
 use ancho_sql::{
     ast::parameters_in_values,
     logical::parameters::{bind, operands_of_arithmetic, without_aliased},
@@ -32,7 +32,7 @@ impl QueryEngine {
         let statement = Statement::parse(sql)?;
         let kind = statement.kind();
         let state = self.state().await?;
-        let attempt = self.attempt(&state, PlanOptions::default())?;
+        let attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());
         let (schema, parameters) = match &statement {
             Statement::Query(statement) => {
