@@ -295,7 +295,9 @@ impl Writer {
             }
             router.finish().await
         };
-        merge(vec![caller.unless_gone(routed).await?])
+        let mut sent = BTreeMap::new();
+        add_report(&mut sent, caller.unless_gone(routed).await?)?;
+        Ok(sent)
     }
 
     /// From rows that were sent to a part of a transaction.
@@ -452,10 +454,13 @@ pub(crate) fn asked_by(caller: &Caller, rows: u64) -> WriteRequest {
 async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
     let mut reports = attempt.stream(plan).await?;
     let mut sent: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
+    let mut rows = 0_u64;
     while let Some(report) = reports.try_next().await? {
-        sent = merge(vec![sent.into_values().collect(), decode_sent(&report)?])?;
+        let report = decode_sent(&report)?;
+        rows += report.iter().map(|part| part.rows).sum::<u64>();
+        add_report(&mut sent, report)?;
         if let Some(progress) = attempt.progress() {
-            progress.sent(sent.values().map(|part| part.rows).sum());
+            progress.sent(rows);
         }
     }
     if let Some(progress) = attempt.progress() {
@@ -464,10 +469,9 @@ async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMa
     Ok(sent)
 }
 
-/// Sums what all senders sent to each partition.
-fn merge(reports: Vec<Vec<SentRows>>) -> Result<BTreeMap<PartitionId, SentRows>> {
-    let mut total: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
-    for sent in reports.into_iter().flatten() {
+/// Adds a sender's report to what was sent to each partition.
+fn add_report(total: &mut BTreeMap<PartitionId, SentRows>, report: Vec<SentRows>) -> Result<()> {
+    for sent in report {
         match total.get_mut(&sent.route.partition) {
             None => {
                 total.insert(sent.route.partition, sent);
@@ -485,7 +489,7 @@ fn merge(reports: Vec<Vec<SentRows>>) -> Result<BTreeMap<PartitionId, SentRows>>
             }
         }
     }
-    Ok(total)
+    Ok(())
 }
 
 /// The last row of a key wins, so the rows of a text file must keep their order.
