@@ -23,15 +23,24 @@ pub struct Work {
     pub charged: Duration,
 }
 
+/// What a stream has cost so far.
+#[derive(Debug, Clone, Copy)]
+pub struct Spent {
+    /// Time spent inside the stream.
+    pub worked: Duration,
+    /// Time charged for computed values.
+    pub charged: Duration,
+}
+
 impl Work {
     /// Time since the poll began.
     pub fn turn() -> Option<Duration> {
         WORK.get().map(|work| work.since.elapsed())
     }
 
-    /// Time spent inside, and time charged for computed values.
-    pub fn so_far() -> Option<(Duration, Duration)> {
-        WORK.get().map(|work| (work.before + work.since.elapsed(), work.charged))
+    /// The cost of all polls, including this one.
+    pub fn so_far() -> Option<Spent> {
+        WORK.get().map(|work| Spent { worked: work.before + work.since.elapsed(), charged: work.charged })
     }
 }
 

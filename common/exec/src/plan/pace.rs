@@ -29,7 +29,7 @@ use ancho_core::{
     error::{Error, ErrorKind, panic_text},
     limits::{
         outflow::Outflow,
-        work::{SLICE, WORK, Work},
+        work::{SLICE, Spent, WORK, Work},
     },
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
@@ -347,7 +347,7 @@ struct InSlices {
     /// Rows of the next slice.
     size: usize,
     /// Rows of the last slice, and the consumer's work before it.
-    sent: Option<(usize, (Duration, Duration))>,
+    sent: Option<(usize, Spent)>,
     /// The time of the quickest slice since the last one of a single row.
     least: Duration,
 }
@@ -383,7 +383,8 @@ impl Stream for InSlices {
             && let Some(now) = Work::so_far()
             && rows > 0
         {
-            let (took, charged) = (now.0.saturating_sub(before.0), now.1.saturating_sub(before.1));
+            let took = now.worked.saturating_sub(before.worked);
+            let charged = now.charged.saturating_sub(before.charged);
             // Earlier rows may have skipped most of the expression.
             self.least = if rows == 1 { took } else { self.least.min(took) };
             self.size = next_size(self.size, rows, scaled(took, self.least) + charged);
