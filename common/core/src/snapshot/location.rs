@@ -140,7 +140,7 @@ mod tests {
             ("snapshots/", vec![], "is not a URL"),
             ("file:///", vec![], "root of the file system"),
             ("file:///a/*", vec![], "pattern"),
-            ("ftp://bucket/a", vec![], "not offered"),
+            ("ftp://bucket/a", vec![], "not supported"),
             ("s3://fast--use1-az4--x-s3/a", vec![], "directory bucket"),
             ("file:///a", vec![("s3_region", "eu")], "s3_region"),
             ("s3://lake/a", vec![("s3_colour", "red")], "s3_colour"),

@@ -53,7 +53,7 @@ impl Location {
                 Ok(Self::S3 { bucket: bucket.to_owned(), key: key.to_owned() })
             }
             _ if Cloud::takes(text) => Cloud::files(text).map(Self::Cloud),
-            other => Err(format!("the scheme `{other}` is not offered: use file://, s3://, gs:// or abfss://")),
+            other => Err(format!("the scheme `{other}` is not supported: use file://, s3://, gs:// or abfss://")),
         }
     }
 

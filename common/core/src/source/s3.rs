@@ -145,7 +145,7 @@ fn check_auth(params: &mut Fields<'_>, has_key: bool, has_secret: bool, problems
             problems.add(&path, "`key` needs both `s3_key` and `s3_secret`");
         }
         (Some("public"), ..) => {
-            problems.add(&path, "public buckets are not offered by this version: give a key, or `iam_role`");
+            problems.add(&path, "public buckets are not supported by this version: give a key, or `iam_role`");
         }
         (_, true, false) => problems.add(&params.path("s3_secret"), "missing: `s3_key` needs it"),
         (_, false, true) => problems.add(&params.path("s3_key"), "missing: `s3_secret` needs it"),

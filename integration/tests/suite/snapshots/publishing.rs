@@ -101,7 +101,7 @@ fn a_place_is_named_by_the_table_or_the_cluster() {
         );
         for (option, reason) in [
             ("snapshots_location = 'over there'", "is not a URL"),
-            ("snapshots_location = 'ftp://bucket/a'", "not offered"),
+            ("snapshots_location = 'ftp://bucket/a'", "not supported"),
             ("snapshots_params = 's3_region'", "JSON object"),
         ] {
             let refused = client.update(&format!("ALTER TABLE t SET ({option})")).await;
