@@ -389,3 +389,16 @@ fn modes_refuse_what_they_cannot_keep() {
         assert!(problem.contains(reason), "{acceleration}: {problem}");
     }
 }
+
+#[test]
+fn stored_definitions_with_the_format_files_are_read_and_stay_the_same() {
+    let declared = ClusterSpec::parse(include_str!("../../fixtures/file_datasets.yaml")).unwrap().datasets;
+    let stored: Vec<&str> = include_str!("../../fixtures/file_datasets.jsonl").lines().collect();
+    assert_eq!(declared.len(), stored.len());
+    for (dataset, definition) in declared.iter().zip(stored) {
+        assert!(matches!(dataset.source.format, FileFormat::Files(_)), "{}", dataset.name);
+        assert_eq!(&DatasetSpec::from_definition(definition).unwrap(), dataset);
+        // `ancho apply` compares the text to tell whether a dataset has changed.
+        assert_eq!(dataset.definition(), definition);
+    }
+}
