@@ -13,7 +13,7 @@ use tempfile::TempDir;
 /// Starts a statement in a transcript; the lines up to the next one are its answer.
 const PROMPT: &str = "> ";
 
-fn stored(name: &str) -> PathBuf {
+pub fn stored(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/e145004").join(name)
 }
 
@@ -63,6 +63,13 @@ impl Fixture {
 
     pub fn remove(&self, folder: &str) -> anyhow::Result<()> {
         fs::remove_dir_all(self.dir.path().join(folder)).with_context(|| format!("remove {folder}"))
+    }
+
+    /// Writes a file of the cluster's folder, and the directories above it.
+    pub fn write(&self, file: &str, content: &str) -> anyhow::Result<()> {
+        let path = self.dir.path().join(file);
+        fs::create_dir_all(path.parent().context("a file is in a directory")?)?;
+        fs::write(path, content).with_context(|| format!("write {file}"))
     }
 
     pub fn up(&self) -> anyhow::Result<()> {

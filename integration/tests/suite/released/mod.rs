@@ -1,5 +1,6 @@
 //! Today's binary opens what the release e145004 stored: `fixtures/e145004/`, whose README says what is in it.
 mod api;
+mod dataset;
 mod fixture;
 
 use std::{
@@ -95,7 +96,7 @@ fn writes_find_the_stored_keys_buckets_and_journals() {
         up_with_wiped_executors(fixture)?;
         let after = rows()?;
         ensure!(after == before, "before the executors were wiped:\n{before}\nafter:\n{after}");
-        Ok(())
+        dataset::keeps_its_types_and_gains_missing_columns(fixture)
     });
 }
 
