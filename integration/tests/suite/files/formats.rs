@@ -6,7 +6,7 @@ use datafusion::datasource::file_format::file_compression_type::FileCompressionT
 
 use super::{
     case::{Case, case},
-    data::{batch, compress, integers, parquet, parsed, strings, vortex_file},
+    data::{batch, compress, ids, integers, parquet, parsed, strings, vortex_file},
 };
 
 const CSV: &str = "id,name,price\n1,Zoë,1.5\n2,\"a,b\",-2.25\n";
@@ -35,7 +35,7 @@ pub async fn compressed() -> anyhow::Result<Vec<Case>> {
             .file("a.parquet", parquet.clone())
             .file("b.parquet", parquet)
             .format("parquet"),
-        rows("data.vortex", 1).file("data.vortex", vortex.clone()),
+        rows("data.vortex", 1).file("data.vortex", vortex.clone()).function("read_vortex"),
         rows("a directory of vortex", 2).file("a.vortex", vortex.clone()).file("b.vortex", vortex).format("vortex"),
         case("not Vortex").file("data.vortex", CSV).dataset().fails(&["data.vortex"]),
     ];
@@ -62,6 +62,26 @@ pub async fn compressed() -> anyhow::Result<Vec<Case>> {
         }
     }
     Ok(cases)
+}
+
+/// Hive directories, named as a directory and by a pattern, for any store.
+pub fn partitioned() -> Vec<Case> {
+    let hive = |name: &str, format: &str, first: Vec<u8>, second: Vec<u8>| {
+        case(name)
+            .format(format)
+            .file("_SUCCESS", "")
+            .file(&format!("year=2024/part-1.{format}"), first)
+            .file(&format!("year=2025/part-2.{format}"), second)
+            .dataset()
+            .holds(&["1|2024", "2|2025"])
+    };
+    vec![
+        hive("a Hive directory", "parquet", ids(&[1]), ids(&[2])).function("read_parquet"),
+        hive("a pattern of Hive directories", "csv", b"id\n1\n".to_vec(), b"id\n2\n".to_vec())
+            .file("year=2025/other.csv", "id\n3\n")
+            .at("*/part-?.csv")
+            .function("read_csv"),
+    ]
 }
 
 pub fn json_lines() -> Vec<Case> {

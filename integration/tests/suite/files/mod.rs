@@ -2,6 +2,7 @@
 //! with the table unchanged.
 //!
 //! Each test runs many cases on one cluster and reports all that fail. `ANCHO_GATE_ONLY` selects cases by name.
+mod azurite;
 mod case;
 mod columns;
 mod data;
@@ -12,6 +13,7 @@ mod listing;
 mod reloading;
 mod runner;
 mod spreadsheets;
+mod store;
 mod text;
 mod typed;
 
@@ -20,14 +22,12 @@ use ancho_integration::{
         in_process::{Cluster, ClusterBuilder},
         processes::ProcessBuilder,
     },
+    gate,
     object_store::S3Server,
     run, turns,
 };
 
-use self::{
-    case::Case,
-    runner::{Runner, Store},
-};
+use self::{azurite::Azurite, case::Case, runner::Runner, store::Store};
 
 async fn start() -> anyhow::Result<(Cluster, Runner)> {
     let cluster = ClusterBuilder::default().executors(2).start().await?;
@@ -84,21 +84,35 @@ fn every_format_is_read_from_local_files() {
     });
 }
 
-/// As processes, since the credentials come from the environment.
+/// As processes, since the credentials come from the environment. A quick run has only a sample for Google, and leaves
+/// out Azure, whose emulator is large.
 #[test]
-fn every_format_is_read_from_s3() {
+fn every_format_is_read_from_object_stores() {
     run(async {
         let _turn = turns::shared().await?;
-        let server = S3Server::start().await?;
+        let (s3, google) = tokio::try_join!(S3Server::start(), S3Server::start_with(false))?;
+        let mut stores = vec![(Store::S3(s3), 1), (Store::Google(google), 3)];
+        if gate::is_full() {
+            stores.push((Store::Azure(Azurite::start().await?), 1));
+        }
         let mut builder = ProcessBuilder::default().executors(2);
-        for (name, value) in server.environment() {
+        for (name, value) in stores.iter().flat_map(|(store, _)| store.environment()) {
             builder = builder.env(name, &value);
         }
         let cluster = builder.start().await?;
-        let runner = Runner::new(cluster.client(0)?, Store::S3(server));
-        runner.run(formats::compressed().await?).await;
+        let mut failures = Vec::new();
+        for (store, one_in) in stores {
+            let root = store.url("");
+            println!("cases in {root}");
+            let runner = Runner::new(cluster.client(0)?, store);
+            let cases = all([formats::compressed().await?, formats::partitioned()]);
+            let cases: Vec<Case> = gate::sample(cases, one_in).collect();
+            runner.run(cases).await;
+            failures.extend(runner.finish().err().map(|error| format!("{root}: {error}")));
+        }
         cluster.stop().await?;
-        runner.finish()
+        anyhow::ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
     });
 }
 

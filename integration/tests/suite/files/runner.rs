@@ -1,7 +1,7 @@
 //! Runs cases on a cluster and collects those that fail.
 use std::{
     env, fs,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -10,38 +10,34 @@ use std::{
 };
 
 use ancho_common::error::ErrorKind;
-use ancho_integration::{Answer, Client, Failure, client, object_store::S3Server};
+use ancho_integration::{Answer, Client, Failure, client};
 use anyhow::{Context, anyhow, bail, ensure};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
     case::{Case, Load},
     ingest::ingest,
+    store::Store,
 };
 
 /// Longest time of one load with its queries.
 const LIMIT: Duration = Duration::from_secs(240);
 
-/// Where the files of cases are written.
-pub enum Store {
-    Local(PathBuf),
-    S3(S3Server),
-}
+/// Directories and tables are numbered, so that their names put no expected word into an error. Runners may share a
+/// cluster, so they share the numbers.
+static NAMES: AtomicUsize = AtomicUsize::new(0);
 
 pub struct Runner {
     pub client: Client,
     store: Store,
-    /// Directories and tables are numbered, so that their names put no expected word into an error.
-    names: AtomicUsize,
     failures: Mutex<Vec<String>>,
 }
 
 impl Runner {
     pub fn new(client: Client, store: Store) -> Self {
-        Self { client, store, names: AtomicUsize::new(0), failures: Mutex::default() }
+        Self { client, store, failures: Mutex::default() }
     }
 
     /// Runs one check and records its failure.
@@ -78,11 +74,12 @@ impl Runner {
     async fn run_case(&self, case: &Case) -> anyhow::Result<()> {
         ensure!(!case.loads.is_empty() && (case.error.is_some() || !case.queries.is_empty()), "it checks nothing");
         let from = self.write_files(case).await?;
+        let options = [case.options.clone(), self.store.options()].concat();
         for load in &case.loads {
             let name = format!("{} [{}]", case.name, label(load));
-            self.check(&name, self.attempt(case, load, &from, &case.options, case.error.as_deref())).await;
+            self.check(&name, self.attempt(case, load, &from, &options, case.error.as_deref())).await;
             if let Some(remedy) = &case.remedy {
-                let mut options = case.options.clone();
+                let mut options = options.clone();
                 options.push(remedy.clone());
                 self.check(&format!("{name} with {}", remedy.0), self.attempt(case, load, &from, &options, None)).await;
             }
@@ -91,27 +88,20 @@ impl Runner {
     }
 
     fn new_name(&self, prefix: &str) -> String {
-        format!("{prefix}{}", self.names.fetch_add(1, Ordering::Relaxed))
+        format!("{prefix}{}", NAMES.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Returns the URL to load from.
     async fn write_files(&self, case: &Case) -> anyhow::Result<String> {
         let directory = self.new_name("d");
         for (name, content) in &case.files {
-            let path = format!("{directory}/{name}");
-            match &self.store {
-                Store::Local(root) => write(&root.join(path), content)?,
-                Store::S3(server) => server.write(&path, Bytes::copy_from_slice(content)).await?,
-            }
+            self.store.write(&format!("{directory}/{name}"), content).await?;
         }
         let location = match (&case.location, case.files.as_slice()) {
             (Some(location), _) | (None, [(location, _)]) => location.as_str(),
             _ => "",
         };
-        Ok(match &self.store {
-            Store::Local(root) => format!("{}/{directory}/{location}", url(root)),
-            Store::S3(_) => format!("s3://{}/{directory}/{location}", S3Server::BUCKET),
-        })
+        Ok(self.store.url(&format!("{directory}/{location}")))
     }
 
     async fn attempt(
