@@ -23,7 +23,20 @@ pub enum Columns {
         fields: Vec<FieldRef>,
         /// A column that is not among the fields is an error. Those of Hive directories never are.
         strict: bool,
+        /// CSV rows of only delimiters are skipped, as they are for inferred columns. Otherwise they are rows of NULLs.
+        skip_empty_rows: bool,
+        /// If set, the values are inspected as for inferred columns, and it is an error if the type of one of these
+        /// fields would not keep them as they are written.
+        exact: Option<Vec<FieldRef>>,
     },
+}
+
+impl Columns {
+    /// Given columns as `COPY` loads them: values are converted, and the rows of NULLs that `COPY TO` writes are kept.
+    #[must_use]
+    pub fn copied(fields: Vec<FieldRef>, strict: bool) -> Self {
+        Self::Given { fields, strict, skip_empty_rows: false, exact: None }
+    }
 }
 
 /// A source of rows outside of the cluster.

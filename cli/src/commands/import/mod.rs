@@ -75,11 +75,12 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let shown = name.table();
     let declared = table::declared(&mut connection, &args.types).await?;
     let existing = if args.replace { None } else { table::columns(&mut connection, &name).await? };
-    let exact = existing.as_ref().map(|schema| table::exact(schema, &declared));
     let (columns, if_exists, if_missing, done) = match &existing {
         Some(schema) => {
             let fields = table::targets(shown, schema, &args.columns, &declared)?;
-            let columns = Columns::Given { fields, strict: args.columns.is_empty() || args.options.no_header };
+            let strict = args.columns.is_empty() || args.options.no_header;
+            let exact = Some(table::exact(schema, &declared));
+            let columns = Columns::Given { fields, strict, skip_empty_rows: true, exact };
             (columns, TableExistsOption::Append, TableNotExistOption::Fail, "appended to")
         }
         None => {
@@ -95,7 +96,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
 
     let progress = Progress::new();
     progress.phase("inspecting files for", shown, None);
-    let opened = Splits::open(&sources.spec, &sources.locations, columns, exact).await;
+    let opened = Splits::open(&sources.spec, &sources.locations, columns).await;
     let Splits { schema, files, splits } = opened.map_err(|e| args.options.with_flags(e))?;
     ensure!(!schema.fields().is_empty(), "the files have none of the columns of table {shown} that are to be loaded");
     if let Some(missing) = args.columns.iter().find(|column| table::column(&schema, column.trim()).is_none()) {

@@ -16,7 +16,7 @@ const NUMBER: u8 = 1 << 1;
 /// Numbers, if the comma were stated as the decimal separator.
 const COMMA: u8 = 1 << 2;
 const INSTANT: u8 = 1 << 3;
-/// Dates, with the day first as well as with the month first.
+/// Dates, with or without a time, with the day first as well as with the month first.
 const EITHER_ORDER: u8 = 1 << 4;
 const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER;
 
@@ -34,6 +34,10 @@ pub struct Guess {
     instants: Instants,
     /// A value that could be read in two ways.
     ambiguous: Option<String>,
+    /// A number such as `1.234`, whose point may separate thousands.
+    grouped: Option<String>,
+    /// Such a number is in a file that may well have decimal commas.
+    doubts_points: bool,
 }
 
 impl Guess {
@@ -80,8 +84,20 @@ impl Guess {
                 self.ruled_out |= COMMA;
             } else if self.ambiguous.is_none() && value.contains(',') {
                 self.ambiguous = Some(quoted(value));
+            } else if self.grouped.is_none() && value.contains('.') {
+                self.grouped = Some(quoted(value));
             }
         }
+    }
+
+    /// Notes that the values so far are from a file whose points may separate thousands, as its semicolons suggest.
+    pub fn doubt_points(&mut self) {
+        self.doubts_points |= self.grouped.is_some();
+    }
+
+    /// A number with a point, if no value tells whether the column has fractions or thousands.
+    fn doubtful_point(&self) -> Option<&str> {
+        self.grouped.as_deref().filter(|_| self.doubts_points && self.may_be(NUMBER) && self.may_be(COMMA))
     }
 
     fn observe_local_date(&mut self, value: &str, rules: &TextRules) {
@@ -103,6 +119,10 @@ impl Guess {
         if self.ambiguous.is_none() {
             self.ambiguous.clone_from(&other.ambiguous);
         }
+        if self.grouped.is_none() {
+            self.grouped.clone_from(&other.grouped);
+        }
+        self.doubts_points |= other.doubts_points;
     }
 
     /// Whether the column is a string whatever follows.
@@ -123,7 +143,15 @@ impl Guess {
         let data_type = match &self.ambiguous {
             // Before numbers, which a stated format such as `%Y%m%d` may look like.
             _ if self.may_be(INSTANT) => self.instants.data_type(),
-            _ if self.may_be(NUMBER) => self.numbers.data_type(),
+            _ if self.may_be(NUMBER) => {
+                if let Some(value) = self.doubtful_point() {
+                    return Err(format!(
+                        "the point in values such as {value} may separate thousands; set csv_decimal_separator to \
+                         ',' if it does, or to '.' if it is a decimal point"
+                    ));
+                }
+                self.numbers.data_type()
+            }
             _ if self.may_be(BOOLEAN) => Some(DataType::Boolean),
             Some(value) if self.may_be(COMMA) => {
                 return Err(format!(
@@ -132,9 +160,10 @@ impl Guess {
                 ));
             }
             Some(value) if self.may_be(EITHER_ORDER) => {
+                let with_time = if value.contains(':') { " or csv_timestamp_format," } else { "" };
                 return Err(format!(
                     "dates such as {value} may have the day or the month first; set csv_date_format, such as \
-                     '%d/%m/%Y' or '%m/%d/%Y', or declare the column's type"
+                     '%d/%m/%Y' or '%m/%d/%Y',{with_time} or declare the column's type"
                 ));
             }
             _ => None,
@@ -152,6 +181,8 @@ impl Guess {
             DataType::Date32 | DataType::Date64 | DataType::Timestamp(..) => {
                 self.may_be(INSTANT) && self.instants.fits(stored)
             }
+            // `1.000` would be stored as 1.
+            _ if stored.is_integer() && self.doubtful_point().is_some() => false,
             _ => self.may_be(NUMBER) && self.numbers.fits(stored),
         }
     }

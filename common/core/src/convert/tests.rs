@@ -98,6 +98,7 @@ fn a_guessed_type_keeps_every_value() {
         ("true|FALSE", Boolean),
         ("2024-01-01|9999-12-31", Date32),
         ("2024/01/02|2 Jan 2024|02-Mar-2024", Date32),
+        ("2024/01/02 13:00|2 Jan 2024 9:05|02-Mar-2024", at(Second)),
         ("2024-01-01|2024-01-02 13:45:00|2024-01-02 13:45", at(Second)),
         ("2024-01-02 13:45:00|2024-01-02T13:45:00.25", at(Millisecond)),
         ("0001-01-01 00:00:00.0000000|9999-12-31 23:59:59", at(Microsecond)),
@@ -124,6 +125,9 @@ fn a_guessed_type_keeps_every_value() {
         "2024-01-01 00:30:00|2024-01-01 00:30:00Z",
         "9999-12-31 23:59:59.9999999",
         "03/04/2024|31/12/2024",
+        "03/04/2024 13:00|31/12/2024 13:00",
+        "03/04/2024 note: late",
+        "2024/01/02 25:00",
         "1.2.10",
         "1,5|x",
     ] {
@@ -147,6 +151,48 @@ fn what_is_ambiguous_names_the_option_that_settles_it() {
     assert_eq!(parsed("1.5", &Float64, &german()), "0: `1.5` is not a DOUBLE; csv_decimal_separator is ','");
     assert_eq!(parsed("31.12.2024 10:30|1.2.2024", &at(Second), &german()), "2024-12-31T10:30:00|2024-02-01T00:00:00");
     assert_eq!(parsed("03.04.24", &Date32, &german()), "0: `03.04.24` is not a DATE; csv_date_format is `%d.%m.%Y`");
+}
+
+#[test]
+fn a_point_that_may_separate_thousands_is_ambiguous_where_points_are_doubted() {
+    let doubted = |values: &str, decimal_comma: Option<bool>| {
+        let mut part = guessed(values, &TextRules { decimal_comma, ..TextRules::default() });
+        part.doubt_points();
+        let mut merged = Guess::default();
+        merged.merge(&part);
+        merged
+    };
+    for values in ["1.234", "7|-12.500|5678", "1.000"] {
+        let guess = doubted(values, None);
+        assert!(guess.data_type().unwrap_err().contains("csv_decimal_separator"), "{values}");
+        assert!(guess.fits(&Float64) && guess.fits(&Utf8) && !guess.fits(&Int64), "{values}");
+        assert_eq!(doubted(values, Some(true)).data_type(), Ok(Int64));
+        assert_eq!(doubted(values, Some(false)).data_type(), Ok(Float64));
+        assert_eq!(guessed(values, &TextRules::default()).data_type(), Ok(Float64));
+    }
+    for values in ["1.234|1.5", "1.234|0.125", "1.234|1234.567", "1e5"] {
+        assert_eq!(doubted(values, None).data_type(), Ok(Float64), "{values}");
+    }
+    assert_eq!(parsed("1.234|-12.500", &Int64, &german()), "1234|-12500");
+}
+
+#[test]
+fn a_date_with_a_time_is_as_ambiguous_as_the_date() {
+    let day_first = TextRules { date_format: Some("%d/%m/%Y".into()), ..TextRules::default() };
+    for (values, expected) in [
+        ("01/02/2024 13:00", "2024-02-01T13:00:00"),
+        ("1/2/2024 9:05|03/04/2024", "2024-02-01T09:05:00|2024-04-03T00:00:00"),
+        ("1/2/2024, 1:05:30 PM|01/02/2024 12:00 AM", "2024-02-01T13:05:30|2024-02-01T00:00:00"),
+    ] {
+        let guess = guessed(values, &TextRules::default());
+        let message = guess.data_type().unwrap_err();
+        assert!(message.contains("csv_date_format") && message.contains("csv_timestamp_format"), "{message}");
+        assert!(guess.fits(&Utf8), "{values}");
+        assert_eq!(guessed(values, &day_first).data_type(), Ok(at(Second)));
+        assert_eq!(parsed(values, &at(Second), &day_first), expected);
+    }
+    let unambiguous = parsed("2024/01/02 13:00:00.25|2 Jan 2024 9:05", &at(Millisecond), &TextRules::default());
+    assert_eq!(unambiguous, "2024-01-02T13:00:00.250|2024-01-02T09:05:00");
 }
 
 #[test]

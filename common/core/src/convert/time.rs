@@ -5,7 +5,7 @@ use arrow::{
     datatypes::{Date32Type, TimeUnit},
 };
 use chrono::{
-    NaiveDate, NaiveDateTime, NaiveTime,
+    NaiveDate, NaiveDateTime, NaiveTime, Timelike,
     format::{self, Parsed, StrftimeItems},
 };
 
@@ -33,7 +33,8 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// Reads the stated formats, then ISO 8601, then other dates that can be read in only one way.
+    /// Reads the stated formats, then ISO 8601, then other dates that can be read in only one way. A time may follow
+    /// any date.
     #[inline]
     pub(super) fn read(text: &str, rules: &TextRules) -> Option<Self> {
         let stated = |format: &Option<String>| Self::formatted(text, format.as_deref()?);
@@ -41,6 +42,28 @@ impl Written {
             .or_else(|| stated(&rules.date_format))
             .or_else(|| Self::iso(text))
             .or_else(|| if rules.date_format.is_none() { Self::unambiguous(text) } else { None })
+            .or_else(|| Self::date_and_time(text, rules))
+    }
+
+    /// A date that is not ISO 8601, followed by a time.
+    fn date_and_time(text: &str, rules: &TextRules) -> Option<Self> {
+        let (date, time) = split_time(text)?;
+        let date = match &rules.date_format {
+            Some(format) => Self::formatted(date, format),
+            None => Self::unambiguous(date),
+        };
+        date.filter(|date| !date.has_time)?.with_clock(time)
+    }
+
+    /// Adds a time in ISO 8601 or as spreadsheets write it: `9:05`, `1:05:30 PM`.
+    fn with_clock(self, time: &str) -> Option<Self> {
+        self.with_time(time.as_bytes()).or_else(|| {
+            let patterns = ["%H:%M", "%H:%M:%S", "%I:%M %p", "%I:%M:%S %p"];
+            let time = patterns.into_iter().find_map(|pattern| NaiveTime::parse_from_str(time, pattern).ok())?;
+            // A leap second is in the nanoseconds.
+            let seconds = i64::from(time.num_seconds_from_midnight()) + i64::from(time.nanosecond()) / SECOND;
+            Some(Self { seconds: self.seconds + seconds, has_time: true, ..self })
+        })
     }
 
     /// `2024/01/02`, `2 Jan 2024` or `02-Jan-2024`.
@@ -176,8 +199,15 @@ pub(super) fn local_zone(name: Option<&str>) -> Result<Option<Tz>, String> {
     name.map(|name| name.parse::<Tz>().map_err(|_| format!("time zone '{name}' is not known"))).transpose()
 }
 
-/// Whether a text such as `03/04/2024` or `1.12.2024` is a date both with the day first and with the month first.
+/// The date and the time of a text such as `2 Jan 2024 13:00` or `1/2/2024, 1:00 PM`.
+fn split_time(text: &str) -> Option<(&str, &str)> {
+    let (date, time) = text.split_at(text[..text.find(':')?].rfind(' ')?);
+    Some((date.trim_end_matches([',', ' ']), time.trim_start()))
+}
+
+/// Whether a text such as `03/04/2024` or `1.12.2024 13:00` is a date both with the day first and with the month first.
 pub(super) fn is_date_in_either_order(text: &str) -> bool {
+    let (text, time) = split_time(text).map_or((text, None), |(date, time)| (date, Some(time)));
     let parts = || {
         let separator = text.chars().take(3).find(|character| matches!(character, '/' | '.'))?;
         let (first, rest) = text.split_once(separator)?;
@@ -188,6 +218,7 @@ pub(super) fn is_date_in_either_order(text: &str) -> bool {
         number(year).and(number(first).zip(number(second)))
     };
     parts().is_some_and(|(first, second)| (1..=12).contains(&first) && (1..=12).contains(&second))
+        && time.is_none_or(|time| Written::default().with_clock(time).is_some())
 }
 
 #[inline]

@@ -91,7 +91,8 @@ impl Source {
             let viewed = without_extension(field).with_data_type(as_view(field.data_type()));
             let data_type = with_small_lists(&storable_type(&viewed));
             let unsupported = unsupported_type(field.data_type()).filter(|_| self.format == Format::Parquet);
-            Column { name, values: Values::Typed { data_type, nullable: field.is_nullable(), unsupported } }
+            let nullable = field.is_nullable();
+            Column { name, values: Values::Typed { data_type, nullable, unsupported, inferred: false } }
         });
         Ok(columns.collect())
     }

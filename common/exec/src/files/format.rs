@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 /// What an inspection has to find out.
 #[derive(Debug, Clone, Default)]
 pub struct Inspect {
-    /// Whether the types of text columns are inferred. `COPY` has the table's.
+    /// Whether values are read to infer the types that the file does not state. `COPY` has the table's.
     pub types: bool,
+    /// Whether CSV rows of only delimiters are skipped. Otherwise they are rows of NULLs.
+    pub skip_empty_rows: bool,
     /// The number of columns that the caller expects, if it knows.
     pub columns: Option<usize>,
     /// The names that the caller expects. A CSV header that has them as it stands is taken literally.
@@ -40,8 +42,8 @@ pub struct Column {
 #[derive(Debug, Clone)]
 pub enum Values {
     /// The format has types. `data_type` is the storable one; `Null` if no value tells. `unsupported` is the file's own
-    /// type, if `unsupported_type_action` applies to it.
-    Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType> },
+    /// type, if `unsupported_type_action` applies to it. It is `inferred` if the values need it, whatever a schema says.
+    Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType>, inferred: bool },
     /// The type is inferred from text.
     Text(Guess),
 }

@@ -20,7 +20,7 @@ use ancho_common::{
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
     source::{Format, Location, ReadOptions, SourceSpec},
 };
-use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     catalog::TableProvider,
     common::{
@@ -144,17 +144,11 @@ struct Listed {
 }
 
 async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
-    Ok(open_all(source, std::slice::from_ref(&source.from), columns, None).await?.0)
+    open_all(source, std::slice::from_ref(&source.from), columns).await
 }
 
-/// The files of several locations in the store of `source`, each once, and the error for the first of the `exact` columns
-/// whose type does not keep the values of a text file.
-async fn open_all(
-    source: &SourceSpec,
-    locations: &[Location],
-    columns: Columns,
-    exact: Option<Vec<FieldRef>>,
-) -> Result<(FileTable, Option<Error>)> {
+/// The files of several locations in the store of `source`, each once.
+async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
     let from = &source.from;
     let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
     let s3 = source.s3.clone().unwrap_or_default();
@@ -165,7 +159,6 @@ async fn open_all(
     let inferred = matches!(columns, Columns::Inferred { .. });
     let must_share = inferred && options.format == Format::Csv;
     let mut merger = Merger::new(columns, lacks_header(&options));
-    merger.exact = exact.filter(|_| is_text(&options));
     let (mut found, mut seen) = (Vec::new(), HashSet::new());
     for location in locations {
         let files = listing::list(store.as_ref(), location, &options).await?;
@@ -222,7 +215,12 @@ async fn open_all(
     let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());
     table.check_constants()?;
-    Ok((table, merger.inexact))
+    if let Err(inexact) = merger.check_exact() {
+        // A value that does not convert at all has a better error, which names its line.
+        Splits::of(table).check().await?;
+        return Err(inexact);
+    }
+    Ok(table)
 }
 
 /// Inspects files in parallel, and returns them in order.

@@ -6,10 +6,7 @@ use ancho_common::{
     plan::file_scan::{FileScanExec, ScanFile},
     source::{Location, SourceSpec},
 };
-use arrow::{
-    array::RecordBatch,
-    datatypes::{FieldRef, SchemaRef},
-};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{execution::TaskContext, physical_plan::ExecutionPlan};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 
@@ -38,17 +35,14 @@ pub struct SplitReader {
 
 impl Splits {
     /// The files at `locations`, each once. They are in the store of `source` and are read with its options.
-    /// `exact` are given columns whose types must keep the values of text files as they are written.
     ///
     /// # Errors
-    /// As [`Connector::open`](crate::Connector::open); one of `exact` would change a value.
-    pub async fn open(
-        source: &SourceSpec,
-        locations: &[Location],
-        columns: Columns,
-        exact: Option<Vec<FieldRef>>,
-    ) -> Result<Self> {
-        let (mut table, inexact) = open_all(source, locations, columns, exact).await?;
+    /// As [`Connector::open`](crate::Connector::open).
+    pub async fn open(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<Self> {
+        Ok(Self::of(open_all(source, locations, columns).await?))
+    }
+
+    pub(super) fn of(mut table: FileTable) -> Self {
         let files = std::mem::take(&mut table.files);
         let (table, context) = (Arc::new(table), Arc::new(TaskContext::default()));
         let mut all = Self { schema: Arc::clone(&table.schema), files: files.len(), splits: Vec::new() };
@@ -58,13 +52,16 @@ impl Splits {
                 all.splits.push(SplitReader { table: Arc::clone(&table), context: Arc::clone(&context), file });
             }
         }
-        let Some(inexact) = inexact else { return Ok(all) };
-        // A value that does not convert at all has a better error, which names its line.
-        for split in all.splits {
+        all
+    }
+
+    /// Reads all rows for the sake of their errors.
+    pub(super) async fn check(self) -> Result<()> {
+        for split in self.splits {
             let mut batches = split.read()?;
             while batches.try_next().await?.is_some() {}
         }
-        Err(inexact)
+        Ok(())
     }
 }
 

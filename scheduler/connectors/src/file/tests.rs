@@ -80,7 +80,7 @@ async fn filters_prune_directories() {
 async fn a_directory_value_of_another_type_names_file_and_column() {
     let directory = hive();
     let fields = vec![Arc::new(Field::new("region", DataType::Int32, true))];
-    let error = open(&source(&directory, "", &[]), Columns::Given { fields, strict: false }).await.unwrap_err();
+    let error = open(&source(&directory, "", &[]), Columns::copied(fields, false)).await.unwrap_err();
     assert!(error.message.contains("region=north/a.csv") && error.message.contains("`region`"), "{error}");
 }
 
@@ -122,7 +122,7 @@ async fn given_columns_come_from_the_directories_of_a_single_file() {
     let directory = hive();
     let fields = ["id", "year"].map(|name| Arc::new(Field::new(name, DataType::Int64, true))).to_vec();
     let source = source(&directory, "year=2024/region=north/a.csv", &[]);
-    let table = open(&source, Columns::Given { fields, strict: false }).await.unwrap();
+    let table = open(&source, Columns::copied(fields, false)).await.unwrap();
     assert_eq!(rows(Arc::new(table), "SELECT * FROM t").await, ["1,2024"]);
 }
 
@@ -134,4 +134,20 @@ async fn a_part_without_a_header_is_an_error() {
     let columns = Columns::Inferred { declared: Vec::new(), stored: None };
     let error = open(&source(&directory, "", &[]), columns).await.unwrap_err();
     assert!(error.message.contains("b.csv") && error.message.contains("csv_has_header"), "{error}");
+}
+
+#[tokio::test]
+async fn json_integers_that_a_double_would_round_are_kept_or_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("a.jsonl"), "{\"v\":0.5}\n").unwrap();
+    std::fs::write(directory.path().join("b.jsonl"), "{\"v\":9007199254740993}\n").unwrap();
+    let params = [("file_format".to_owned(), "jsonl".to_owned())];
+    let source = SourceSpec::of(&format!("file://{}/", directory.path().display()), params).unwrap();
+    let table = open(&source, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
+    assert_eq!(rows(Arc::new(table), "SELECT v FROM t ORDER BY v").await, ["0.5", "9007199254740993.0"]);
+
+    let fields = vec![Arc::new(Field::new("v", DataType::Float64, true))];
+    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
+    let error = open(&source, given).await.unwrap_err();
+    assert!(error.message.contains("b.jsonl, column `v`") && error.message.contains("v=DOUBLE"), "{error}");
 }

@@ -61,7 +61,7 @@ async fn open(
     table: &Table,
     columns: &[String],
 ) -> Result<Arc<dyn TableProvider>> {
-    let given = Columns::Given { fields: targets(table, columns)?, strict: columns.is_empty() };
+    let given = Columns::copied(targets(table, columns)?, columns.is_empty());
     let connector = connector_for(source);
     connector.open(session, given).await
 }

@@ -45,7 +45,7 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
         spaced: false,
         skip_blank_lines: true,
         // `COPY TO` writes a row of NULLs as delimiters, so `COPY FROM` keeps it, but never as the header.
-        skip_empty_rows: wanted.types || dialect.has_header,
+        skip_empty_rows: wanted.skip_empty_rows || dialect.has_header,
     };
     let special = [Some(syntax.delimiter), Some(syntax.quote), syntax.escape, syntax.comment];
     if !special.into_iter().flatten().all(|byte| byte.is_ascii() && byte != b'\n' && byte != b'\r') {
@@ -199,6 +199,6 @@ fn describe(mut sample: Sample, has_header: bool, is_literal: bool, wanted: &Ins
         Some(header) if has_header => (header.names().take(columns).map(str::to_owned).collect(), header.range.clone()),
         _ => (vec![String::new(); columns], 0..0),
     };
-    let syntax = Syntax { skip_blank_lines: fields > 1, skip_empty_rows: wanted.types, ..sample.syntax };
+    let syntax = Syntax { skip_blank_lines: fields > 1, skip_empty_rows: wanted.skip_empty_rows, ..sample.syntax };
     Ok(Head { format: RowFormat { syntax, columns, trailing: fields - columns }, names: fill_names(names), header })
 }

@@ -72,6 +72,9 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
     while let Some(done) = tasks.pop().await? {
         merge(&mut guesses, &done);
     }
+    if format.syntax.delimiter == b';' {
+        guesses.iter_mut().for_each(Guess::doubt_points);
+    }
     let columns = names.into_iter().zip(guesses).map(|(name, guess)| Column { name, values: Values::Text(guess) });
     let layout = text::encode_layout(&Layout { format, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })

@@ -13,14 +13,12 @@ use crate::files::{
     Inspect, Values,
     text::{
         MAX_COLUMNS, MAX_RECORD_BYTES,
-        testing::{inspected, load},
+        testing::{INFER, inspected, load},
     },
 };
 
-const INFER: Inspect = Inspect { types: true, columns: None, names: None };
-
 fn copy(columns: usize) -> Inspect {
-    Inspect { types: false, columns: Some(columns), names: None }
+    Inspect { columns: Some(columns), ..Inspect::default() }
 }
 
 fn with(csv: CsvDialect) -> ReadOptions {
@@ -118,7 +116,7 @@ async fn a_header_of_the_expected_names_is_taken_literally() {
         (&["a", "b"], "a\na,b\n1,2\n", "a|b / 1|2"),
     ] {
         let names = Some(Arc::new(names.iter().map(|name| (*name).to_owned()).collect()));
-        let wanted = Inspect { types: true, columns: None, names };
+        let wanted = Inspect { names, ..INFER };
         let found = load(text.as_bytes(), &ReadOptions::new(Format::Csv), &wanted, &[]).await.unwrap();
         assert_eq!(found, expected, "{text:?}");
     }
@@ -209,6 +207,27 @@ async fn types_and_lines_come_from_all_splits() {
     }
     let error = load(text.as_bytes(), &options, &copy(2), &[DataType::Int32]).await.unwrap_err();
     assert!(error.message.starts_with("file t at line 52, column n: "), "{error}");
+}
+
+#[tokio::test]
+async fn rows_of_delimiters_are_skipped_whether_or_not_types_are_inferred() {
+    for (skip_empty_rows, expected) in [(true, "a|b / 1|2"), (false, "a|b / NULL|NULL / 1|2")] {
+        for types in [true, false] {
+            let wanted = Inspect { types, skip_empty_rows, ..Inspect::default() };
+            assert_eq!(load(b"a,b\n,\n1,2\n", &ReadOptions::new(Format::Csv), &wanted, &[]).await.unwrap(), expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn only_between_semicolons_may_a_point_separate_thousands() {
+    for (text, is_ambiguous) in
+        [("a;b\n1;1.234\n2;7\n", true), ("a;b\n1;1.234\n2;7.5\n", false), ("a,b\n1,1.234\n2,7\n", false)]
+    {
+        let inspection = inspected(text.as_bytes(), &ReadOptions::new(Format::Csv)).await.unwrap();
+        let Values::Text(guess) = &inspection.columns[1].values else { panic!("CSV has no types") };
+        assert_eq!(guess.data_type().is_err(), is_ambiguous, "{text:?}");
+    }
 }
 
 proptest! {

@@ -28,7 +28,7 @@ use self::{
     value::Invalid,
 };
 use super::{
-    format::{Column, Inspect, Inspection, ReadTask, Values},
+    format::{Column, Inspect, Inspection, ReadTask},
     text::{self, Chunks, MAX_COLUMNS, Splits, Start, Tasks},
 };
 
@@ -89,10 +89,10 @@ pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect)
     }
     let (keys, aliases) = keys.join_spellings(wanted.names.as_deref());
     let (keys, shapes): (Vec<_>, Vec<_>) = keys.entries.into_iter().unzip();
-    let columns = text::fill_names(keys.clone()).into_iter().zip(shapes).map(|(name, shape)| Column {
-        name,
-        values: Values::Typed { data_type: shape.data_type(), nullable: true, unsupported: None },
-    });
+    let columns = text::fill_names(keys.clone())
+        .into_iter()
+        .zip(shapes)
+        .map(|(name, shape)| Column { name, values: shape.into_values() });
     let layout = text::encode_layout(&Layout { keys, aliases, is_array, start: splits.start() })?;
     Ok(Inspection { columns: columns.collect(), splits: splits.finish(), layout })
 }

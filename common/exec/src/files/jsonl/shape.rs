@@ -5,7 +5,7 @@ use ancho_core::convert::{Guess, TextRules};
 use arrow::datatypes::{DataType, Field};
 
 use super::value::{self, Invalid, Kind};
-use crate::files::text::MAX_COLUMNS;
+use crate::files::{format::Values, text::MAX_COLUMNS};
 
 /// Most levels of objects and arrays in a column. Plans and batches with deeper types cannot be sent between nodes.
 const MAX_DEPTH: usize = 20;
@@ -207,8 +207,17 @@ impl Shape {
         }
     }
 
+    /// Numbers are told in full, since their type does not say whether a `DOUBLE` keeps them.
+    pub fn into_values(self) -> Values {
+        let data_type = self.data_type();
+        match self {
+            Self::Number(guess) if data_type.is_numeric() => Values::Text(guess),
+            _ => Values::Typed { data_type, nullable: true, unsupported: None, inferred: true },
+        }
+    }
+
     /// What no other type holds is a string.
-    pub fn data_type(&self) -> DataType {
+    fn data_type(&self) -> DataType {
         match self {
             Self::Null => DataType::Null,
             Self::Boolean => DataType::Boolean,

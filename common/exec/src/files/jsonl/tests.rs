@@ -6,16 +6,15 @@ use ancho_core::{
 use arrow::datatypes::{DataType, Field};
 
 use crate::files::{
-    Inspect, Values,
+    Values,
     text::{
         MAX_COLUMNS,
-        testing::{inspected, load},
+        testing::{INFER, inspected, load},
     },
 };
 
 async fn rows(text: &str, types: &[DataType]) -> Result<String> {
-    load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &Inspect { types: true, columns: None, names: None }, types)
-        .await
+    load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &INFER, types).await
 }
 
 fn struct_of(name: &str, data_type: DataType) -> DataType {
@@ -66,8 +65,11 @@ async fn types_hold_all_values() {
     ] {
         let text = format!("{{\"v\":{first}}}\n{{\"v\":{second}}}\n");
         let inspection = inspected(text.as_bytes(), &ReadOptions::new(Format::Jsonl)).await.unwrap();
-        let values = &inspection.columns[0].values;
-        assert!(matches!(values, Values::Typed { data_type, .. } if *data_type == expected), "{text}: {values:?}");
+        let found = match &inspection.columns[0].values {
+            Values::Typed { data_type, .. } => data_type.clone(),
+            Values::Text(guess) => guess.data_type().unwrap(),
+        };
+        assert_eq!(found, expected, "{text}");
     }
 }
 

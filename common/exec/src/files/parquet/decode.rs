@@ -29,10 +29,10 @@ use parquet::{
 use super::{
     super::{
         binary::{Source, as_view},
-        format::ReadTask,
+        format::{ReadTask, Split},
     },
     footer::Footer,
-    leaves::{FileColumn, without_dictionaries},
+    leaves::{FileColumn, lacks_int96_unit, without_dictionaries},
 };
 
 /// Column chunks that lie closer than this are fetched with one request.
@@ -41,6 +41,8 @@ const COALESCE_BYTES: u64 = 256 << 10;
 const BATCH_BYTES: u64 = 32 << 20;
 /// Of the average row in a row group, uncompressed.
 const MAX_ROW_BYTES: u64 = 512 << 20;
+/// Rows of a batch that is read only for its types.
+const OBSERVED_ROWS: usize = 8192;
 
 /// Reads the footer and starts on the split.
 pub(super) async fn open(source: Source, task: ReadTask) -> Result<BoxStream<'static, Result<RecordBatch>>> {
@@ -51,6 +53,28 @@ pub(super) async fn open(source: Source, task: ReadTask) -> Result<BoxStream<'st
         Ok::<_, Error>(batch.map(|batch| (batch, decoder)))
     });
     Ok(batches.boxed())
+}
+
+/// The file's columns, with nanoseconds as the unit of the INT96 leaves whose values have any.
+pub(super) async fn with_int96_units(source: Source, footer: Footer) -> Result<Vec<FileColumn>> {
+    let mut all = footer.columns.clone();
+    let columns: Vec<usize> = (0..all.len()).filter(|index| all[*index].has_coarse_int96()).collect();
+    if columns.is_empty() || !lacks_int96_unit(footer.metadata.file_metadata()) {
+        return Ok(all);
+    }
+    let fields: Vec<Field> = columns.iter().map(|index| all[*index].described()).collect();
+    let split = Split { range: 0..footer.metadata.num_row_groups() as u64, first: 1, rows: None, bytes: 0 };
+    let schema = Arc::new(Schema::new(fields));
+    let task = ReadTask { split, layout: String::new(), schema, columns: columns.clone(), batch_size: OBSERVED_ROWS };
+    let mut decoder = Decoder::new(source, task, footer)?;
+    while columns.iter().any(|index| all[*index].has_coarse_int96()) {
+        let Some(batch) = decoder.batches.next().await else { break };
+        let batch = batch.map_err(|error| failure(&decoder.source, error))?;
+        for (index, array) in columns.iter().zip(batch.columns()) {
+            all[*index].observe(array);
+        }
+    }
+    Ok(all)
 }
 
 struct Decoder {

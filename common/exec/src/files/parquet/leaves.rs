@@ -23,6 +23,7 @@ use parquet::{
 
 use super::super::binary::as_uuid;
 
+pub(super) const SPARK_SCHEMA_KEY: &str = "org.apache.spark.sql.parquet.row.metadata";
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 const NANOSECONDS_PER_DAY: i128 = 86_400_000_000_000;
 
@@ -78,13 +79,31 @@ impl FileColumn {
         describe(&self.field, &mut self.leaves.iter())
     }
 
-    /// Finishes what the library has read as `field`. INT96 values keep their nanoseconds if `target` has room for them.
+    /// Whether it has INT96 values that are described in microseconds.
+    pub fn has_coarse_int96(&self) -> bool {
+        self.leaves.iter().any(|leaf| matches!(leaf, Leaf::Int96 { unit: TimeUnit::Microsecond, .. }))
+    }
+
+    /// Changes to nanoseconds the INT96 leaves that have any in what the library has read.
+    pub fn observe(&mut self, array: &ArrayRef) {
+        for (leaf, values) in self.leaves.iter_mut().zip(leaf_arrays(array)) {
+            if let Leaf::Int96 { unit, .. } = leaf
+                && has_nanoseconds(values.as_fixed_size_binary())
+            {
+                *unit = TimeUnit::Nanosecond;
+            }
+        }
+    }
+
+    /// Finishes what the library has read as `field`. INT96 values keep their nanoseconds unless `target` is a coarser
+    /// timestamp.
     pub fn finish(&self, field: &Field, array: &ArrayRef, target: &DataType) -> Result<(Field, ArrayRef), BadValue> {
         if self.leaves.iter().all(|leaf| *leaf == Leaf::Plain) {
             return Ok((field.clone(), Arc::clone(array)));
         }
-        let nanoseconds =
-            leaf_types(target).iter().any(|leaf| matches!(leaf, DataType::Timestamp(TimeUnit::Nanosecond, _)));
+        let targets = leaf_types(target);
+        let nanoseconds = targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(TimeUnit::Nanosecond, _)))
+            || !targets.iter().any(|leaf| matches!(leaf, DataType::Timestamp(..)));
         finish(field, array, &mut self.leaves.iter(), nanoseconds)
     }
 }
@@ -105,6 +124,12 @@ pub(super) fn columns(file: &FileMetaData) -> Result<Vec<FileColumn>> {
         return Err(ParquetError::General("its schema has a structure that is not supported".to_owned()));
     }
     Ok(columns)
+}
+
+/// Whether only its INT96 values can tell their unit. An Arrow schema states it, and Spark has only microseconds.
+pub(super) fn lacks_int96_unit(file: &FileMetaData) -> bool {
+    let mut pairs = file.key_value_metadata().into_iter().flatten();
+    !pairs.any(|pair| pair.key == ARROW_SCHEMA_META_KEY || pair.key == SPARK_SCHEMA_KEY)
 }
 
 /// The schema with 12 plain bytes, which are encoded alike, in place of INT96 values and intervals.
@@ -169,6 +194,15 @@ fn leaf_types(data_type: &DataType) -> Vec<&DataType> {
         [] => vec![data_type],
         fields => fields.iter().flat_map(|field| leaf_types(field.data_type())).collect(),
     }
+}
+
+/// As [`leaf_types`].
+fn leaf_arrays(array: &ArrayRef) -> Vec<ArrayRef> {
+    if children(array.data_type()).is_empty() {
+        return vec![Arc::clone(array)];
+    }
+    let data = array.to_data();
+    data.child_data().iter().flat_map(|child| leaf_arrays(&make_array(child.clone()))).collect()
 }
 
 fn describe(field: &Field, leaves: &mut Iter<'_, Leaf>) -> Field {
@@ -249,7 +283,17 @@ fn word(bytes: &[u8], position: usize) -> u32 {
     u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-/// Microseconds, unless nanoseconds are wanted and hold every value.
+/// The nanoseconds since midnight of an INT96 value.
+fn of_day(bytes: &[u8]) -> i64 {
+    ((u64::from(word(bytes, 1)) << 32) | u64::from(word(bytes, 0))) as i64
+}
+
+/// Whether an INT96 value has digits below a microsecond.
+fn has_nanoseconds(values: &FixedSizeBinaryArray) -> bool {
+    values.iter().flatten().any(|bytes| of_day(bytes) % 1000 != 0)
+}
+
+/// Nanoseconds if they are wanted and hold every value. Otherwise microseconds, unless these drop digits that are wanted.
 fn timestamps(
     values: &FixedSizeBinaryArray,
     zone: Option<Arc<str>>,
@@ -261,15 +305,22 @@ fn timestamps(
         if values.is_null(row) || (padded && bytes.iter().all(|byte| *byte == 0)) {
             return 0;
         }
-        let of_day = ((u64::from(word(bytes, 1)) << 32) | u64::from(word(bytes, 0))) as i64;
-        (i128::from(word(bytes, 2) as i32) - JULIAN_DAY_OF_1970) * NANOSECONDS_PER_DAY + i128::from(of_day)
+        (i128::from(word(bytes, 2) as i32) - JULIAN_DAY_OF_1970) * NANOSECONDS_PER_DAY + i128::from(of_day(bytes))
     };
     let in_units = |unit: i128| -> Result<Vec<i64>, usize> {
         (0..values.len()).map(|row| i64::try_from(since_1970(row).div_euclid(unit)).map_err(|_| row)).collect()
     };
     let nulls = values.nulls().cloned();
-    if nanoseconds && let Ok(ticks) = in_units(1) {
-        return Ok(Arc::new(TimestampNanosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)));
+    match nanoseconds.then(|| in_units(1)) {
+        Some(Ok(ticks)) => {
+            return Ok(Arc::new(TimestampNanosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)));
+        }
+        Some(Err(row)) if has_nanoseconds(values) => {
+            let message = "the column has nanoseconds, which reach only from 1677-09-21 to 2262-04-11, and this \
+                           timestamp is out of that range; declare the type TIMESTAMP(6) to drop them";
+            return Err(BadValue { row, message: message.to_owned() });
+        }
+        _ => {}
     }
     let ticks = in_units(1000).map_err(|row| BadValue { row, message: "the timestamp is out of range".to_owned() })?;
     Ok(Arc::new(TimestampMicrosecondArray::new(ticks.into(), nulls).with_timezone_opt(zone)))

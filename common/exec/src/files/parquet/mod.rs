@@ -27,20 +27,28 @@ use futures::{
 use self::footer::Footer;
 use super::{
     binary::{Source, join_parts, row_counts},
-    format::{Inspect, Inspection, ReadTask, Split},
+    format::{Inspect, Inspection, ReadTask, Split, Values},
 };
 
-/// The columns and splits of a file, from its footer.
+/// The columns and splits of a file, from its footer. If types are wanted, INT96 values may be read for their unit.
 ///
 /// # Errors
 /// `Invalid` if the file is corrupt or has two columns of one name; those of its store.
-pub async fn inspect(file: &SourceFile, _options: &ReadOptions, _wanted: &Inspect) -> Result<Inspection> {
+pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
     let source = Source { file: file.clone(), format: Format::Parquet };
     let inspection = async {
         let footer = Footer::read(&source, false).await?;
-        let fields: Vec<Field> = footer.columns.iter().map(leaves::FileColumn::described).collect();
         let splits = join_parts(footer.row_groups(), file.size(), footer.bytes);
-        Ok(Inspection { columns: source.columns(&fields)?, splits, layout: String::new() })
+        let stated = footer.columns.clone();
+        let found = if wanted.types { decode::with_int96_units(source.clone(), footer).await? } else { footer.columns };
+        let fields: Vec<Field> = found.iter().map(leaves::FileColumn::described).collect();
+        let mut columns = source.columns(&fields)?;
+        for (column, (found, stated)) in columns.iter_mut().zip(found.iter().zip(&stated)) {
+            if let Values::Typed { inferred, .. } = &mut column.values {
+                *inferred = found.leaves != stated.leaves;
+            }
+        }
+        Ok(Inspection { columns, splits, layout: String::new() })
     };
     source.catch_panics(inspection).await
 }

@@ -22,7 +22,7 @@ use parquet::{
     arrow::ArrowWriter,
     data_type::{DataType as Stored, FixedLenByteArray, FixedLenByteArrayType, Int96, Int96Type},
     file::{
-        metadata::{ParquetMetaData, ParquetMetaDataReader, ParquetMetaDataWriter, RowGroupMetaData},
+        metadata::{KeyValue, ParquetMetaData, ParquetMetaDataReader, ParquetMetaDataWriter, RowGroupMetaData},
         writer::SerializedFileWriter,
     },
     schema::parser::parse_message_type,
@@ -37,7 +37,9 @@ use super::{
         },
     },
     footer::Footer,
-    inspect, prune,
+    inspect,
+    leaves::SPARK_SCHEMA_KEY,
+    prune,
 };
 
 const MICROSECONDS: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
@@ -58,6 +60,14 @@ fn numbers(names: [&str; 2]) -> Vec<u8> {
 
 /// A file with one leaf and no Arrow schema. `levels` are the definition and repetition levels.
 async fn one_leaf<T: Stored>(column: &str, values: &[T::T], levels: [Option<&[i16]>; 2]) -> SourceFile {
+    file(one_leaf_writer::<T>(column, values, levels).into_inner().unwrap()).await
+}
+
+fn one_leaf_writer<T: Stored>(
+    column: &str,
+    values: &[T::T],
+    levels: [Option<&[i16]>; 2],
+) -> SerializedFileWriter<Vec<u8>> {
     let schema = Arc::new(parse_message_type(&format!("message m {{ {column} }}")).unwrap());
     let mut writer = SerializedFileWriter::new(Vec::new(), schema, Arc::default()).unwrap();
     let mut group = writer.next_row_group().unwrap();
@@ -65,7 +75,7 @@ async fn one_leaf<T: Stored>(column: &str, values: &[T::T], levels: [Option<&[i1
     leaf.typed::<T>().write_batch(values, levels[0], levels[1]).unwrap();
     leaf.close().unwrap();
     group.close().unwrap();
-    file(writer.into_inner().unwrap()).await
+    writer
 }
 
 /// The file with another footer, which counts the rows of the changed row groups.
@@ -77,7 +87,8 @@ fn with_row_groups(mut bytes: Vec<u8>, change: impl Fn(RowGroupMetaData) -> RowG
 }
 
 async fn types(file: &SourceFile) -> Vec<DataType> {
-    let found = inspect(file, &ReadOptions::new(Format::Parquet), &Inspect::default()).await.unwrap();
+    let wanted = Inspect { types: true, ..Inspect::default() };
+    let found = inspect(file, &ReadOptions::new(Format::Parquet), &wanted).await.unwrap();
     let types = found.columns.into_iter().map(|column| match column.values {
         Values::Typed { data_type, .. } => data_type,
         Values::Text(_) => panic!("Parquet has types"),
@@ -104,18 +115,39 @@ async fn columns_are_selected_and_converted() {
 async fn int96_never_wraps_and_keeps_nanoseconds_where_they_fit() {
     let values = [int96(1, 1001), int96(2_932_896, 0)];
     let far = one_leaf::<Int96Type>("optional int96 v;", &values, [Some(&[1, 0, 1]), None]).await;
-    assert_eq!(types(&far).await, [MICROSECONDS]);
+    assert_eq!(types(&far).await, [NANOSECONDS]);
     let rows = load(&far, Format::Parquet, &[(0, MICROSECONDS)]).await.unwrap();
     assert_eq!(rows, ["1970-01-02T00:00:00.000001", "NULL", "9999-12-31T00:00:00"]);
     let error = load(&far, Format::Parquet, &[(0, NANOSECONDS)]).await.unwrap_err();
-    assert!(error.message.contains("row 3, column `v`"), "{error}");
+    assert!(error.message.contains("row 3, column `v`") && error.message.contains("TIMESTAMP(6)"), "{error}");
 
     let near = one_leaf::<Int96Type>("required int96 v;", &values[..1], [None, None]).await;
     assert_eq!(load(&near, Format::Parquet, &[(0, NANOSECONDS)]).await.unwrap(), ["1970-01-02T00:00:00.000001001"]);
 
     let nested = one_leaf::<Int96Type>("repeated int96 v;", &values, [Some(&[0, 1, 1]), Some(&[0, 0, 1])]).await;
-    let rows = load(&nested, Format::Parquet, &[(0, types(&nested).await.remove(0))]).await.unwrap();
+    let rows = load(&nested, Format::Parquet, &[(0, DataType::new_list(MICROSECONDS, true))]).await.unwrap();
     assert_eq!(rows, ["[]", "[1970-01-02T00:00:00.000001, 9999-12-31T00:00:00]"]);
+    let error = load(&nested, Format::Parquet, &[(0, types(&nested).await.remove(0))]).await.unwrap_err();
+    assert!(error.message.contains("row 2, column `v`") && error.message.contains("TIMESTAMP(6)"), "{error}");
+}
+
+#[tokio::test]
+async fn int96_gets_the_unit_that_its_values_need() {
+    for (last, unit, expected) in [
+        (int96(2_932_896, 0), MICROSECONDS, "9999-12-31T00:00:00"),
+        (int96(1, 1001), NANOSECONDS, "1970-01-02T00:00:00.000001001"),
+    ] {
+        let file = one_leaf::<Int96Type>("optional int96 v;", &[int96(1, 1000), last], [Some(&[1, 0, 1]), None]).await;
+        assert_eq!(types(&file).await, std::slice::from_ref(&unit));
+        for to in [unit, DataType::Utf8View] {
+            let rows = load(&file, Format::Parquet, &[(0, to)]).await.unwrap();
+            assert_eq!(rows, ["1970-01-02T00:00:00.000001", "NULL", expected]);
+        }
+    }
+    // Spark cannot write this value, so the unit shows that it was not read.
+    let mut spark = one_leaf_writer::<Int96Type>("required int96 v;", &[int96(1, 1001)], [None, None]);
+    spark.append_key_value_metadata(KeyValue::new(SPARK_SCHEMA_KEY.to_owned(), "{}".to_owned()));
+    assert_eq!(types(&file(spark.into_inner().unwrap()).await).await, [MICROSECONDS]);
 }
 
 #[tokio::test]

@@ -11,6 +11,9 @@ use object_store::{ObjectStoreExt, memory::InMemory, path::Path};
 
 use crate::files::{Inspect, Inspection, ReadTask, inspect, read};
 
+/// What a dataset asks for.
+pub const INFER: Inspect = Inspect { types: true, skip_empty_rows: true, columns: None, names: None };
+
 pub async fn file(bytes: &[u8]) -> SourceFile {
     let (store, path) = (Arc::new(InMemory::new()), Path::from("t"));
     store.put(&path, bytes.to_vec().into()).await.unwrap();
@@ -19,7 +22,7 @@ pub async fn file(bytes: &[u8]) -> SourceFile {
 }
 
 pub async fn inspected(bytes: &[u8], options: &ReadOptions) -> Result<Inspection> {
-    inspect(&file(bytes).await, options, &Inspect { types: true, columns: None, names: None }).await
+    inspect(&file(bytes).await, options, &INFER).await
 }
 
 /// The names and rows as `a|b / 1|NULL`. Columns beyond `types` are read as strings.

@@ -34,7 +34,7 @@ impl Merged {
         self.in_files = true;
         match values {
             Values::Text(guess) => self.add_text(file, guess),
-            Values::Typed { data_type, nullable, unsupported } => {
+            Values::Typed { data_type, nullable, unsupported, .. } => {
                 if self.unsupported.is_none() {
                     self.unsupported.clone_from(unsupported);
                 }
@@ -46,11 +46,7 @@ impl Merged {
 
     /// Takes the value of a Hive directory into account.
     pub(super) fn add_directory(&mut self, file: &str, value: &str) {
-        let mut guess = Guess::default();
-        // As numbers, `1.10` and `1.1` would be one value.
-        let is_padded = value.contains('.') && value.ends_with('0') && value.parse::<f64>().is_ok();
-        guess.observe(if is_padded { "a string" } else { value }, &TextRules::default());
-        self.add_text(file, &guess);
+        self.add_text(file, &directory_guess(value));
     }
 
     fn add_text(&mut self, file: &str, more: &Guess) {
@@ -121,6 +117,15 @@ impl Merged {
             Err(why) => Err(Error::invalid(format!("file {file}, column `{}`: {why}", self.name))),
         }
     }
+}
+
+/// What the value of a Hive directory says about its column.
+pub(super) fn directory_guess(value: &str) -> Guess {
+    let mut guess = Guess::default();
+    // As numbers, `1.10` and `1.1` would be one value.
+    let is_padded = value.contains('.') && value.ends_with('0') && value.parse::<f64>().is_ok();
+    guess.observe(if is_padded { "a string" } else { value }, &TextRules::default());
+    guess
 }
 
 /// Whether a stored column can go on taking these text values. Release 0.1.0 chose the two types below for them.

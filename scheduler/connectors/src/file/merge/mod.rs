@@ -1,5 +1,6 @@
 //! Merges the columns of files into the schema of their source. Files are added one by one, so only the result is kept.
 mod column;
+mod exact;
 mod names;
 #[cfg(test)]
 mod tests;
@@ -15,7 +16,7 @@ use ancho_common::{
     files::{Column, Inspect, Values},
     plan::file_scan::ColumnMapping,
 };
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
 use self::{column::Merged, names::match_columns};
 use super::hive::Directory;
@@ -47,10 +48,8 @@ pub(super) struct Merger {
     files: usize,
     /// The first file and its number of columns.
     first: Option<(String, usize)>,
-    /// If set, types are inferred for given columns too, and these must keep the values.
-    pub(super) exact: Option<Vec<FieldRef>>,
-    /// The error for the first of them that does not.
-    pub(super) inexact: Option<Error>,
+    /// The error for the first of the `exact` columns of [`Columns::Given`] that does not keep its values.
+    inexact: Option<Error>,
 }
 
 impl Merger {
@@ -68,17 +67,17 @@ impl Merger {
         };
         let names = (!names.is_empty()).then(|| Arc::new(names));
         let present = vec![false; columns.len()];
-        Self { wanted, names, by_position, present, columns, files: 0, first: None, exact: None, inexact: None }
+        Self { wanted, names, by_position, present, columns, files: 0, first: None, inexact: None }
     }
 
     /// What has to be found out about a file below these directories.
     pub(super) fn inspect(&self, directories: &[Directory]) -> Inspect {
         let names = self.names.clone();
-        match self.wanted {
-            Columns::Inferred { .. } => Inspect { types: true, columns: None, names },
-            Columns::Given { .. } => {
+        match &self.wanted {
+            Columns::Inferred { .. } => Inspect { types: true, skip_empty_rows: true, columns: None, names },
+            Columns::Given { skip_empty_rows, exact, .. } => {
                 let columns = self.by_position.then(|| self.not_in(directories).len());
-                Inspect { types: self.exact.is_some(), columns, names }
+                Inspect { types: exact.is_some(), skip_empty_rows: *skip_empty_rows, columns, names }
             }
         }
     }
@@ -120,7 +119,11 @@ impl Merger {
                 None => {}
             }
         }
-        Ok(Placement { mapping, constants })
+        let placement = Placement { mapping, constants };
+        if self.inexact.is_none() {
+            self.inexact = self.first_inexact(file, columns, &placement);
+        }
+        Ok(placement)
     }
 
     /// Matches by name, and returns the file's other columns too.
@@ -172,7 +175,7 @@ impl Merger {
             self.positional(file, columns.len(), directories)?
         } else {
             let (mapping, mut others) = self.by_name(columns);
-            if self.exact.is_some() {
+            if matches!(self.wanted, Columns::Given { exact: Some(_), .. }) {
                 others.retain(|index| !is_padding(&columns[*index], *index));
             }
             if let (Columns::Given { strict: true, .. }, Some(other)) = (&self.wanted, others.first()) {
@@ -187,34 +190,27 @@ impl Merger {
         for (present, index) in self.present.iter_mut().zip(&mapping) {
             *present |= index.is_some();
         }
-        if self.inexact.is_none() {
-            self.inexact = self.first_inexact(file, columns, &mapping);
-        }
         Ok(mapping)
     }
 
-    fn first_inexact(&self, file: &str, columns: &[Column], mapping: &[Option<usize>]) -> Option<Error> {
-        self.exact.as_ref()?.iter().find_map(|field| {
-            let (name, data_type) = (field.name(), field.data_type());
-            let index = mapping[self.find(name)?]?;
-            let fits = match &columns[index].values {
-                Values::Text(guess) => guess.fits(data_type),
-                // JSON tells only its inferred type. Numbers are decimals only if a double does not hold them.
-                Values::Typed { data_type: found, .. } => match (found, data_type) {
-                    (DataType::Decimal128(..), DataType::Float64) => false,
-                    (DataType::Timestamp(needed, _), DataType::Timestamp(unit, _)) => needed <= unit,
-                    _ => !found.is_string(),
-                },
+    fn first_inexact(&self, file: &str, columns: &[Column], placement: &Placement) -> Option<Error> {
+        let Columns::Given { exact: Some(fields), .. } = &self.wanted else { return None };
+        fields.iter().find_map(|field| {
+            let index = self.find(field.name())?;
+            let checked = match placement.mapping[index] {
+                Some(column) => exact::check_column(file, field, &columns[column].values),
+                None => {
+                    let (_, value) = placement.constants.iter().find(|(at, _)| *at == index)?;
+                    exact::check_directory(file, field, value)
+                }
             };
-            if fits {
-                return None;
-            }
-            let sql = sql_name(data_type);
-            Some(Error::invalid(format!(
-                "file {file}, column `{name}`: the table's type {sql} does not keep all values as they are written; \
-                 load all files anew with --replace, or confirm the conversion with --type '{name}={sql}'"
-            )))
+            checked.err()
         })
+    }
+
+    /// Fails if one of the `exact` columns of [`Columns::Given`] would change a value of the files so far.
+    pub(super) fn check_exact(&self) -> Result<()> {
+        self.inexact.clone().map_or(Ok(()), Err)
     }
 
     /// A file without a header has all given columns, or all but those of its directories.
@@ -298,22 +294,4 @@ impl Merger {
 fn is_padding(column: &Column, index: usize) -> bool {
     column.name == format!("column_{}", index + 1)
         && matches!(&column.values, Values::Text(guess) if matches!(guess.data_type(), Ok(DataType::Null)))
-}
-
-/// A number or timestamp type as `--type` takes it.
-fn sql_name(data_type: &DataType) -> String {
-    match data_type {
-        DataType::Int64 => "BIGINT".to_owned(),
-        DataType::Float64 => "DOUBLE".to_owned(),
-        DataType::Timestamp(unit, zone) => {
-            let digits = match unit {
-                TimeUnit::Second => 0,
-                TimeUnit::Millisecond => 3,
-                TimeUnit::Microsecond => 6,
-                TimeUnit::Nanosecond => 9,
-            };
-            format!("TIMESTAMP({digits}){}", if zone.is_some() { " WITH TIME ZONE" } else { "" })
-        }
-        other => other.to_string(),
-    }
 }

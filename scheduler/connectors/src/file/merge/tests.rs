@@ -12,7 +12,7 @@ use super::*;
 use crate::file::hive::directories;
 
 fn typed(name: &str, data_type: DataType, nullable: bool) -> Column {
-    Column { name: name.into(), values: Values::Typed { data_type, nullable, unsupported: None } }
+    Column { name: name.into(), values: Values::Typed { data_type, nullable, unsupported: None, inferred: false } }
 }
 
 fn text(name: &str, value: &str) -> Column {
@@ -92,7 +92,7 @@ fn stored_columns_keep_position_spelling_and_a_type_that_holds_the_values() {
 #[test]
 fn given_columns_are_those_that_the_files_have() {
     let wanted = [("year", Int32), ("id", Int64), ("absent", Utf8)];
-    let given = |strict| Merger::new(Columns::Given { fields: fields(&wanted), strict }, false);
+    let given = |strict| Merger::new(Columns::copied(fields(&wanted), strict), false);
     let files = [
         ("year=2024/other=1/a", vec![typed("ID", Boolean, false)]),
         ("b", vec![typed("id", Date32, true), text("extra", "01/02/2024")]),
@@ -105,7 +105,7 @@ fn given_columns_are_those_that_the_files_have() {
 #[test]
 fn without_a_header_the_number_of_columns_must_match() {
     let columns = [text("column_1", "1"), text("column_2", "2"), text("column_3", "3")];
-    let mut merger = Merger::new(Columns::Given { fields: fields(&[("k", Int64), ("v", Int64)]), strict: true }, true);
+    let mut merger = Merger::new(Columns::copied(fields(&[("k", Int64), ("v", Int64)]), true), true);
     let hive = directories("k=7/a");
     let all = Placement { mapping: vec![Some(0), Some(1)], constants: Vec::new() };
     assert_eq!(merger.add("a", &columns[..2], &hive).unwrap(), all);
@@ -124,7 +124,7 @@ fn names_with_spaces_and_empty_names_match_and_are_kept() {
     let table = [("", Int64), (" b", Int64)];
     assert_eq!(merged(inferred(&[], &table), &files).unwrap(), fields(&table));
     assert_eq!(merged(inferred(&table[1..], &[]), &files).unwrap()[1..], fields(&table)[1..]);
-    let given = Merger::new(Columns::Given { fields: fields(&table), strict: true }, false);
+    let given = Merger::new(Columns::copied(fields(&table), true), false);
     assert_eq!(merged(given, &files).unwrap(), fields(&table));
 }
 
@@ -151,7 +151,8 @@ fn stored_types_of_text_columns_are_kept() {
 #[test]
 fn unsupported_types_are_reported_unless_a_type_is_declared() {
     let duration = DataType::Duration(TimeUnit::Second);
-    let values = Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()) };
+    let values =
+        Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()), inferred: false };
     let columns = ["a", "b"].map(|name| Column { name: name.into(), values: values.clone() });
     let mut merger = inferred(&[("a", Int64)], &[("B", Utf8)]);
     merger.add("f", &columns, &[]).unwrap();
@@ -167,18 +168,54 @@ fn directory_values_with_a_fraction_that_ends_in_zero_are_strings() {
     }
 }
 
+/// The error of an import of this file into a table with the column `v`.
+fn inexact(data_type: &DataType, path: &str, columns: &[Column]) -> Option<String> {
+    let fields = fields(&[("v", data_type.clone())]);
+    let given = Columns::Given { exact: Some(fields.clone()), fields, strict: false, skip_empty_rows: true };
+    let mut merger = Merger::new(given, false);
+    merger.add(path, columns, &directories(path)).unwrap();
+    merger.check_exact().err().map(|error| error.message)
+}
+
 #[test]
 fn exact_columns_must_keep_the_values() {
     for (data_type, value, refused) in [
         (Int64, "7", None),
         (Int64, "007", Some("v=BIGINT")),
+        (Float64, "9007199254740992", None),
+        (Float64, "9007199254740993", Some("v=DOUBLE")),
         (Float64, "12345678901234567.89", Some("v=DOUBLE")),
         (Timestamp(TimeUnit::Second, None), "2024-01-01 10:00:00.750", Some("v=TIMESTAMP(0)")),
     ] {
-        let fields = fields(&[("v", data_type)]);
-        let mut merger = Merger::new(Columns::Given { fields: fields.clone(), strict: true }, false);
-        merger.exact = Some(fields);
-        merger.add("a", &[text("v", value)], &[]).unwrap();
-        assert_eq!(merger.inexact.as_ref().and_then(|error| error.message.rsplit('\'').nth(1)), refused, "{value}");
+        for (path, column) in [("a".to_owned(), text("v", value)), (format!("v={value}/a"), typed("id", Int64, true))] {
+            let message = inexact(&data_type, &path, &[column]);
+            assert_eq!(message.as_deref().and_then(|message| message.rsplit('\'').nth(1)), refused, "{path}: {value}");
+        }
     }
+    assert_eq!(inexact(&Int64, "v=007/a", &[text("v", "7")]), None);
+}
+
+#[test]
+fn an_exact_column_takes_a_stated_type_but_not_a_finer_inferred_one() {
+    for inferred in [false, true] {
+        let data_type = Timestamp(TimeUnit::Nanosecond, None);
+        let values = Values::Typed { data_type, nullable: true, unsupported: None, inferred };
+        let message = inexact(&Timestamp(TimeUnit::Microsecond, None), "a", &[Column { name: "v".into(), values }]);
+        assert_eq!(message.is_some(), inferred);
+    }
+}
+
+#[test]
+fn a_doubtful_point_keeps_a_stored_double_and_fails_an_import() {
+    let mut guess = Guess::default();
+    guess.observe("1.000", &TextRules::default());
+    guess.doubt_points();
+    let files = [("a", vec![Column { name: "v".into(), values: Values::Text(guess) }])];
+    let stored = [("v", Float64)];
+    assert_eq!(merged(inferred(&[], &stored), &files).unwrap(), fields(&stored));
+    for stored in [&[][..], &[("v", Int64)]] {
+        let error = merged(inferred(&[], stored), &files).unwrap_err();
+        assert!(error.message.starts_with("file a, column `v`") && error.message.contains("csv_decimal_separator"));
+    }
+    assert!(inexact(&Float64, "a", &files[0].1).unwrap().contains("csv_decimal_separator"));
 }
