@@ -213,7 +213,10 @@ impl ScalarUDFImpl for Bounded {
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         self.check_type(args.scalar_arguments.get(1).copied().flatten())?;
-        self.inner.return_field_from_args(args)
+        let field = self.inner.return_field_from_args(args)?;
+        // `arrays_zip(a, a)` doubles a type.
+        types::check_fields(field.data_type())?;
+        Ok(field)
     }
 
     fn is_strict(&self) -> bool {

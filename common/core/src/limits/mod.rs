@@ -4,7 +4,7 @@
 //!   operator has spent.
 //! * [`bounded`], [`concat`](mod@concat) and [`collected`] check the size of a value before it is allocated; `sizes`
 //!   estimates it.
-//! * [`outflow`] bounds what an operator hands on slice by slice.
+//! * [`outflow`] bounds what an operator hands on slice by slice, and [`joins`] the nested values that a join copies.
 //! * [`types`], [`sketches`] and [`unnest`] bound what is allocated for a type, a sketch and the rows of a list.
 //! * [`chain_sql`] is the SQL form of a long chain of operators as one flat call.
 //!
@@ -13,6 +13,7 @@ pub mod bounded;
 pub mod chain_sql;
 pub mod collected;
 pub mod concat;
+pub mod joins;
 pub mod memory;
 pub mod outflow;
 mod sizes;

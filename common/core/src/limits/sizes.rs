@@ -187,6 +187,8 @@ pub(super) fn range_bytes(array: &dyn Array, start: usize, end: usize) -> u64 {
         DataType::BinaryView => viewed(array.as_binary_view().views()),
         DataType::FixedSizeBinary(width) => length((start, end)) * u64::from(width.unsigned_abs()),
         DataType::Struct(_) => sum(array.as_struct().columns().iter().map(|column| range_bytes(column, start, end))),
+        DataType::ListView(_) => sum((start..end).map(|row| bytes(&array.as_list_view::<i32>().value(row)))),
+        DataType::LargeListView(_) => sum((start..end).map(|row| bytes(&array.as_list_view::<i64>().value(row)))),
         DataType::Dictionary(..) => {
             let rows = array.slice(start, end - start);
             let dictionary = rows.as_any_dictionary();

@@ -1,11 +1,15 @@
 //! Limits on the data types that a statement names or builds.
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
 
 use super::{too_complex, too_large};
 use crate::error::Result;
 
 /// Most fields within one type.
 const MAX_NESTED_FIELDS: usize = 10_000;
+/// Most fields within all columns of a row.
+const MAX_ROW_FIELDS: usize = 1_000_000;
+/// Most bytes of their names, which a serialized plan repeats for each use.
+const MAX_NAME_BYTES: usize = 16 << 20;
 /// Most levels of a type that is given as a string.
 const MAX_NAME_DEPTH: usize = 64;
 /// Most bytes of a value of a cast to a fixed-size type. A NULL takes as many.
@@ -14,26 +18,50 @@ const MAX_FIXED_WIDTH: u64 = 1 << 20;
 /// Stops at the first excess, so it is quick also where shared parts make a type huge.
 ///
 /// # Errors
-/// The type has too many fields.
+/// The type has too many fields, or their names are too long.
 pub fn check_fields(data_type: &DataType) -> Result<()> {
-    let (mut open, mut count) = (vec![data_type], 0);
-    while let Some(data_type) = open.pop() {
-        count += 1;
-        if count > MAX_NESTED_FIELDS {
-            return Err(too_complex(format!(
-                "the statement exceeds the limit of {MAX_NESTED_FIELDS} nested fields in a column"
-            )));
-        }
-        match data_type {
-            DataType::Struct(fields) => open.extend(fields.iter().map(|field| field.data_type())),
-            DataType::List(field)
-            | DataType::LargeList(field)
-            | DataType::FixedSizeList(field, _)
-            | DataType::Map(field, _) => open.push(field.data_type()),
-            _ => {}
+    check_row([data_type])
+}
+
+/// The same for the columns of a row, each and together.
+///
+/// # Errors
+/// As [`check_fields`].
+pub fn check_row<'a>(columns: impl IntoIterator<Item = &'a DataType>) -> Result<()> {
+    let (mut in_row, mut names) = (0, 0);
+    for column in columns {
+        let (mut open, mut in_column) = (nested_fields(column).to_vec(), 1);
+        while let Some(field) = open.pop() {
+            in_column += 1;
+            in_row += 1;
+            names += field.name().len();
+            within(in_column, MAX_NESTED_FIELDS, "nested fields in a column")?;
+            within(in_row, MAX_ROW_FIELDS, "nested fields in a row")?;
+            within(names, MAX_NAME_BYTES, "bytes in the names of a row's nested fields")?;
+            open.extend_from_slice(nested_fields(field.data_type()));
         }
     }
     Ok(())
+}
+
+fn nested_fields(data_type: &DataType) -> &[FieldRef] {
+    match data_type {
+        DataType::Struct(fields) => fields,
+        DataType::List(field)
+        | DataType::LargeList(field)
+        | DataType::ListView(field)
+        | DataType::LargeListView(field)
+        | DataType::FixedSizeList(field, _)
+        | DataType::Map(field, _) => std::slice::from_ref(field),
+        _ => &[],
+    }
+}
+
+fn within(value: usize, limit: usize, what: &str) -> Result<()> {
+    if value <= limit {
+        return Ok(());
+    }
+    Err(too_complex(format!("the statement exceeds the limit of {limit} {what}")))
 }
 
 /// Checks the target of a cast.
@@ -87,4 +115,28 @@ pub(super) fn check_name(name: &str) -> Result<()> {
         }
     }
     name.parse().map_or(Ok(()), |data_type| check_target(&data_type))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::Field;
+
+    use super::*;
+
+    fn doubled(levels: usize, name: &str) -> DataType {
+        (0..levels).fold(DataType::Int64, |inner, _| DataType::Struct(vec![Field::new(name, inner, true); 2].into()))
+    }
+
+    #[test]
+    fn shared_fields_and_their_names_count_for_each_use() {
+        let wide = doubled(12, "a");
+        check_row([&wide; 100]).unwrap();
+        for (result, limit) in [
+            (check_fields(&doubled(60, "a")), "fields in a column"),
+            (check_row([&wide; 200]), "fields in a row"),
+            (check_fields(&doubled(12, &"a".repeat(4096))), "bytes in the names"),
+        ] {
+            assert!(result.unwrap_err().message.contains(limit), "{limit}");
+        }
+    }
 }

@@ -15,6 +15,8 @@
 //!   a time as it works off in about [`SLICE`]. How long it took is measured: the node above the operator counts the time that
 //!   it spends inside, so that waiting for a slow consumer does not look like work. It returns to the runtime, too, since
 //!   a join may swallow slice after slice.
+//!
+//! The paces above and below a join also bound the nested values that it copies: see [`joins`].
 use std::{
     any::Any,
     fmt::{self, Formatter},
@@ -28,6 +30,7 @@ use std::{
 use ancho_core::{
     error::{Error, ErrorKind, panic_text},
     limits::{
+        joins::{self, JoinInput},
         outflow::Outflow,
         work::{SLICE, Spent, WORK, Work},
     },
@@ -89,6 +92,7 @@ pub struct PacedExec {
     pace: Pace,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
+    join_input: JoinInput,
 }
 
 impl PacedExec {
@@ -97,7 +101,7 @@ impl PacedExec {
     pub fn new(input: Arc<dyn ExecutionPlan>, pace: Pace) -> Self {
         let properties =
             Arc::new(PlanProperties::clone(input.properties()).with_scheduling_type(SchedulingType::Cooperative));
-        Self { input, pace, properties, metrics: ExecutionPlanMetricsSet::new() }
+        Self { input, pace, properties, metrics: ExecutionPlanMetricsSet::new(), join_input: JoinInput::default() }
     }
 
     /// What it does.
@@ -147,7 +151,12 @@ impl ExecutionPlan for PacedExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let rows = self.input.execute(stream, Arc::clone(&context))?;
+        if let [build, probe] = self.input.children().as_slice()
+            && let (Some(build), Some(probe)) = (build.downcast_ref::<Self>(), probe.downcast_ref::<Self>())
+        {
+            joins::link(&self.input, &build.join_input, &probe.join_input);
+        }
+        let rows = self.join_input.watch(stream, self.input.execute(stream, Arc::clone(&context))?);
         let rows = counted(rows, Figures::of_passage(&self.metrics, stream));
         let end = || context.session_config().get_extension::<EndOfTask>().map(|end| end.0.clone());
         Ok(match self.pace {

@@ -4,6 +4,7 @@
 //! them; for the plan inside a table's scan, where it is opened.
 use std::sync::Arc;
 
+use ancho_core::limits::joins::copies_nested;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
@@ -41,6 +42,7 @@ pub fn pace(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     plan.transform_up(|node| {
         let slow = works_per_pair(&node) || computes(&node)?;
         let node = if slow { with_sliced_input(node)? } else { node };
+        let node = if copies_nested(&node) { with_paced_inputs(node)? } else { node };
         let node = if node.is_network_boundary() { with_paced_stage(node)? } else { node };
         if slow || makes_rows(&node) {
             return Ok(Transformed::yes(Arc::new(PacedExec::new(node, Pace::Turns)) as _));
@@ -91,6 +93,14 @@ fn with_sliced_input(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPl
         children.push(Arc::new(PacedExec::new(input, Pace::Slices)));
     }
     node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+}
+
+/// A pace on each input of a join, where its copies of nested values are counted.
+fn with_paced_inputs(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+    let paced =
+        |input: &Arc<dyn ExecutionPlan>| if input.is::<PacedExec>() { Arc::clone(input) } else { with_turns(input) };
+    let inputs = node.children().into_iter().map(paced).collect();
+    node.replace_children(inputs, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
 }
 
 /// The stage that a boundary reads, with a pace at its head, or just below a head that deals rows out to consumers: such
@@ -171,6 +181,38 @@ mod tests {
             }
         }
         assert_eq!(sliced, 24, "every one of these is a join by hash or by nested loops");
+    }
+
+    #[tokio::test]
+    async fn a_join_is_refused_before_it_copies_a_large_value_too_often() {
+        let context = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(2));
+        let list = "range(100000 + value)";
+        for value in [
+            list.to_owned(),
+            format!("arrow_cast({list}, 'LargeList(Int64)')"),
+            format!("struct({list})"),
+            format!("map(make_array(value), make_array({list}))"),
+        ] {
+            for (join, rows) in [
+                ("CROSS JOIN range(2000) b", None),
+                ("JOIN range(2000) b ON k = b.value % 2", None),
+                ("LEFT JOIN range(2000) b ON k < b.value", None),
+                ("CROSS JOIN range(3) b", Some(6)),
+                ("JOIN range(2000) b ON k = b.value", Some(2)),
+                ("LEFT SEMI JOIN range(2000) b ON k = b.value % 2", Some(2)),
+            ] {
+                let sql = format!("SELECT v FROM (SELECT value AS k, {value} AS v FROM range(2)) a {join}");
+                let paced = pace(context.sql(&sql).await.unwrap().create_physical_plan().await.unwrap()).unwrap();
+                match collect(paced, context.task_ctx()).await {
+                    Ok(found) => {
+                        assert_eq!(Some(found.iter().map(RecordBatch::num_rows).sum::<usize>()), rows, "{sql}")
+                    }
+                    Err(error) => {
+                        assert!(rows.is_none() && error.to_string().contains("a join would"), "{sql}: {error}")
+                    }
+                }
+            }
+        }
     }
 
     #[tokio::test]

@@ -26,6 +26,9 @@ fn oversized_statements_are_refused() {
             (format!("SELECT 1 FROM t GROUP BY CUBE ({})", joined(30, "k + #", ", ")), "16 items in a CUBE"),
             (nested(30, "SELECT 1 AS a", "SELECT struct(a, a) AS a FROM (@)"), "10000 nested fields"),
             (chained(30, "SELECT struct(k, k) AS k FROM @", "SELECT 1 FROM @"), "10000 nested fields"),
+            (nested(30, "SELECT 1 AS a", "SELECT [named_struct('x', a, 'y', a)] AS a FROM (@)"), "10000 nested fields"),
+            (nested(30, "SELECT 1 AS a", "@ |> SELECT make_array(struct(a, a)) AS a"), "10000 nested fields"),
+            (nested(30, "SELECT [1] AS a", "@ |> SELECT arrays_zip(a, a) AS a"), "10000 nested fields"),
             (format!("SELECT arrow_cast(NULL, '{}Int64{}')", "List(".repeat(20_000), ")".repeat(20_000)), "64 levels"),
         ] {
             t.refuses(&sql, "54001", limit).await?;
@@ -79,6 +82,11 @@ fn oversized_values_are_refused() {
         ] {
             t.refuses(sql, "54000", limit).await?;
         }
+        let lists = "SELECT max(l[value + 1]) FROM (SELECT k, range(100000 + k) AS l FROM t WHERE k < 3) a";
+        for join in ["CROSS JOIN range(5000)", "JOIN range(5000) ON k = value % 3", "JOIN range(5000) ON k < value"] {
+            t.refuses(&format!("{lists} {join}"), "54000", "a join would make").await?;
+        }
+        t.answers(&format!("{lists} JOIN range(5000) ON k = value"), 2).await?;
         t.answers("SELECT CAST(approx_percentile_cont(k * 0 + 7, 0.5, 10 * 20) AS BIGINT) FROM t", 7).await?;
         t.changes("CREATE TABLE p (k INT) PARTITION BY (k + length(repeat('x', 2000000000)))", 0).await?;
         let refusal = t.client.update("INSERT INTO p VALUES (1)").await;

@@ -8,12 +8,14 @@
 //! | | `aliases` | calls deeply nested functions by their own names |
 //! | | `measure` | refuses what is still too deep, or too large once common table expressions are expanded |
 //! | logical plan | `conjuncts` | keeps the optimizer from making a deep chain of many conjuncts again |
+//! | | `constructors` | checks the type of each struct and map as it is built |
 //! | | `fence` | keeps it from inlining stacked select lists without bound |
 //! | | `passes` | checks time, cancellation and the plan's `size` between its passes |
 //!
 //! Limits on values, and the functions that these rewrites use, are in [`ancho_common::limits`].
 mod aliases;
 mod conjuncts;
+mod constructors;
 mod fence;
 mod flatten;
 mod measure;

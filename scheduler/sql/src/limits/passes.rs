@@ -9,7 +9,7 @@ use datafusion::{
     common::tree_node::Transformed,
     config::ConfigOptions,
     error::Result,
-    execution::{SessionState, SessionStateBuilder},
+    execution::{FunctionRegistry, SessionState, SessionStateBuilder},
     logical_expr::{
         LogicalPlan,
         planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
@@ -20,7 +20,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::{conjuncts, fence::FenceProjections, size};
+use super::{conjuncts, constructors, fence::FenceProjections, size};
 
 type Analyzing = Arc<dyn AnalyzerRule + Send + Sync>;
 type Logical = Arc<dyn OptimizerRule + Send + Sync>;
@@ -55,11 +55,16 @@ pub fn guarded(session: SessionState) -> Result<SessionState> {
     logical.push(Arc::new(EachNode("check_unnest", unnest::guard)));
     let physical =
         session.physical_optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Physical).collect();
+    let (functions, planners) = (constructors::functions(&session), constructors::planners(&session));
     let mut session = SessionStateBuilder::new_from_existing(session)
+        .with_expr_planners(planners)
         .with_analyzer_rules(analyzer)
         .with_optimizer_rules(logical)
         .with_physical_optimizer_rules(physical)
         .build();
+    for function in functions {
+        session.register_udf(function)?;
+    }
     session.register_relation_planner(Arc::new(Checked(())))?;
     Ok(session)
 }

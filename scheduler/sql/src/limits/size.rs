@@ -38,7 +38,7 @@ pub(super) fn check(plan: &LogicalPlan) -> Result<()> {
 
 /// Checks the types of a node's columns.
 pub(super) fn check_columns(node: &LogicalPlan) -> Result<()> {
-    Ok(node.schema().fields().iter().try_for_each(|field| types::check_fields(field.data_type()))?)
+    Ok(types::check_row(node.schema().fields().iter().map(|field| field.data_type()))?)
 }
 
 fn within(value: usize, limit: usize, what: &str) -> Result<()> {
