@@ -69,6 +69,15 @@ fn drop_hint(after_as: &mut [TokenWithSpan]) {
     }
 }
 
+/// Whether `INTERVAL (3) DAY` or the like is next. The parser would take the number for a precision.
+fn is_at_number_of_units(parser: &Parser) -> bool {
+    matches!(&parser.peek_token_ref().token, Token::Word(word) if word.keyword == Keyword::INTERVAL)
+        && matches!(
+            [1, 2, 3, 4].map(|ahead| &parser.peek_nth_token_ref(ahead).token),
+            [Token::LParen, Token::Number(..), Token::RParen, Token::Word(_)]
+        )
+}
+
 #[derive(Debug)]
 struct Bounded {
     attempts_left: Cell<usize>,
@@ -87,9 +96,16 @@ impl Dialect for Bounded {
         GenericDialect.dialect()
     }
 
-    fn parse_prefix(&self, _: &mut Parser) -> Option<Result<Expr, ParserError>> {
+    fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
         self.attempts_left.set(self.attempts_left.get().saturating_sub(1));
-        (self.attempts_left.get() == 0).then_some(Err(ParserError::RecursionLimitExceeded))
+        if self.attempts_left.get() == 0 {
+            return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        if !is_at_number_of_units(parser) {
+            return None;
+        }
+        parser.advance_token();
+        Some(parser.parse_interval())
     }
 
     /// `||` binds less than arithmetic; the generic dialect puts it beside `*`.

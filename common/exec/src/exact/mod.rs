@@ -14,6 +14,7 @@
 //! * [`only_value`] is the value of a subquery that may have one row, and an error if it has more.
 //! * [`not_in`] minds the NULLs of `NOT IN` under `OR`.
 //! * [`interval_length`] is what intervals are compared by.
+//! * `sign` is exact for exact numbers.
 //! * [`floats`] makes a decimal a double where it meets one.
 //! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
 //! * [`literals`] decides which numbers of a statement are decimals.
@@ -32,6 +33,7 @@ pub(crate) mod operands;
 pub mod operators;
 mod quotient;
 pub mod rule;
+pub(crate) mod sign;
 pub mod sum;
 pub mod year_bounds;
 

@@ -31,7 +31,7 @@ use crate::{
     assertion,
     exact::{
         average, case, decimals, floats, interval_length, named_cast, narrow_decimals, not_in, only_value, operators,
-        rule, sum, year_bounds,
+        rule, sign, sum, year_bounds,
     },
     workarounds,
 };
@@ -44,6 +44,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         year_bounds::date_part_within_bounds(),
         named_cast::named_cast(),
         interval_length::interval_length(),
+        sign::function(),
         assertion::assert(),
         version::function(),
     ];

@@ -21,7 +21,7 @@ pub mod options;
 mod similar_to;
 pub(crate) mod sliding;
 pub mod sort_keys;
-mod spellings;
+pub mod spellings;
 pub mod subquery_order;
 pub mod time;
 pub mod unread_probe;

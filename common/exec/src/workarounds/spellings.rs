@@ -131,6 +131,21 @@ fn interval(text: &str) -> Option<String> {
         .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
 }
 
+/// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
+#[must_use]
+pub fn interval_with_time(text: &str) -> Option<String> {
+    let text = text.trim();
+    let is_below_sixty = |part: &str| part.parse::<u8>().is_ok_and(|number| number < 60);
+    let (before, after) = text.split_once(':')?;
+    let (minutes, seconds) = after.split_once(':').unwrap_or((after, "0"));
+    let seconds = seconds.split_once('.').map_or(seconds, |(whole, _)| whole);
+    let hours = before.rsplit(' ').next()?;
+    if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
+        return None;
+    }
+    interval(text)
+}
+
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     [Kind::Time, Kind::Decimal, Kind::Interval].map(Kind::function).into()
 }
@@ -180,7 +195,22 @@ fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
+    use super::interval_with_time;
     use crate::workarounds::canary::still_wrong;
+
+    #[test]
+    fn a_time_in_an_interval_gets_units() {
+        assert_eq!(interval_with_time("1 day 01:02:03.5").unwrap(), "1 day 01 hours 02 minutes 03.5 seconds");
+        assert_eq!(interval_with_time(" -100:02 ").unwrap(), "-100 hours -02 minutes");
+        for text in ["30", "1 day", "01:60", "01:02:61", "01:02.5", "1.5:02", "1:2:3:4", "01:", ":01"] {
+            assert_eq!(interval_with_time(text), None, "{text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn canary_an_interval_has_no_time() {
+        still_wrong(&["SELECT INTERVAL '01:02' = INTERVAL '62 minutes'"], &["true"]).await;
+    }
 
     #[tokio::test]
     async fn canary_seconds_are_required() {

@@ -4,10 +4,14 @@ use std::{mem, ops::ControlFlow};
 use ancho_common::{
     dialect::folded,
     walk::{Walk, walk_expressions_mut},
-    workarounds::time::{distant::is_distant, untyped, zones},
+    workarounds::{
+        spellings::interval_with_time,
+        time::{distant::is_distant, untyped, zones},
+    },
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, UnaryOperator, Value, ValueWithSpan,
+    BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,
+    UnaryOperator, Value, ValueWithSpan,
 };
 
 use crate::syntax::function;
@@ -29,6 +33,23 @@ fn rewrite_one(expr: &mut Expr) {
     match expr {
         Expr::AtTimeZone { timestamp, time_zone } => {
             *expr = function(zones::NAME, vec![take(timestamp), take(time_zone)]);
+        }
+        Expr::Interval(Interval { value, leading_field: None, .. }) => {
+            if let Some(spelled) = string(value).and_then(interval_with_time) {
+                **value = quoted(&spelled);
+            }
+        }
+        // The planner takes only a literal for the number of units.
+        Expr::Interval(interval) if matches!(*interval.value, Expr::Nested(_)) => {
+            let (units, field) = match interval.leading_field.take() {
+                Some(DateTimeField::Quarter) => ("3", Some(DateTimeField::Month)),
+                Some(DateTimeField::Millennium) => ("1000", Some(DateTimeField::Year)),
+                other => ("1", other),
+            };
+            interval.leading_field = field;
+            let left = mem::replace(&mut interval.value, Box::new(quoted(units)));
+            let right = Box::new(take(expr));
+            *expr = Expr::Nested(Box::new(Expr::BinaryOp { left, op: BinaryOperator::Multiply, right }));
         }
         // The planner would put the sign before the first field only.
         Expr::UnaryOp { op: UnaryOperator::Minus, expr: operand } if has_several_fields(operand) => {
@@ -98,4 +119,25 @@ fn of_one_type(call: &mut Function) -> Vec<&mut Expr> {
         _ => None,
     });
     arguments.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::parse_query;
+
+    #[test]
+    fn intervals_become_literals_with_units() {
+        for (written, expected) in [
+            ("INTERVAL (n + 1) DAY", "((n + 1) * INTERVAL '1' DAY)"),
+            ("INTERVAL (2) QUARTER", "((2) * INTERVAL '3' MONTH)"),
+            ("-INTERVAL '1 day 01:02'", "-(INTERVAL '1 day 01 hours 02 minutes')"),
+            ("INTERVAL '01:02' MINUTE", "INTERVAL '01:02' MINUTE"),
+            ("INTERVAL 2 DAY", "INTERVAL 2 DAY"),
+        ] {
+            let mut query = parse_query(&format!("SELECT {written}")).unwrap();
+            rewrite(&mut query);
+            assert_eq!(query.to_string(), format!("SELECT {expected}"));
+        }
+    }
 }

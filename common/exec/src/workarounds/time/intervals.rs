@@ -36,7 +36,7 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::expressions::branches;
+use super::{day_parameters::count_days, expressions::branches};
 
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const STRICT: CastOptions<'static> =
@@ -91,6 +91,11 @@ impl ExprPlanner for IntervalPlanner {
                 return Ok(PlannerResult::Planned(function(scaling).call(operands)));
             }
             Plus | Minus => {
+                // In a difference, a parameter beside a date is a date.
+                if raw.op == Plus {
+                    count_days(&mut raw.left, &raw.right, schema);
+                    count_days(&mut raw.right, &raw.left, schema);
+                }
                 let Some(right) = type_of(&raw.right).filter(|t| is_span(t) || is_date(t)) else {
                     return Ok(PlannerResult::Original(raw));
                 };

@@ -5,8 +5,10 @@
 //! * [`truncation`] is `date_trunc` and `date_bin` for such values.
 //! * [`zones`] is `AT TIME ZONE`; `to_char` and `template` are `to_char`.
 //! * [`intervals`] and [`extract`] compute with intervals and differences of timestamps.
+//! * `day_parameters` adds a parameter to a date.
 mod bound;
 mod comparisons;
+mod day_parameters;
 mod days;
 pub mod distant;
 #[cfg(test)]
@@ -36,6 +38,7 @@ use super::similar_to;
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let single = [
         bound::function(),
+        day_parameters::function(),
         similar_to::function(),
         truncation::date_bin(),
         truncation::date_trunc(),
