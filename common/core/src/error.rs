@@ -22,7 +22,7 @@ use variant::Variant;
 
 pub use condition::Condition;
 pub use panics::panic_text;
-pub(crate) use stores::store_kind;
+pub use stores::store_kind;
 pub use texts::{
     library_phrases,
     questions::{is_not_grpc, unknown_explain_format},

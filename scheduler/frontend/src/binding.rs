@@ -66,8 +66,10 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
             && operator.is_some_and(|operator| operator == DIVISION || !field.data_type().is_decimal());
         // The plan compares them exactly, and rounds one that is stored, as it does a literal.
         let are_decimals = column.data_type().is_decimal() && field.data_type().is_decimal();
+        // In `date - ?` a number is a number of days, not the date so many days after 1970.
+        let is_amount = operator.is_some() && field.data_type().is_temporal();
         let fitted = match (fit(column, field.data_type()), kind) {
-            _ if is_fraction => Arc::clone(column),
+            _ if is_fraction || is_amount => Arc::clone(column),
             (Err(_), _) if operator.is_some() || are_decimals => Arc::clone(column),
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
@@ -172,6 +174,17 @@ mod tests {
             assert!(announced_parameters(&wanted).field(0).metadata().is_empty());
             for kind in [StatementKind::Query, StatementKind::Update] {
                 assert_eq!(*fit_parameters(&given, &wanted, kind).unwrap().column(0).data_type(), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_number_beside_a_date_does_not_become_a_date() {
+        let given = RecordBatch::try_from_iter([("x", Arc::new(Int64Array::from(vec![2])) as _)]).unwrap();
+        for wanted in [DataType::Date32, DataType::Timestamp(TimeUnit::Microsecond, None)] {
+            let wanted = Schema::new(vec![as_operand(Field::new("$1", wanted, true), false)]);
+            for kind in [StatementKind::Query, StatementKind::Update] {
+                assert_eq!(fit_parameters(&given, &wanted, kind).unwrap().column(0), given.column(0));
             }
         }
     }

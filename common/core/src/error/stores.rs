@@ -6,7 +6,8 @@ use object_store::Error as Cause;
 use super::{ErrorKind, StoreResponse};
 
 /// `Unavailable` only if the store may answer differently next time.
-pub(crate) fn store_kind(error: &Cause) -> ErrorKind {
+#[must_use]
+pub fn store_kind(error: &Cause) -> ErrorKind {
     // The errors of a connection are I/O errors too, but of other kinds.
     let io = successors(error.source(), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref::<io::Error>());
     match (error, io.map(io::Error::kind)) {

@@ -22,7 +22,7 @@ const MAX_COPIED_EXPRESSIONS: usize = 500_000;
 const MAX_REVISITS: usize = 2_500_000;
 /// Most items of a select list.
 const MAX_COLUMNS: usize = 10_000;
-/// Most levels of rows and window calls, whose rewrites copy their operands.
+/// Most levels of rows, `map` calls and window calls, whose rewrites copy their operands.
 const MAX_COPYING_DEPTH: usize = 10;
 /// Most items of a CUBE, each of which doubles its grouping sets.
 const MAX_CUBE: usize = 16;
@@ -105,7 +105,14 @@ fn levels(expr: &Expr) -> usize {
 }
 
 fn copies(expr: &Expr) -> bool {
-    matches!(expr, Expr::Tuple(_)) || matches!(expr, Expr::Function(function) if function.over.is_some())
+    match expr {
+        Expr::Tuple(_) => true,
+        Expr::Function(function) => {
+            let name = function.name.0.last().and_then(|part| part.as_ident());
+            function.over.is_some() || name.is_some_and(|name| name.value.eq_ignore_ascii_case("map"))
+        }
+        _ => false,
+    }
 }
 
 fn set_levels(body: &SetExpr) -> usize {
@@ -186,7 +193,7 @@ impl Visitor for Measure {
         self.depth += levels(expr);
         self.copying += usize::from(copies(expr));
         within(self.depth, MAX_EXPRESSION_DEPTH, "levels in an expression")?;
-        within(self.copying, MAX_COPYING_DEPTH, "levels of nested rows and window functions")
+        within(self.copying, MAX_COPYING_DEPTH, "levels of nested rows, maps and window functions")
     }
 
     fn post_visit_expr(&mut self, expr: &Expr) -> ControlFlow<Error> {
@@ -229,6 +236,7 @@ mod tests {
             (format!("SELECT 1{}", ", 1".repeat(10_000)), "columns"),
             (format!("SELECT 1 FROM t GROUP BY CUBE (a{})", ", a".repeat(16)), "CUBE"),
             (format!("SELECT {}a{}", "(".repeat(11), ", 1) < (b, 2)".repeat(11)), "nested rows"),
+            (format!("SELECT {}1{}", "map(1, ".repeat(11), ")".repeat(11)), "maps"),
         ] {
             let error = admit(&sql).unwrap_err();
             assert!(error.sqlstate() == "54001" && error.message.contains(limit), "{limit}: {error}");

@@ -10,7 +10,7 @@ mod tests;
 use std::collections::HashSet;
 
 use ancho_common::{
-    error::{Error, Result, StoreResponse},
+    error::{Error, Result, StoreResponse, store_kind},
     source::{Format, Location, ReadOptions},
 };
 use futures::{TryStreamExt, future::try_join_all};
@@ -224,20 +224,16 @@ fn without_directory_markers(mut files: Vec<ObjectMeta>) -> Vec<ObjectMeta> {
     files
 }
 
-/// A store that does not answer may answer later; one that refuses will refuse again.
 fn unreadable(from: &Location, error: &object_store::Error) -> Error {
     use object_store::Error as Cause;
-    let text = format!("{from} cannot be listed: {error}");
-    match error {
-        Cause::PermissionDenied { .. } | Cause::Unauthenticated { .. } | Cause::InvalidPath { .. } => {
-            Error::invalid(text)
+    let refusal = StoreResponse::of(error).filter(StoreResponse::is_refusal);
+    let cause = match (error, refusal) {
+        (Cause::PermissionDenied { .. } | Cause::Unauthenticated { .. } | Cause::NotFound { .. }, _) | (_, None) => {
+            error.to_string()
         }
-        Cause::NotFound { .. } => Error::not_found(text),
-        _ => match StoreResponse::of(error).filter(StoreResponse::is_refusal) {
-            Some(refusal) => Error::invalid(format!("{from} cannot be listed: the store answers {refusal}")),
-            None => Error::unavailable(text),
-        },
-    }
+        (_, Some(refusal)) => format!("the store answers {refusal}"),
+    };
+    Error::new(store_kind(error), format!("{from} cannot be listed: {cause}"))
 }
 
 fn parse(path: &str) -> object_store::Result<Path> {
