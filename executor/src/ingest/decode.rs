@@ -1,7 +1,9 @@
 //! Rows out of an Arrow IPC stream.
+use std::sync::Arc;
+
 use ancho_common::error::{Error, Result};
 use arrow::{
-    array::{ArrayData, RecordBatch, make_array},
+    array::{Array, ArrayData, ArrayRef, AsArray, MutableArrayData, RecordBatch, make_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
     error::ArrowError,
     ipc::reader::StreamDecoder,
@@ -29,12 +31,28 @@ fn decode(ipc: Bytes) -> Result<Vec<RecordBatch>> {
     let mut batches = Vec::new();
     while !buffer.is_empty() {
         if let Some(batch) = decoder.decode(&mut buffer).map_err(bad)? {
-            let columns: Result<_, _> = batch.columns().iter().map(|c| copied(&c.to_data()).map(make_array)).collect();
+            let columns: Result<_, _> = batch.columns().iter().map(copied_column).collect();
             batches.push(columns.and_then(|columns| RecordBatch::try_new(batch.schema(), columns)).map_err(bad)?);
         }
     }
     decoder.finish().map_err(bad)?;
     Ok(batches)
+}
+
+/// Validating strings costs more than copying them, and the decoder has done it. These kernels do not repeat it.
+fn copied_column(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let data = column.to_data();
+    if !data.data_type().is_string() {
+        return copied(&data).map(make_array);
+    }
+    let mut copy = MutableArrayData::new(vec![&data], false, data.len());
+    copy.try_extend(0, 0, data.len())?;
+    let copy = make_array(copy.freeze());
+    // Views still point into the message.
+    match copy.as_string_view_opt() {
+        Some(views) if !views.data_buffers().is_empty() => Ok(Arc::new(views.gc())),
+        _ => Ok(copy),
+    }
 }
 
 fn copied(data: &ArrayData) -> Result<ArrayData, ArrowError> {
@@ -51,11 +69,8 @@ fn copied(data: &ArrayData) -> Result<ArrayData, ArrowError> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::{
-        array::Int64Array,
-        datatypes::{DataType, Field, Schema},
+        array::{Int64Array, StringArray, StringViewArray},
         ipc::writer::StreamWriter,
     };
 
@@ -63,11 +78,16 @@ mod tests {
 
     #[tokio::test]
     async fn small_and_big_messages_decode_and_cut_ones_are_refused() {
-        let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, false)]));
         for rows in [0i64, 10, 100_000] {
-            let batch =
-                RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(Int64Array::from_iter_values(0..rows))])
-                    .unwrap();
+            let texts = |width: usize| (0..rows).map(move |row| (row % 3 != 0).then(|| format!("{row:width$}")));
+            let batch = RecordBatch::try_from_iter([
+                ("k", Arc::new(Int64Array::from_iter_values(0..rows)) as ArrayRef),
+                ("plain", Arc::new(texts(8).collect::<StringArray>())),
+                ("inlined", Arc::new(texts(8).collect::<StringViewArray>())),
+                ("long", Arc::new(texts(20).collect::<StringViewArray>())),
+            ])
+            .unwrap();
+            let schema = batch.schema();
             let mut writer = StreamWriter::try_new(Vec::new(), &schema).unwrap();
             writer.write(&batch).unwrap();
             writer.write(&batch).unwrap();

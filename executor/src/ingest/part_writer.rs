@@ -16,8 +16,8 @@ use crate::storage::from_storage;
 const FAIR_FILE_BYTES: usize = 64 << 20;
 /// Ending a file of no more bytes is waiting for the disk rather than encoding, and needs no turn.
 const SMALL_FILE_BYTES: usize = 256 << 10;
-/// Small batches are joined up to this many rows before they are encoded.
-const JOINED_ROWS: usize = 65_536;
+/// Small batches are joined up to this many rows before they are encoded: one zone of a file.
+const JOINED_ROWS: usize = 8192;
 
 /// The writer of one part.
 pub(super) struct PartWriter {
@@ -242,10 +242,10 @@ mod tests {
             RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(Int64Array::from_iter_values(from..to))]).unwrap()
         };
         let sizes = |batches: &[RecordBatch]| batches.iter().map(RecordBatch::num_rows).collect::<Vec<_>>();
-        let small: Vec<RecordBatch> = (0..20).map(|i| batch(i * 10_000, (i + 1) * 10_000)).collect();
+        let small: Vec<RecordBatch> = (0..20).map(|i| batch(i * 1250, (i + 1) * 1250)).collect();
         let all = joined(small).unwrap();
-        assert_eq!(sizes(&all), [60_000, 60_000, 60_000, 20_000]);
-        assert_eq!(concat_batches(&schema, &all).unwrap(), batch(0, 200_000));
+        assert_eq!(sizes(&all), [7500, 7500, 7500, 2500]);
+        assert_eq!(concat_batches(&schema, &all).unwrap(), batch(0, 25_000));
         assert_eq!(sizes(&joined(vec![batch(0, 100_000), batch(0, 5), batch(0, 5)]).unwrap()), [100_000, 10]);
         assert!(joined(Vec::new()).unwrap().is_empty());
     }

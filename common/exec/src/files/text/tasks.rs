@@ -18,7 +18,8 @@ impl<T> Default for Tasks<T> {
 impl<T: Send + 'static> Tasks<T> {
     /// Starts `work`. If all cores are busy, waits for the oldest task and returns its result.
     pub async fn push(&mut self, work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<Option<T>> {
-        self.0.push_back(AbortOnDropHandle::new(tokio::spawn(async move { work() })));
+        // A plain task would wait in this worker's own slot, which no other worker takes from.
+        self.0.push_back(AbortOnDropHandle::new(tokio::task::spawn_blocking(work)));
         if self.0.len() > *LIMIT { self.pop().await } else { Ok(None) }
     }
 
