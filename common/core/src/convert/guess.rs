@@ -34,6 +34,8 @@ pub struct Guess {
     instants: Instants,
     /// A value that could be read in two ways.
     ambiguous: Option<String>,
+    /// The message for such a value that the stated timestamp format does not read.
+    mismatch: Option<Box<str>>,
     /// A number such as `1.234`, whose point may separate thousands.
     grouped: Option<String>,
     /// Such a number is in a file that may well have decimal commas.
@@ -104,8 +106,19 @@ impl Guess {
         if rules.date_format.is_some() || !is_date_in_either_order(value) {
             // Dates that can be read in only one way stay strings.
             self.ruled_out |= EITHER_ORDER;
-        } else if self.ambiguous.is_none() {
+            return;
+        }
+        if self.ambiguous.is_none() {
             self.ambiguous = Some(quoted(value));
+        }
+        if let Some(format) = &rules.timestamp_format
+            && !self.may_be(INSTANT)
+            && self.mismatch.is_none()
+            && value.contains(':')
+            && Written::read(value, rules).is_none()
+        {
+            let (value, format) = (quoted(value), quoted(format));
+            self.mismatch = Some(format!("{value} does not match csv_timestamp_format, which is {format}").into());
         }
     }
 
@@ -118,6 +131,9 @@ impl Guess {
         self.instants.merge(&other.instants);
         if self.ambiguous.is_none() {
             self.ambiguous.clone_from(&other.ambiguous);
+        }
+        if self.mismatch.is_none() {
+            self.mismatch.clone_from(&other.mismatch);
         }
         if self.grouped.is_none() {
             self.grouped.clone_from(&other.grouped);
@@ -160,6 +176,9 @@ impl Guess {
                 ));
             }
             Some(value) if self.may_be(EITHER_ORDER) => {
+                if let Some(mismatch) = &self.mismatch {
+                    return Err(format!("{mismatch}; change the format, or declare the column as TEXT"));
+                }
                 let with_time = if value.contains(':') { " or csv_timestamp_format," } else { "" };
                 return Err(format!(
                     "dates such as {value} may have the day or the month first; set csv_date_format, such as \

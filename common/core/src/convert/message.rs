@@ -16,6 +16,8 @@ pub(super) enum Problem {
     Invalid,
     OutOfRange,
     Fraction,
+    /// An integer such as `1.000`, whose point may separate thousands.
+    Grouped,
     Digits,
     TimeOfDay,
 }
@@ -32,6 +34,10 @@ impl Problem {
             ),
             (Self::OutOfRange, _) => format!("{value} is out of range for {name}"),
             (Self::Fraction, _) => format!("{value} has a fraction, which {name} cannot hold"),
+            (Self::Grouped, _) => format!(
+                "the point in {value} may separate thousands; set csv_decimal_separator to ',' if it does, or to '.' \
+                 if it is a decimal point"
+            ),
             (Self::Digits, _) => format!("{value} has more digits than {name} can hold"),
             (Self::TimeOfDay, _) => format!("{value} has a time of day, which {name} cannot hold"),
         }

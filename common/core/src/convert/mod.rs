@@ -20,7 +20,7 @@ pub use self::{
     guess::Guess,
     message::{quoted, type_name},
     names::{find_name, match_names},
-    text::parse,
+    text::{parse, parse_doubting_points},
     types::{common_type, storable_type, without_null_types},
 };
 

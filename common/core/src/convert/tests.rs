@@ -196,6 +196,14 @@ fn a_date_with_a_time_is_as_ambiguous_as_the_date() {
 }
 
 #[test]
+fn a_value_that_the_timestamp_format_does_not_read_is_named() {
+    let rules = TextRules { timestamp_format: Some("%d/%m/%Y %H:%M".into()), ..TextRules::default() };
+    let message = guessed("01/02/2024 13:00|03/04/2024 13:00:05", &rules).data_type().unwrap_err();
+    assert!(message.starts_with("`03/04/2024 13:00:05` does not match csv_timestamp_format"), "{message}");
+    assert!(guessed("01/02/2024", &rules).data_type().unwrap_err().contains("set csv_date_format"));
+}
+
+#[test]
 fn a_stored_type_fits_if_it_keeps_the_values() {
     for (values, stored, fits) in [
         ("1|2.0", Int64, true),

@@ -36,7 +36,19 @@ pub fn parse<'a>(
     to: &DataType,
     rules: &TextRules,
 ) -> Result<ArrayRef, BadValue> {
-    Column { values, to, rules, has_options: true }.parse()
+    Column { values, to, rules, has_options: true, doubts_points: false }.parse()
+}
+
+/// As [`parse`], for a file whose points may separate thousands, as its semicolons suggest.
+///
+/// # Errors
+/// Also a value such as `1.000` for an integer type, unless the decimal separator is stated.
+pub fn parse_doubting_points<'a>(
+    values: impl ExactSizeIterator<Item = Option<&'a str>>,
+    to: &DataType,
+    rules: &TextRules,
+) -> Result<ArrayRef, BadValue> {
+    Column { values, to, rules, has_options: true, doubts_points: rules.decimal_comma.is_none() }.parse()
 }
 
 /// As [`parse`], for a source to which the CSV options do not apply.
@@ -44,7 +56,7 @@ pub(super) fn parse_strings<'a>(
     values: impl ExactSizeIterator<Item = Option<&'a str>>,
     to: &DataType,
 ) -> Result<ArrayRef, BadValue> {
-    Column { values, to, rules: &TextRules::default(), has_options: false }.parse()
+    Column { values, to, rules: &TextRules::default(), has_options: false, doubts_points: false }.parse()
 }
 
 struct Column<'c, I> {
@@ -53,6 +65,8 @@ struct Column<'c, I> {
     rules: &'c TextRules,
     /// Whether errors may advise a CSV option.
     has_options: bool,
+    /// Whether `1.000` is refused as an integer.
+    doubts_points: bool,
 }
 
 impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
@@ -66,14 +80,14 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
             Binary | LargeBinary | BinaryView | FixedSizeBinary(_) => encoded(self.binaries()?, to),
             Dictionary(_, values) => encoded(Column { to: values.as_ref(), ..self }.parse()?, to),
             Boolean => self.booleans(),
-            Int8 => self.numbers::<Int8Type>(integer),
-            Int16 => self.numbers::<Int16Type>(integer),
-            Int32 => self.numbers::<Int32Type>(integer),
-            Int64 => self.numbers::<Int64Type>(integer),
-            UInt8 => self.numbers::<UInt8Type>(integer),
-            UInt16 => self.numbers::<UInt16Type>(integer),
-            UInt32 => self.numbers::<UInt32Type>(integer),
-            UInt64 => self.numbers::<UInt64Type>(integer),
+            Int8 => self.integers::<Int8Type>(),
+            Int16 => self.integers::<Int16Type>(),
+            Int32 => self.integers::<Int32Type>(),
+            Int64 => self.integers::<Int64Type>(),
+            UInt8 => self.integers::<UInt8Type>(),
+            UInt16 => self.integers::<UInt16Type>(),
+            UInt32 => self.integers::<UInt32Type>(),
+            UInt64 => self.integers::<UInt64Type>(),
             Float16 => self.floats::<Float16Type>(|value| value.is_infinite()),
             Float32 => self.floats::<Float32Type>(f32::is_infinite),
             Float64 => self.floats::<Float64Type>(f64::is_infinite),
@@ -188,6 +202,11 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
         })
     }
 
+    fn integers<T: ArrowPrimitiveType<Native: TryFrom<i128>>>(self) -> Result<ArrayRef, BadValue> {
+        let doubts_points = self.doubts_points;
+        self.numbers::<T>(|text| integer(text, doubts_points))
+    }
+
     fn floats<T: Parser>(self, is_infinite: impl Fn(T::Native) -> bool) -> Result<ArrayRef, BadValue> {
         self.numbers::<T>(|text| {
             let value = T::parse(text).ok_or(Problem::Invalid)?;
@@ -212,12 +231,18 @@ fn present(value: Option<&str>) -> Option<&str> {
 }
 
 #[inline]
-fn integer<N: TryFrom<i128>>(text: &str) -> Result<N, Problem> {
+fn integer<N: TryFrom<i128>>(text: &str, doubts_points: bool) -> Result<N, Problem> {
     let value = match short_integer(text) {
         Some(value) => i128::from(value),
+        None if doubts_points && is_grouped(text) => return Err(Problem::Grouped),
         None => Number::scan(text).ok_or(Problem::Invalid)?.integer()?,
     };
     N::try_from(value).map_err(|_| Problem::OutOfRange)
+}
+
+/// Whether the text has points, all of which may separate thousands.
+fn is_grouped(text: &str) -> bool {
+    text.contains('.') && is_comma_number(text.strip_prefix('+').unwrap_or(text))
 }
 
 fn boolean(text: &str) -> Option<bool> {

@@ -81,19 +81,26 @@ pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Insp
         samples.retain(|sample| sample.syntax.delimiter == syntax.delimiter || sample.records.len() > 1);
     }
     let wanted = Inspect { columns: wanted.columns.filter(|_| !bytes.is_empty()), ..wanted.clone() };
-    let chosen = choose(&samples, dialect.has_header, wanted.columns)?;
+    let mut chosen = choose(&samples, dialect.has_header, wanted.columns)?;
+    if chosen == 0 && dialect.has_header && wanted.columns.is_none() {
+        chosen = reconsider_comma(&samples, &wanted)?;
+    }
     if wanted.types && dialect.has_header && dialect.skip_rows.is_none() && samples[chosen].width() == 1 {
         check_one_column(&samples[1..])?;
     }
     if dialect.has_header && dialect.skip_rows.is_none() && !is_literal {
-        check_title(&samples[chosen])?;
+        check_title(&samples[chosen], bytes, &wanted)?;
     }
     describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
 }
 
 /// Refuses a first line of which a wrong reading would lose a row or make one of the header.
-fn check_title(sample: &Sample) -> Result<(), Fault> {
-    let Some(first) = sample.doubtful_title() else { return Ok(()) };
+fn check_title(sample: &Sample, bytes: &[u8], wanted: &Inspect) -> Result<(), Fault> {
+    let of_new_table = || {
+        let first = sample.title_of_several_fields(bytes)?;
+        (wanted.types && !first.filled().all(|name| is_expected(name, wanted))).then_some(first)
+    };
+    let Some(first) = sample.doubtful_title().or_else(of_new_table) else { return Ok(()) };
     let message = match first.range.start {
         0 => "line 1 may be a title or a header with empty names; set csv_skip_rows to 1 or 0",
         _ => "this may be a title or a header with empty names; set csv_skip_rows to the lines above the header",
@@ -111,6 +118,11 @@ fn check_one_column(others: &[Sample]) -> Result<(), Fault> {
         char::from(delimiter)
     );
     Err(Fault::new(header.range.start, message))
+}
+
+/// Whether the table has a column of this name, or one is declared.
+fn is_expected(name: &str, wanted: &Inspect) -> bool {
+    wanted.names.as_deref().is_some_and(|names| names.iter().any(|known| known.trim().eq_ignore_ascii_case(name)))
 }
 
 fn is_table(sample: &Sample) -> bool {
@@ -157,6 +169,28 @@ fn beats_comma(other: &Sample, comma: &Sample, has_header: bool) -> bool {
     let prose = other.records[0].fields.iter().all(|name| name.matches(',').count() == name.matches(", ").count());
     let within_values = wider && (other.syntax.delimiter == b'\t' || (prose && has_header));
     within_values || (decimal && (wider || prose || !has_header))
+}
+
+/// The index of the right sample if semicolons or tabs divide the header and the rows as evenly as the commas do.
+fn reconsider_comma(samples: &[Sample], wanted: &Inspect) -> Result<usize, Fault> {
+    let comma = &samples[0];
+    let Some(header) = comma.records.first().filter(|_| is_table(comma)) else { return Ok(0) };
+    for (index, other) in samples.iter().enumerate().skip(1) {
+        let delimiter = char::from(other.syntax.delimiter);
+        let is_rival = delimiter != '|' && other.title == comma.title && is_table(other);
+        // A table that has a column such as `b;c` was made from a comma file.
+        if !is_rival || header.names_with(delimiter).all(|name| is_expected(name, wanted)) {
+            continue;
+        }
+        if comma.syntax.spaced && !other.syntax.spaced {
+            return Ok(index);
+        }
+        if wanted.types && (comma.syntax.spaced || other.width() > comma.width() || other.names_numbers(0)) {
+            let message = format!("the delimiter may be ',' or {delimiter:?}; set csv_delimiter");
+            return Err(Fault::new(header.range.start, message));
+        }
+    }
+    Ok(0)
 }
 
 /// No delimiter divides the file evenly: it has one column, or a faulty row that is reported with the likeliest one.

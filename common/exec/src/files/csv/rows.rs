@@ -91,7 +91,12 @@ impl RowFormat {
         let table = Table::new(text, &fields, self.columns, options)?;
         let arrays = task.schema.fields().iter().zip(&task.columns).map(|(field, &column)| {
             let keep_empty = can_be_empty(field.data_type()) && !options.csv.quoted_is_null;
-            convert::parse(table.column(column, keep_empty), field.data_type(), &options.text).map_err(|bad| {
+            let values = table.column(column, keep_empty);
+            let array = match self.syntax.delimiter {
+                b';' => convert::parse_doubting_points(values, field.data_type(), &options.text),
+                _ => convert::parse(values, field.data_type(), &options.text),
+            };
+            array.map_err(|bad| {
                 let at = match fields.spans.get(bad.row * self.columns + column) {
                     Some(span) if span.kind != Kind::Unescaped => span.range().start,
                     _ => starts.get(bad.row).copied().unwrap_or(0),

@@ -26,11 +26,17 @@ impl Record {
         self.fields.iter().zip(&self.quoted).map(|(name, quoted)| if *quoted { name.as_str() } else { name.trim() })
     }
 
+    /// The names that have the character outside quotes.
+    pub fn names_with(&self, character: char) -> impl Iterator<Item = &str> {
+        let names = self.names().zip(&self.quoted);
+        names.filter(move |(name, quoted)| !**quoted && name.contains(character)).map(|(name, _)| name)
+    }
+
     fn is_all_names(&self) -> bool {
         self.filled().count() == self.fields.len() && !self.filled().any(is_numeric)
     }
 
-    fn filled(&self) -> impl Iterator<Item = &str> {
+    pub fn filled(&self) -> impl Iterator<Item = &str> {
         self.fields.iter().map(|field| field.trim()).filter(|field| !field.is_empty())
     }
 }
@@ -157,6 +163,19 @@ impl Sample {
         (is_table && has_one_name && (next.is_all_names() || self.stands_out(1))).then_some(first)
     }
 
+    /// The first record, if it has empty fields and an empty row parts it from a full row of names.
+    pub fn title_of_several_fields(&self, bytes: &[u8]) -> Option<&Record> {
+        let [first, next, ..] = self.records.as_slice() else { return None };
+        let width = first.fields.len();
+        let has_names = next.fields.len() == width
+            && next.filled().count() == width
+            && next.filled().all(|name| !is_numeric(name) || is_year(name));
+        // Spreadsheets pad the empty row below a title. A bare empty line says less.
+        let is_padded = bytes[first.range.end..next.range.start].contains(&self.syntax.delimiter);
+        let is_apart = next.after_gap && (is_padded || self.names_numbers(1));
+        (self.title == 0 && first.filled().count() < width && has_names && is_apart).then_some(first)
+    }
+
     fn is_header_below_title(&self, index: usize) -> bool {
         if !self.stands_out(index) {
             return false;
@@ -172,7 +191,7 @@ impl Sample {
     }
 
     /// Whether a field of the record is a name above nothing but numbers or dates.
-    fn names_numbers(&self, index: usize) -> bool {
+    pub fn names_numbers(&self, index: usize) -> bool {
         let rows = &self.records[index + 1..];
         self.records[index].fields.iter().map(|name| name.trim()).enumerate().any(|(column, name)| {
             let values = rows.iter().filter_map(|row| row.fields.get(column)).map(|value| value.trim());

@@ -230,6 +230,62 @@ async fn only_between_semicolons_may_a_point_separate_thousands() {
     }
 }
 
+#[tokio::test]
+async fn between_semicolons_an_integer_with_a_point_needs_the_decimal_separator() {
+    let (text, integers) = (b"a;b\nx;1.000\n", [DataType::Utf8, DataType::Int64]);
+    let mut options = ReadOptions::new(Format::Csv);
+    let error = load(text, &options, &copy(2), &integers).await.unwrap_err();
+    assert!(error.message.starts_with("file t at line 2, column b: "), "{error}");
+    assert!(error.message.contains("set csv_decimal_separator"), "{error}");
+    for other in [&b"a,b\nx,1.000\n"[..], &b"a;b\nx;1.0\n"[..]] {
+        assert_eq!(load(other, &options, &copy(2), &integers).await.unwrap(), "a|b / x|1");
+    }
+    let doubles = [DataType::Utf8, DataType::Float64];
+    assert_eq!(load(b"a;b\nx;1.234\n", &options, &copy(2), &doubles).await.unwrap(), "a|b / x|1.234");
+    for (comma, expected) in [(true, "a|b / x|1000"), (false, "a|b / x|1")] {
+        options.text.decimal_comma = Some(comma);
+        assert_eq!(load(text, &options, &copy(2), &integers).await.unwrap(), expected);
+    }
+}
+
+#[tokio::test]
+async fn commas_within_values_do_not_pass_for_the_delimiter() {
+    for (text, expected) in [
+        ("Name, Vorname;Betrag\r\nA, B;5\r\nC, D;7\r\n", "Name, Vorname|Betrag / A, B|5 / C, D|7"),
+        ("a, b\tc\nx, y\tz\n", "a, b|c / x, y|z"),
+        ("a, \"b;c\"\nx, \"y;z\"\n", "a|b;c / x|y;z"),
+    ] {
+        assert_eq!(rows(text.as_bytes()).await.unwrap(), expected, "{text:?}");
+    }
+    for text in ["a,b;c\nx,y;5\n", "a, b; c\nx, y; z\n", "a,b;c;d\nx,y;z;w\n"] {
+        let error = rows(text.as_bytes()).await.unwrap_err();
+        assert!(error.message.contains("set csv_delimiter"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_title_of_several_fields_does_not_become_the_header() {
+    let text = b"Report,2024,\r\n,,\r\na,b,c\r\nx,1,2\r\n";
+    let error = rows(text).await.unwrap_err();
+    assert!(error.message.contains("csv_skip_rows"), "{error}");
+    let options = with(CsvDialect { skip_rows: Some(1), ..CsvDialect::default() });
+    assert_eq!(load(text, &options, &INFER, &[]).await.unwrap(), "a|b|c / x|1|2");
+}
+
+#[tokio::test]
+async fn the_columns_of_a_table_settle_a_doubtful_delimiter_or_title() {
+    for (names, text, expected) in [
+        (&["a", "b;c"][..], "a, b;c\nx, y;5\n", "a|b;c / x|y;5"),
+        (&["a", "b;c"], "a,b;c,new\nx,y;5,1\n", "a|b;c|new / x|y;5|1"),
+        (&["a", "b", "column_3"], "a,b,\n,,\nx,y,z\n", "a|b|column_3 / x|y|z"),
+    ] {
+        let names = Some(Arc::new(names.iter().map(|name| (*name).to_owned()).collect()));
+        let wanted = Inspect { names, ..INFER };
+        let found = load(text.as_bytes(), &ReadOptions::new(Format::Csv), &wanted, &[]).await.unwrap();
+        assert_eq!(found, expected, "{text:?}");
+    }
+}
+
 proptest! {
     #[test]
     fn any_rows_come_back(
