@@ -124,14 +124,11 @@ pub(super) fn targets(table: &str, schema: &Schema, named: &[String], declared: 
     Ok(fields)
 }
 
-/// The columns of an existing table whose type may have been inferred from other values, and is not declared now.
+/// The columns of an existing table that must keep the values: those whose type is not declared now.
 pub(super) fn exact(schema: &Schema, declared: &[FieldRef]) -> Vec<FieldRef> {
     let confirmed: Vec<&FieldRef> = declared.iter().filter_map(|field| column(schema, field.name())).collect();
     let mut fields = schema.fields().to_vec();
-    fields.retain(|field| {
-        matches!(field.data_type(), DataType::Int64 | DataType::Float64 | DataType::Timestamp(..))
-            && !confirmed.contains(&field)
-    });
+    fields.retain(|field| !confirmed.contains(&field));
     fields
 }
 

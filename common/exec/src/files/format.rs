@@ -46,6 +46,9 @@ pub enum Values {
     Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType>, inferred: bool },
     /// The type is inferred from text.
     Text(Guess),
+    /// Lists or structs whose type is inferred from text. Each of the `leaves` describes the plain values below a path
+    /// of struct fields.
+    Nested { data_type: DataType, leaves: Vec<(Vec<String>, Values)> },
 }
 
 /// A part of a file that holds whole rows.

@@ -36,7 +36,7 @@ use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 pub use self::splits::{SplitReader, Splits};
 use self::{
     hive::Directory,
-    merge::{Merger, Placement},
+    merge::{Merger, Placement, check_digits},
     provider::FileTable,
 };
 use crate::connector::{Columns, Connector};
@@ -181,15 +181,15 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
     }
 
     let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
-    let mut inspected = inspect_all(listed, options, at_once);
+    let mut inspected = inspect_all(listed, Arc::clone(&options), at_once);
     let mut mappings: HashMap<ColumnMapping, usize> = HashMap::new();
     let (mut files, mut any_column) = (Vec::new(), false);
     while let Some((Listed { file, directories, .. }, inspection)) = inspected.try_next().await? {
-        let Inspection { columns, splits, layout } = inspection;
-        if columns.is_empty() && splits.is_empty() {
+        let columns = &inspection.columns;
+        if columns.is_empty() && inspection.splits.is_empty() {
             continue;
         }
-        if must_share && any_column && !columns.is_empty() && !merger.knows_any(&columns) {
+        if must_share && any_column && !columns.is_empty() && !merger.knows_any(columns) {
             return Err(Error::invalid(format!(
                 "file {} shares no column with the files before it, so its first line may be a row; add a header, \
                  set csv_has_header to false if no file has one, or load the files separately",
@@ -197,7 +197,11 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
             )));
         }
         any_column |= !columns.is_empty();
-        let Placement { mapping, constants } = merger.add(file.name(), &columns, &directories)?;
+        let Placement { mapping, constants } = merger.add(file.name(), columns, &directories)?;
+        for (index, field) in merger.exact_in(&mapping) {
+            check_digits(&file, &options, &inspection, index, &field).await?;
+        }
+        let Inspection { splits, layout, .. } = inspection;
         let next = mappings.len();
         let mapping = *mappings.entry(mapping).or_insert(next);
         let file = FileVersion::from(file.meta());

@@ -151,3 +151,47 @@ async fn json_integers_that_a_double_would_round_are_kept_or_refused() {
     let error = open(&source, given).await.unwrap_err();
     assert!(error.message.contains("b.jsonl, column `v`") && error.message.contains("v=DOUBLE"), "{error}");
 }
+
+/// A file for each value, which has it as the column `v`.
+fn json_files(values: &[&str]) -> (TempDir, SourceSpec) {
+    let directory = tempfile::tempdir().unwrap();
+    for (index, value) in values.iter().enumerate() {
+        std::fs::write(directory.path().join(format!("{index}.jsonl")), format!("{{\"v\":{value}}}\n")).unwrap();
+    }
+    let params = [("file_format".to_owned(), "jsonl".to_owned())];
+    let source = SourceSpec::of(&format!("file://{}/", directory.path().display()), params).unwrap();
+    (directory, source)
+}
+
+#[tokio::test]
+async fn appended_json_is_kept_or_refused_at_any_depth() {
+    for (first, appended, kept) in [
+        ("[1.5]", "[9007199254740992]", true),
+        ("[1.5]", "[9007199254740993]", false),
+        (r#"{"x":1.5}"#, r#"{"X":9007199254740993}"#, false),
+        ("[1]", r#"["007"]"#, false),
+        (r#"[{"z":1}]"#, r#"[{"z":"01234"}]"#, false),
+        (r#"["a"]"#, r#"["007"]"#, true),
+        (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:02"]"#, true),
+        (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:01.5"]"#, false),
+        ("12345678901234567.89", "0.125", false),
+    ] {
+        let ((_old, old), (_new, new)) = (json_files(&[first]), json_files(&[appended]));
+        let table = open(&old, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
+        let fields = table.schema.fields().to_vec();
+        let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
+        match open(&new, given).await {
+            Ok(_) => assert!(kept, "{appended}"),
+            Err(error) => assert!(!kept && error.message.contains("0.jsonl, column `v`"), "{appended}: {error}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_new_table_does_not_round_nested_numbers() {
+    for values in [&["[0.5,9007199254740993]"][..], &["[0.5]", "[9007199254740993]"]] {
+        let (_directory, source) = json_files(values);
+        let table = open(&source, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
+        assert_eq!(table.schema.field(0).data_type(), &DataType::new_list(DataType::Decimal128(38, 1), true));
+    }
+}

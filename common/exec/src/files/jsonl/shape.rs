@@ -212,7 +212,26 @@ impl Shape {
         let data_type = self.data_type();
         match self {
             Self::Number(guess) if data_type.is_numeric() => Values::Text(guess),
+            shape if data_type.is_nested() => {
+                let mut leaves = Vec::new();
+                shape.collect_leaves(&[], &mut leaves);
+                Values::Nested { data_type, leaves }
+            }
             _ => Values::Typed { data_type, nullable: true, unsupported: None, inferred: true },
+        }
+    }
+
+    fn collect_leaves(self, path: &[String], leaves: &mut Vec<(Vec<String>, Values)>) {
+        match self {
+            Self::List(item) => item.collect_leaves(path, leaves),
+            Self::Struct(keys) => {
+                for (key, shape) in keys.entries {
+                    let mut below = path.to_vec();
+                    below.push(key);
+                    shape.collect_leaves(&below, leaves);
+                }
+            }
+            plain => leaves.push((path.to_vec(), plain.into_values())),
         }
     }
 

@@ -91,7 +91,7 @@ async fn types(file: &SourceFile) -> Vec<DataType> {
     let found = inspect(file, &ReadOptions::new(Format::Parquet), &wanted).await.unwrap();
     let types = found.columns.into_iter().map(|column| match column.values {
         Values::Typed { data_type, .. } => data_type,
-        Values::Text(_) => panic!("Parquet has types"),
+        Values::Text(_) | Values::Nested { .. } => panic!("Parquet has types"),
     });
     types.collect()
 }

@@ -1,10 +1,12 @@
 //! What all files together say about the type of one column.
+use std::{collections::HashMap, sync::Arc};
+
 use ancho_common::{
     convert::{Guess, TextRules, common_type, without_null_types},
     error::{Error, Result},
     files::Values,
 };
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, FieldRef};
 
 /// A column of the source.
 #[derive(Debug, Default)]
@@ -20,6 +22,8 @@ pub(super) struct Merged {
     typed: Option<(DataType, String)>,
     /// The text values, and the file that last changed the type that they suggest.
     text: Option<(Guess, String)>,
+    /// The numbers in the lists and structs of text files, by their path of struct fields in lower case.
+    nested: HashMap<Vec<String>, Guess>,
     /// Raised only if the type is not declared.
     conflict: Option<Error>,
 }
@@ -40,6 +44,15 @@ impl Merged {
                 }
                 self.required_in += usize::from(!nullable);
                 self.add_typed(file, data_type);
+            }
+            Values::Nested { data_type, leaves } => {
+                self.add_typed(file, data_type);
+                for (path, values) in leaves {
+                    if let Values::Text(guess) = values {
+                        let path = path.iter().map(|key| key.to_lowercase()).collect();
+                        self.nested.entry(path).or_default().merge(guess);
+                    }
+                }
             }
         }
     }
@@ -92,6 +105,7 @@ impl Merged {
         if let Some(stored) = stored
             && typed.is_none_or(|(found, _)| holds(stored, found))
             && self.text.as_ref().is_none_or(|(guess, _)| holds_text(stored, guess))
+            && self.widened(stored, &[]) == *stored
         {
             return Ok(stored.clone());
         }
@@ -106,7 +120,27 @@ impl Merged {
                     .ok_or_else(|| self.mismatch((typed, first.as_str()), (&guessed, file.as_str())))?
             }
         };
-        Ok(without_null_types(&found))
+        Ok(without_null_types(&self.widened(&found, &[])))
+    }
+
+    /// The type with another in place of each nested `DOUBLE` that would round a number.
+    fn widened(&self, data_type: &DataType, path: &[String]) -> DataType {
+        let inner = |field: &FieldRef, path: &[String]| {
+            Arc::new(field.as_ref().clone().with_data_type(self.widened(field.data_type(), path)))
+        };
+        match (data_type, self.nested.get(path)) {
+            (DataType::List(item), _) => DataType::List(inner(item, path)),
+            (DataType::Struct(fields), _) => {
+                let fields = fields.iter().map(|field| {
+                    let mut below = path.to_vec();
+                    below.push(field.name().to_lowercase());
+                    inner(field, &below)
+                });
+                DataType::Struct(fields.collect())
+            }
+            (DataType::Float64, Some(guess)) if !guess.fits(data_type) => guess.data_type().unwrap_or(DataType::Utf8),
+            _ => data_type.clone(),
+        }
     }
 
     fn guessed(&self, guess: &Guess, file: &str) -> Result<DataType> {

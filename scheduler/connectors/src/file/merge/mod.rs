@@ -1,5 +1,6 @@
 //! Merges the columns of files into the schema of their source. Files are added one by one, so only the result is kept.
 mod column;
+mod digits;
 mod exact;
 mod names;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use ancho_common::{
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
+pub(super) use self::digits::check_digits;
 use self::{column::Merged, names::match_columns};
 use super::hive::Directory;
 use crate::connector::Columns;
@@ -206,6 +208,14 @@ impl Merger {
             };
             checked.err()
         })
+    }
+
+    /// The `exact` fields of [`Columns::Given`] that a file has, each with its index there. None once one is inexact.
+    pub(super) fn exact_in(&self, mapping: &ColumnMapping) -> Vec<(usize, FieldRef)> {
+        let (Columns::Given { exact: Some(fields), .. }, None) = (&self.wanted, &self.inexact) else {
+            return Vec::new();
+        };
+        fields.iter().filter_map(|field| Some((mapping[self.find(field.name())?]?, Arc::clone(field)))).collect()
     }
 
     /// Fails if one of the `exact` columns of [`Columns::Given`] would change a value of the files so far.
