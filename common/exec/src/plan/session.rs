@@ -46,7 +46,7 @@ const DISTRIBUTED_VERSION: &str = "4.0.0";
 
 /// Version of what plans mean beside the libraries' part: our nodes and their bytes, our functions, the states of our
 /// aggregates. To be raised with every change of these: builds of one release may differ in them.
-const PLAN_VERSION: u32 = 6;
+const PLAN_VERSION: u32 = 7;
 
 /// Processes exchange plans only if this is the same for both.
 #[must_use]
@@ -215,6 +215,7 @@ mod tests {
         (4, 6_657_374_136_704_965_249),
         (5, 10_125_203_670_131_357_825),
         (6, 8_369_720_279_943_010_628),
+        (7, 10_577_378_721_300_562_984),
     ];
 
     /// What is ours in a plan, as text.

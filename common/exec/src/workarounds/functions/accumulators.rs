@@ -117,7 +117,13 @@ impl AggregateUDFImpl for Patched {
     }
 
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
-        self.builtin.order_sensitivity()
+        match self.builtin.order_sensitivity() {
+            // `string_agg` sorts by itself, yet demands sorted input, so two calls with different orders are refused.
+            AggregateOrderSensitivity::HardRequirement if self.fix == Fix::DistinctOrder => {
+                AggregateOrderSensitivity::SoftRequirement
+            }
+            other => other,
+        }
     }
 
     fn with_beneficial_ordering(self: Arc<Self>, is_ordered: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
@@ -196,6 +202,12 @@ mod tests {
     async fn canary_a_reversed_distinct_aggregate_has_the_opposite_order() {
         let sql = "SELECT array_agg(DISTINCT k ORDER BY k), array_agg(DISTINCT k ORDER BY k DESC) FROM t WHERE k < 3";
         still_wrong_on_tables(sql, &["[1, 2]|[2, 1]"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_string_aggs_need_one_order() {
+        let sql = "SELECT string_agg(a, '' ORDER BY a), string_agg(a, '' ORDER BY b) FROM (VALUES ('x', 2), ('y', 1)) v(a, b)";
+        still_wrong_on_tables(sql, &["xy|yx"]).await;
     }
 
     #[tokio::test]
