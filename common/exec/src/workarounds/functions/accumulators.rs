@@ -128,7 +128,8 @@ impl AggregateUDFImpl for Patched {
 
     fn with_beneficial_ordering(self: Arc<Self>, is_ordered: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
         let Some(builtin) = self.builtin.as_ref().clone().with_beneficial_ordering(is_ordered)? else {
-            return Ok(None);
+            // `string_agg` sorts either way.
+            return Ok(self.order_sensitivity().is_beneficial().then_some(self as Arc<dyn AggregateUDFImpl>));
         };
         Ok(Some(Arc::new(Self { builtin: Arc::new(builtin), fix: self.fix })))
     }
