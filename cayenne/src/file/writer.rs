@@ -114,8 +114,6 @@ impl DataFileWriter {
             let summary = session
                 .write_options()
                 .with_strategy(write_strategy(options.compression, begin))
-                // Files are pruned by the bounds in the metastore, so a second pass for them would be wasted.
-                .with_file_statistics(vec![Stat::NullCount])
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
                 .await?;
             let synced = tokio::task::spawn_blocking(move || {
