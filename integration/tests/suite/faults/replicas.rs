@@ -59,7 +59,8 @@ fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
             ensure!(single_integer(&former)? == 10_000, "a version that only the first replicas have");
         }
         let transaction = client.begin().await?;
-        transaction.update("INSERT INTO t VALUES (5000), (-1)").await?;
+        // Too few of these rows are deleted to start a compaction, which could replace a file after it is spoilt.
+        transaction.update("INSERT INTO t SELECT value FROM range(-1, 100) UNION ALL SELECT 50").await?;
         transaction.update("DELETE FROM t WHERE k < 1").await?;
         transaction.commit().await?;
 
