@@ -71,10 +71,14 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 /// The rules of a session that plans: the engine's own between ours.
 #[must_use]
 pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    let mut rules: Vec<Arc<dyn AnalyzerRule + Send + Sync>> =
-        vec![Arc::new(not_in::NullsOfNotIn), Arc::new(floats::FloatsPrevail), Arc::new(narrow_decimals::WidenDecimals)];
+    // The arguments of `grouping` must equal the keys, which they may not once a rule has rewritten and renamed both.
+    let (mut rules, others): (Vec<_>, Vec<_>) =
+        Analyzer::new().rules.into_iter().partition(|rule| rule.name() == "resolve_grouping_function");
+    rules.push(Arc::new(not_in::NullsOfNotIn));
+    rules.push(Arc::new(floats::FloatsPrevail));
+    rules.push(Arc::new(narrow_decimals::WidenDecimals));
     rules.extend(workarounds::before_coercion());
-    for rule in Analyzer::new().rules {
+    for rule in others {
         if rule.name() == "type_coercion" {
             rules.push(Arc::new(workarounds::group_by::NameSetMembers));
         }
