@@ -19,6 +19,7 @@ pub mod limits;
 pub mod object_stores;
 pub mod partition;
 pub mod recorder;
+pub mod release;
 pub mod row_ids;
 pub mod rpc;
 pub mod schema;

@@ -12,6 +12,7 @@ use ancho_core::{
     error::{Error, Result},
     object_stores::ObjectStores,
     partition::functions,
+    release::Release,
     spec::source::S3Options,
 };
 use datafusion::{
@@ -44,16 +45,13 @@ const MAX_OPTIONS_BYTES: usize = 8 * 1024;
 /// The release of the distribution library, which does not tell its own.
 const DISTRIBUTED_VERSION: &str = "4.0.0";
 
-/// Version of what plans mean beside the libraries' part: our nodes and their bytes, our functions, the states of our
-/// aggregates. To be raised with every change of these: builds of one release may differ in them.
-const PLAN_VERSION: u32 = 7;
-
 /// Processes exchange plans only if this is the same for both.
 #[must_use]
 pub fn plan_key() -> String {
     format!(
-        "ancho-{}.{PLAN_VERSION}/datafusion-{}/distributed-{DISTRIBUTED_VERSION}",
+        "ancho-{}.{}/datafusion-{}/distributed-{DISTRIBUTED_VERSION}",
         env!("CARGO_PKG_VERSION"),
+        Release::current().plan_version,
         datafusion::DATAFUSION_VERSION
     )
 }
