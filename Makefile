@@ -57,9 +57,9 @@ build: setup
 demo: build
 	@"$(ANCHO)" demo $(DEMO_ARGS)
 
-# Tests start the binary as processes, so it is built first.
+# Tests start the binary as processes, so it is built first. Upgrade tests roll to `ancho-next`.
 build-tests: setup-tests
-	cargo build --locked --workspace --bin ancho --profile $(TEST_PROFILE)
+	cargo build --locked --workspace --bin ancho --example ancho-next --profile $(TEST_PROFILE)
 
 test: build-tests
 	.ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)

@@ -15,6 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use serde_json::Value;
 
+pub use self::processes::next_binary;
 use crate::{client::Client, wait::wait_until};
 
 /// Longest time for a cluster to be ready, on a busy machine and in a debug build.

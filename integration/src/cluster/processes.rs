@@ -1,4 +1,6 @@
 //! A cluster of real processes of the `ancho` binary, which can be killed, paused and started again.
+mod reconfigure;
+
 use std::{
     env,
     fmt::Write as _,
@@ -177,7 +179,9 @@ impl ProcessBuilder {
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
         let logs = dir.path().join("logs");
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
-        let mut cluster = Processes { schedulers: Vec::new(), executors: Vec::new(), logs, finished: false, dir };
+        let builder = self.clone();
+        let mut cluster =
+            Processes { schedulers: Vec::new(), executors: Vec::new(), builder, logs, finished: false, dir };
         let ports = (0..self.options.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
         let internal: Vec<String> = ports
             .iter()
@@ -263,6 +267,21 @@ pub fn binary() -> anyhow::Result<PathBuf> {
         binary.display()
     );
     Ok(binary)
+}
+
+/// The binary of a later release, with another plan key and cluster versions 2 to 3: `cli/examples/ancho-next.rs`, or the
+/// file that `ANCHO_NEXT_BINARY` names.
+///
+/// # Errors
+/// It is not there; the message says how to build it.
+pub fn next_binary() -> anyhow::Result<PathBuf> {
+    let path = match env::var_os("ANCHO_NEXT_BINARY") {
+        Some(path) => PathBuf::from(path),
+        None => binary()?.with_file_name("examples").join("ancho-next"),
+    };
+    fs::canonicalize(&path).with_context(|| {
+        format!("{} is missing: build it with `make build-tests`, or set ANCHO_NEXT_BINARY", path.display())
+    })
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -385,6 +404,8 @@ impl Node {
 pub struct Processes {
     schedulers: Vec<SchedulerNode>,
     executors: Vec<Node>,
+    /// For nodes that are added later.
+    builder: ProcessBuilder,
     logs: PathBuf,
     finished: bool,
     dir: TempDir,
