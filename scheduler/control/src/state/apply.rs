@@ -29,6 +29,7 @@ impl ClusterState {
     fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
         match command {
             Command::InitCluster { cluster_id } => self.init_cluster(cluster_id),
+            Command::RaiseClusterVersion { to } => self.raise_cluster_version(to),
             Command::RegisterExecutor { executor, incarnation, url, version, plan_key, streams, zone } => self
                 .register_executor(Executor {
                     id: executor,

@@ -5,6 +5,7 @@ use ancho_core::{
     durability::Durability,
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
+    release::ClusterVersion,
     snapshot::Served,
     spec::{SNAPSHOT_MODE, acceleration::CHANGES_MODE, settings::IN_MEMORY},
 };
@@ -22,6 +23,8 @@ pub struct ClusterState {
     pub cluster_id: String,
     /// Number of commands applied. Not the log index: blank and membership entries do not count.
     pub revision: u64,
+    #[serde(default, skip_serializing_if = "super::version::is_v1")]
+    pub(crate) cluster_version: ClusterVersion,
     pub(crate) next_table: u64,
     pub(crate) next_partition: u64,
     /// Tables by id.
@@ -277,7 +280,7 @@ pub struct Executor {
     pub incarnation: String,
     /// Where it is reached.
     pub url: String,
-    /// Release it runs.
+    /// Release it runs, with the cluster versions that it supports: see [`release`](Self::release).
     pub version: String,
     /// Plans are exchanged only between processes with the same one.
     pub plan_key: String,

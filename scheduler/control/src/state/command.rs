@@ -7,6 +7,7 @@ use ancho_core::{
     fingerprint::Fingerprint,
     ids::{ExecutorId, PartitionId, RequestId, TableId, WriteId},
     partition::{PartitionKey, PartitionSpec},
+    release::ClusterVersion,
     snapshot::SnapshotLocation,
 };
 use serde::{Deserialize, Serialize};
@@ -30,7 +31,7 @@ pub struct Request {
     pub command: Command,
 }
 
-/// Every change of the replicated state.
+/// Every change of the replicated state. A new variant, field or value needs a cluster version: see [`Command::since`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Command {
@@ -284,6 +285,11 @@ pub enum Command {
         request: WriteRequest,
         /// What to do.
         command: Box<Command>,
+    },
+    /// Raises the cluster version, unless an executor that is up does not support it. The proposer checks the schedulers.
+    RaiseClusterVersion {
+        /// The new version; a lower one changes nothing.
+        to: ClusterVersion,
     },
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ancho_core::{
     error::Error,
     ids::{ExecutorId, PartitionId},
+    release::ClusterVersion,
 };
 
 use super::{
@@ -23,6 +24,10 @@ impl ClusterState {
             if text.is_empty() {
                 return Err(Error::invalid(format!("an executor registers without {what}; send one")));
             }
+        }
+        // Release 0.1.0 registers every executor, so at version 1 only the leader's session may refuse one.
+        if self.cluster_version >= ClusterVersion::V2 {
+            executor.check_supports(self.cluster_version)?;
         }
         if let Some(former) = self.executors.get_mut(&executor.id) {
             executor.draining = former.draining;

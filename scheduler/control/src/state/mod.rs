@@ -22,6 +22,7 @@ mod replicas;
 mod snapshots;
 mod tables;
 mod transactions;
+mod version;
 mod writes;
 
 mod answered;

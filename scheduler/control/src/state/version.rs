@@ -1,0 +1,142 @@
+//! The cluster version: what it allows, and the command that raises it.
+//!
+//! To add something that an older release cannot read or would apply differently:
+//!
+//! | addition | gate |
+//! |---|---|
+//! | a command, or a field or value in one | return the new version from [`Command::since`] |
+//! | a field of the state | omit it while it has its default, and set it only in a gated command |
+//! | a rule of `apply` | branch on [`ClusterState::cluster_version`], never on the running release |
+//! | a statement or stored format | call [`ClusterState::require`] before the first effect |
+//!
+//! Then add a sample to `integration/tests/suite/golden/`.
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    release::{ClusterVersion, VersionRange},
+    spec::DatasetSpec,
+};
+
+use super::{
+    apply::Applied,
+    cluster::{ClusterState, Executor},
+    command::{Command, Outcome},
+};
+
+impl Command {
+    /// The oldest cluster version at which this command may enter the log.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        // No wildcard: the author of a new command has to decide.
+        match self {
+            Self::Named { command, .. } => command.since(),
+            Self::CreateTable(table) => definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition)),
+            Self::CommitWrite { refreshed, .. } => {
+                definition_since(refreshed.as_ref().map(|dataset| &dataset.definition))
+            }
+            Self::SetParams { definition, .. } => definition_since(definition.as_ref()),
+            Self::AwaitDataset { dataset, .. } => definition_since(Some(&dataset.definition)),
+            // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
+            Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
+            Self::InitCluster { .. }
+            | Self::RegisterExecutor { .. }
+            | Self::ExecutorDown { .. }
+            | Self::ExecutorStopped { .. }
+            | Self::ReportLoaded { .. }
+            | Self::DropTable { .. }
+            | Self::EnsurePartitions { .. }
+            | Self::Place { .. }
+            | Self::ChangeReplicas { .. }
+            | Self::StartMoves { .. }
+            | Self::AdvanceMoves { .. }
+            | Self::AlterColumns { .. }
+            | Self::CommitTransaction { .. }
+            | Self::RenewLoad { .. }
+            | Self::AbandonLoad { .. }
+            | Self::RenameTable { .. }
+            | Self::SetDraining { .. }
+            | Self::AcceptLoss { .. }
+            | Self::RemoveExecutor { .. }
+            | Self::SetSnapshotLocation { .. }
+            | Self::DistrustSnapshot { .. }
+            | Self::TakeSnapshotLease { .. }
+            | Self::RenewSnapshotLease { .. }
+            | Self::ReleaseSnapshotLease { .. }
+            | Self::RecordSnapshot { .. }
+            | Self::ForgetDropped { .. }
+            | Self::NoteTrouble { .. } => ClusterVersion::V1,
+        }
+    }
+}
+
+/// A definition that cannot be read is only stored and compared, which every release does alike.
+fn definition_since(definition: Option<&String>) -> ClusterVersion {
+    let spec = definition.and_then(|text| DatasetSpec::from_definition(text).ok());
+    spec.map_or(ClusterVersion::V1, |spec| spec.source.since())
+}
+
+impl Executor {
+    /// The number of its release.
+    #[must_use]
+    pub fn release(&self) -> &str {
+        VersionRange::untag(&self.version).0
+    }
+
+    /// The cluster versions that it supports.
+    #[must_use]
+    pub fn cluster_versions(&self) -> VersionRange {
+        VersionRange::untag(&self.version).1
+    }
+
+    /// Checks that it can run in a cluster at `version`.
+    pub(super) fn check_supports(&self, version: ClusterVersion) -> Result<()> {
+        self.cluster_versions().check(&format!("executor {} at {}", self.id, self.url), version)
+    }
+}
+
+impl ClusterState {
+    /// The version that every node must support. It never falls.
+    #[must_use]
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.cluster_version
+    }
+
+    /// Checks that the cluster has reached the version that `what` needs.
+    ///
+    /// # Errors
+    /// `Unsupported`, naming both versions and the remedy.
+    pub fn require(&self, needed: ClusterVersion, what: &str) -> Result<()> {
+        if self.cluster_version >= needed {
+            return Ok(());
+        }
+        Err(Error::new(
+            ErrorKind::Unsupported,
+            format!(
+                "{what} needs cluster version {needed}, but the cluster is at version {}; upgrade all nodes, then run \
+                 `ancho cluster upgrade finalize`",
+                self.cluster_version
+            ),
+        ))
+    }
+
+    /// Executors are checked here and when they register, so the log orders the two and neither can miss the other.
+    pub(super) fn raise_cluster_version(&mut self, to: ClusterVersion) -> Applied {
+        if to <= self.cluster_version {
+            return Ok(Outcome::Done);
+        }
+        if let Some(old) = self.live_executors().find(|executor| executor.cluster_versions().max < to) {
+            return Err(Error::conflict(format!(
+                "cannot raise the cluster version to {to}: executor {} at {} supports versions {}; upgrade or stop it",
+                old.id,
+                old.url,
+                old.cluster_versions()
+            )));
+        }
+        self.cluster_version = to;
+        Ok(Outcome::Done)
+    }
+}
+
+/// Version 1 is not serialised, so that the state stays what release 0.1.0 writes.
+pub(super) fn is_v1(version: &ClusterVersion) -> bool {
+    *version == ClusterVersion::V1
+}
