@@ -14,7 +14,7 @@ use ancho_proto::v1 as proto;
 use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::service::Routes;
 use tracing::{info, warn};
 use uuid::Uuid;
@@ -38,6 +38,8 @@ use crate::{
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// How long a stop waits for senders and running requests.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
+/// How long connections get to close, at least, once the tasks have had their time.
+const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Starts executors.
 #[derive(Debug)]
@@ -61,6 +63,10 @@ struct Running {
     status: watch::Receiver<SessionStatus>,
     stop_session: watch::Sender<bool>,
     stop_server: CancellationToken,
+    /// Cancelled when it stops being ready.
+    draining: CancellationToken,
+    /// Open calls of query tasks. Each task has one until its query ends.
+    task_calls: TaskTracker,
     metrics_address: Option<SocketAddr>,
     /// `Some` once the executor has ended.
     ended: watch::Sender<Option<Result<(), Arc<Error>>>>,
@@ -99,9 +105,12 @@ impl Executor {
         let (listener, address) = server::listen(options.bind).await?;
         let url = advertised(options.advertise_url.as_deref(), address)?;
         let stop_server = CancellationToken::new();
+        let draining = CancellationToken::new();
         let watched = Arc::new(std::sync::OnceLock::new());
         let metrics_address = match options.metrics {
-            Some(address) => Some(metrics_server::start(address, Arc::clone(&watched), stop_server.clone()).await?),
+            Some(address) => {
+                Some(metrics_server::start(address, Arc::clone(&watched), draining.clone(), stop_server.clone()).await?)
+            }
             None => None,
         };
         let lease = Arc::new(Lease::default());
@@ -147,6 +156,8 @@ impl Executor {
             status: status_receiver,
             stop_session,
             stop_server,
+            draining,
+            task_calls: TaskTracker::new(),
             metrics_address,
             ended: watch::Sender::new(None),
             data_dir: Mutex::new(Some(Arc::clone(&data_dir))),
@@ -184,6 +195,7 @@ fn routes(running: &Running, options: &ExecutorOptions, resources: &Resources) -
     let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
     let worker = query_worker(host, options.scheduler_urls.clone(), resources.of_queries()?);
     let tasks = OnCompute::new(worker.into_worker_server(), Compute::start().map_err(stopped)?);
+    let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(running.ingest.clone().into_server());
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks))
 }
@@ -303,9 +315,16 @@ async fn supervise(
     let result = tokio::select! {
         result = session => {
             running.ingest.stop();
+            let deadline = tokio::time::Instant::now() + STOP_PATIENCE;
+            if running.draining.is_cancelled() {
+                // The server stays open: a running query makes further calls to its tasks.
+                running.task_calls.close();
+                let _ = tokio::time::timeout_at(deadline, running.task_calls.wait()).await;
+            }
             running.stop_server.cancel();
             let result = session_result(result);
-            if tokio::time::timeout(STOP_PATIENCE, &mut serving).await.is_err() {
+            let deadline = deadline.max(tokio::time::Instant::now() + CLOSE_PATIENCE);
+            if tokio::time::timeout_at(deadline, &mut serving).await.is_err() {
                 serving.abort();
                 warn!("requests were still running when the executor stopped");
             }
@@ -378,12 +397,28 @@ impl ExecutorHandle {
         self.inner.status.clone()
     }
 
+    /// Hands its work over; [`shutdown`](Self::shutdown) must follow.
+    ///
+    /// It reports not ready and serves on until the writes that run now have ended. Then it gives up its lease, so that
+    /// replicas take over at once, and lets running queries end. Each of the two waits lasts at most ten seconds.
+    pub async fn drain(&self) {
+        self.inner.draining.cancel();
+        if tokio::time::timeout(STOP_PATIENCE, self.inner.ingest.drain()).await.is_err() {
+            warn!("writes or transactions were still open after {STOP_PATIENCE:?}; they will not be committed");
+        }
+        self.inner.host.lease().keep_reading();
+        self.inner.stop_session.send_replace(true);
+        // A failure was logged; whoever waits for it is told by `wait`.
+        let _ = self.wait().await;
+    }
+
     /// Stops it: no new rows, a moment for the senders that are connected, then the session, the server and the
     /// partitions. Staged and committed rows stay.
     pub async fn shutdown(&self) {
         self.inner.ingest.stop();
         let deadline = tokio::time::Instant::now() + STOP_PATIENCE;
-        while self.inner.ingest.is_busy() && tokio::time::Instant::now() < deadline {
+        let drained = self.inner.draining.is_cancelled();
+        while !drained && self.inner.ingest.is_busy() && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.inner.stop_session.send_replace(true);

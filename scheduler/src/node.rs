@@ -31,11 +31,13 @@ use crate::{
     datasets::{mirroring, reloading},
     service::computed::Computed,
     snapshot::{self, Publisher},
-    write::assigner::RaftAssigner,
+    write::{assigner::RaftAssigner, transaction::Transactions},
 };
 
 /// How long a group of one may take to elect itself.
 const SINGLE_NODE_PATIENCE: Duration = Duration::from_secs(20);
+/// How long open transactions may go on after a stop began.
+const TRANSACTION_GRACE: Duration = Duration::from_secs(10);
 /// Lengths of a session after which a load of a table that nobody renews is given up.
 const LOAD_PATIENCE: u32 = 3;
 /// Renewals of a load in the length of a session.
@@ -121,6 +123,7 @@ pub struct Scheduler;
 pub struct SchedulerHandle {
     node: RaftNode,
     publisher: Publisher,
+    transactions: Transactions,
     internal_addr: SocketAddr,
     internal_url: String,
     frontends: Option<FrontendsHandle>,
@@ -208,6 +211,7 @@ impl Scheduler {
             options.placement.tolerance,
         ));
         let publisher = engine.publisher().clone();
+        let transactions = engine.transactions.clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);
         let duties = futures::future::join5(
             snapshot::automatic::run(node.clone(), publisher.clone()),
@@ -234,6 +238,7 @@ impl Scheduler {
         Ok(SchedulerHandle {
             node,
             publisher,
+            transactions,
             internal_addr,
             internal_url,
             flight_addr: frontends.flight_addr,
@@ -349,13 +354,26 @@ impl SchedulerHandle {
         self.node.stopped().await.into()
     }
 
-    /// Lets open statements end, then leaves the group.
+    /// Reports not ready, and serves on until the transactions that are in use now have ended, for at most ten seconds.
+    /// [`shutdown`](Self::shutdown) must follow.
+    pub async fn drain(&self) {
+        if let Some(frontends) = &self.frontends {
+            frontends.report_not_ready();
+        }
+        if tokio::time::timeout(TRANSACTION_GRACE, self.transactions.drain()).await.is_err() {
+            tracing::warn!("transactions were still open after {TRANSACTION_GRACE:?}; they will not be committed");
+        }
+    }
+
+    /// Lets open statements end, transfers leadership, then leaves the group.
     pub async fn shutdown(mut self) {
         // Without a majority its leases end by themselves.
         let _ = tokio::time::timeout(Duration::from_secs(2), self.publisher.resign()).await;
         if let Some(frontends) = self.frontends.take() {
             frontends.shutdown().await;
         }
+        // Last, so that it is not elected again while it waits for statements.
+        self.node.transfer_leadership().await;
         self.node.shutdown().await;
         self.stop.cancel();
         for task in std::mem::take(&mut self.tasks) {

@@ -19,6 +19,15 @@ pub(super) async fn stop_signal() -> anyhow::Result<&'static str> {
     }
 }
 
+/// Runs a graceful stop, unless another signal comes first. That is as safe as a crash.
+pub(super) async fn unless_signalled(stop: impl Future<Output = ()>) -> anyhow::Result<()> {
+    tokio::select! {
+        biased;
+        signal = stop_signal() => anyhow::bail!("second signal ({}): stopped without waiting for running work", signal?),
+        () = stop => Ok(()),
+    }
+}
+
 /// Leaves the terminal's session, so that closing the terminal or pressing Ctrl-C in it does not end this process.
 pub(super) fn detach(detached: bool) {
     if detached && let Err(error) = nix::unistd::setsid() {

@@ -1,5 +1,6 @@
 //! A cluster of real processes of the `ancho` binary, which can be killed, paused and started again.
 mod reconfigure;
+mod terminate;
 
 use std::{
     env,
@@ -28,7 +29,7 @@ use crate::{client::Client, object_store::S3Server, ports::free_port, wait::wait
 const READY_LIMIT: Duration = Duration::from_secs(60);
 
 /// Longest time for a node to end after it was asked to.
-const STOP_LIMIT: Duration = Duration::from_secs(20);
+const STOP_LIMIT: Duration = Duration::from_secs(40);
 
 /// Lines of each log that a failed test shows.
 const LOG_TAIL: usize = 60;
@@ -697,7 +698,7 @@ impl Processes {
     /// Ends all nodes, politely at first, and forgets the logs.
     ///
     /// # Errors
-    /// A node had ended by itself before, or does not end within 20 s.
+    /// A node had ended by itself before, or does not end within 40 s.
     pub async fn stop(mut self) -> anyhow::Result<()> {
         self.check_alive()?;
         let executors = std::mem::take(&mut self.executors);

@@ -5,8 +5,14 @@ use ancho_core::{
     error::{Error, Result},
     rpc,
 };
-use axum::{Router, routing::get};
-use http::header;
+use axum::{
+    Json, Router,
+    extract::{Request, State},
+    middleware::{Next, from_fn_with_state},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use http::{StatusCode, header};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpIncoming;
@@ -15,7 +21,7 @@ use super::{
     flight::FlightFrontend,
     http::router,
     metrics::{UPKEEP_INTERVAL, install_recorder},
-    service::SharedService,
+    service::{Readiness, SharedService},
 };
 
 /// Interval of HTTP/2 pings on an idle connection, which keep it through load balancers and find dead peers.
@@ -59,10 +65,13 @@ impl Frontends {
         }
         let stop = CancellationToken::new();
         let mut tasks = vec![serve_flight(flight, service.clone(), stop.clone())];
-        let mut handle = FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, tasks: Vec::new() };
+        let draining = CancellationToken::new();
+        let mut handle =
+            FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            tasks.push(serve_http("http", listener, router(service), handle.stop.clone()));
+            let routes = router(service).layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
+            tasks.push(serve_http("http", listener, routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
@@ -83,10 +92,16 @@ pub struct FrontendsHandle {
     /// Where Prometheus can scrape.
     pub metrics_addr: Option<SocketAddr>,
     stop: CancellationToken,
+    draining: CancellationToken,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl FrontendsHandle {
+    /// Makes `/v1/ready` fail from now on. Everything else is still served.
+    pub fn report_not_ready(&self) {
+        self.draining.cancel();
+    }
+
     /// Takes no more calls, lets open ones end for up to ten seconds, then cuts them off.
     pub async fn shutdown(mut self) {
         self.stop.cancel();
@@ -104,6 +119,14 @@ impl Drop for FrontendsHandle {
         self.stop.cancel();
         self.tasks.iter().for_each(JoinHandle::abort);
     }
+}
+
+async fn not_ready_while_draining(State(draining): State<CancellationToken>, request: Request, next: Next) -> Response {
+    if draining.is_cancelled() && request.uri().path() == "/v1/ready" {
+        let readiness = Readiness { ready: false, reasons: vec!["the scheduler is stopping".to_owned()] };
+        return (StatusCode::SERVICE_UNAVAILABLE, Json(readiness)).into_response();
+    }
+    next.run(request).await
 }
 
 async fn listen(name: &str, addr: SocketAddr) -> Result<(TcpListener, SocketAddr)> {
