@@ -1,5 +1,10 @@
 //! `ancho up`: a cluster of processes on this machine.
-use std::{fs, io::Write, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    io::Write,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use anyhow::{Context, bail};
 
@@ -30,6 +35,9 @@ pub struct Args {
     /// Directory with files that COPY and the read_* functions may use; repeatable. Applies to the schedulers that this call starts
     #[arg(long, value_name = "DIR")]
     local_files: Vec<PathBuf>,
+    /// Binary for the processes that this call starts; by default the one last given here or to `ancho upgrade`, or else this one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
     /// Longest time until everything is ready
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     timeout: Duration,
@@ -42,6 +50,7 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let existing = ClusterFile::read(&args.data_dir)?;
     let (schedulers, executors) = existing.map_or((1, 2), |file| (file.schedulers.len(), file.executors.len()));
+    let binary = args.binary.as_deref().map(absolute_binary).transpose()?;
     let options = UpOptions {
         data_dir: args.data_dir.clone(),
         schedulers: args.schedulers.unwrap_or(schedulers),
@@ -49,7 +58,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         base_port: args.base_port,
         streams: args.streams,
         timeout: args.timeout,
-        program: None,
+        program: binary,
     };
     let tell = |text: &str| eprintln!("{text}");
     let mut scheduler_flags = Vec::new();
@@ -77,6 +86,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     }
     writeln!(out, "stop      {program} down --data-dir {shown}")?;
     Ok(())
+}
+
+/// The processes run in the cluster's directory, and a link may point elsewhere later.
+pub(super) fn absolute_binary(path: &Path) -> anyhow::Result<PathBuf> {
+    fs::canonicalize(path).with_context(|| format!("--binary {}", path.display()))
 }
 
 fn print_addresses(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result<()> {

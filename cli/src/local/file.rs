@@ -144,13 +144,7 @@ impl ClusterFile {
     /// # Errors
     /// It cannot be written.
     pub fn write(&self, dir: &Path) -> anyhow::Result<()> {
-        let path = Self::path(dir);
-        let staged = dir.join("cluster.json.tmp");
-        let text = serde_json::to_string_pretty(self)?;
-        fs::write(&staged, text + "\n")
-            .and_then(|()| fs::File::open(&staged)?.sync_all())
-            .and_then(|()| fs::rename(&staged, &path))
-            .with_context(|| format!("write {}", path.display()))
+        replace(&Self::path(dir), self)
     }
 
     /// Names and processes, executors first: the order in which they are stopped.
@@ -180,6 +174,16 @@ impl ClusterFile {
     pub fn scheduler_addresses(&self) -> String {
         self.schedulers.iter().map(|s| format!("http://{}", s.internal)).collect::<Vec<_>>().join(",")
     }
+}
+
+/// Replaces a JSON file atomically.
+pub(super) fn replace(path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
+    let staged = path.with_extension("json.tmp");
+    let text = serde_json::to_string_pretty(content)?;
+    fs::write(&staged, text + "\n")
+        .and_then(|()| fs::File::open(&staged)?.sync_all())
+        .and_then(|()| fs::rename(&staged, path))
+        .with_context(|| format!("write {}", path.display()))
 }
 
 #[cfg(test)]

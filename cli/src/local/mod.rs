@@ -4,32 +4,37 @@
 //!
 //! ```text
 //! D/cluster.json      what runs where (see [`file`])
+//! D/launch.json       the binary and arguments of each process
+//! D/bin/              copies of binaries that were replaced while they ran, for `upgrade` to go back to
 //! D/scheduler-1/      data directory of a scheduler, one each
 //! D/executor-1/       data directory of an executor, one each
 //! D/logs/*.log        what each process wrote, appended over restarts
 //! D/run/*.ready       written by a process once others can connect to it
-//! D/.lock             held while `up` or `down` works on the directory
+//! D/.lock             held while `up`, `down` or `upgrade` works on the directory
 //! ```
 //!
-//! The processes are this same binary, each in a session of its own, so they outlive the terminal.
+//! The processes are this same binary unless another was chosen, each in a session of its own, so they outlive the terminal.
 pub mod file;
+mod health;
+mod launch;
 mod logs;
 mod ports;
 mod process;
 mod ready;
 mod start;
 mod stop;
+mod upgrade;
 
 use std::{fmt, fs, io, path::Path};
 
 use anyhow::Context;
 
-pub(crate) use self::start::up_with;
 pub use self::{
     file::{ClusterFile, ExecutorEntry, SchedulerEntry},
     start::{Started, UpOptions, up},
     stop::{How, Stopped, down, down_some},
 };
+pub(crate) use self::{start::up_with, upgrade::upgrade};
 
 /// Why a cluster did not start: with the end of the log of the process that is to blame.
 #[derive(Debug)]
@@ -65,7 +70,7 @@ impl DirectoryLock {
         match file.try_lock() {
             Ok(()) => Ok(Self { _file: file }),
             Err(fs::TryLockError::WouldBlock) => {
-                anyhow::bail!("another `ancho up` or `ancho down` works on {}: wait for it to end", dir.display())
+                anyhow::bail!("another `ancho up`, `down` or `upgrade` works on {}: wait for it to end", dir.display())
             }
             Err(fs::TryLockError::Error(error)) if error.kind() == io::ErrorKind::Unsupported => {
                 Ok(Self { _file: file })

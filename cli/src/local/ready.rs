@@ -13,7 +13,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const LOADING_PATIENCE: Duration = Duration::from_secs(20);
 
 /// What a cluster still lacks.
-enum Missing {
+pub(super) enum Missing {
     /// A part of it, in words.
     Part(String),
     /// Partitions that nobody serves.
@@ -66,7 +66,7 @@ pub(super) async fn wait(
 }
 
 /// What is still missing; `None` when nothing is.
-async fn first_missing(cluster: &ClusterFile) -> Option<Missing> {
+pub(super) async fn first_missing(cluster: &ClusterFile) -> Option<Missing> {
     for scheduler in &cluster.schedulers {
         let name = &scheduler.name;
         let url = format!("grpc://{}", scheduler.flight);

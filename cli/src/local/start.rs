@@ -12,6 +12,7 @@ use anyhow::{Context, bail, ensure};
 use super::{
     DirectoryLock, StartFailure,
     file::{ClusterFile, ExecutorEntry, ProcessMark, SchedulerEntry},
+    launch::{Binary, Launch, Launches},
     ports::{self, Ports},
     process, ready, stop,
 };
@@ -32,7 +33,7 @@ pub struct UpOptions {
     pub streams: Option<u32>,
     /// Longest time until everything is ready.
     pub timeout: Duration,
-    /// The binary; this process's own if `None`.
+    /// The binary, which the directory then remembers. If `None`, the remembered one, or else this process's own.
     pub program: Option<PathBuf>,
 }
 
@@ -78,13 +79,26 @@ pub(crate) async fn up_with(
     let dir = &fs::canonicalize(dir).with_context(|| format!("find {}", dir.display()))?;
     let _lock = DirectoryLock::take(dir)?;
     let mut cluster = plan(dir, options)?;
-    let program = match &options.program {
-        Some(program) => program.clone(),
-        None => std::env::current_exe().context("find the program file of this process")?,
-    };
+    let before = Launches::read(dir)?;
+    let mut launches = before.clone();
+    launches.pinned |= options.program.is_some();
+    let own = std::env::current_exe().context("find the program file of this process")?;
+    let mut arguments = arguments(dir, options, scheduler_flags, executor_flags, &cluster);
+    let running = cluster.running();
+    arguments.retain(|name, _| !running.contains(&name.as_str()));
+    let missing: Vec<String> = arguments.keys().cloned().collect();
+    for (name, arguments) in arguments {
+        let remembered = before.pinned_binary(&name).filter(|path| options.program.is_none() && *path != own);
+        match remembered {
+            Some(path) if path.is_file() => tell(&format!("{name} runs {}; --binary chooses another", path.display())),
+            Some(path) => bail!("{name} ran {}, which is gone: choose a binary with --binary", path.display()),
+            None => {}
+        }
+        let binary = Binary::at(options.program.as_deref().or(remembered).unwrap_or(&own));
+        launches.nodes.insert(name, Launch { binary, arguments, process: ProcessMark::STOPPED, on_trial: false });
+    }
     let mut spawned = Vec::new();
-    let arguments = arguments(dir, options, scheduler_flags, executor_flags, &cluster);
-    let outcome = match spawn_missing(dir, &program, &arguments, &mut cluster, &mut spawned) {
+    let outcome = match spawn_all(dir, &missing, &mut cluster, &mut launches, &mut spawned) {
         Ok(()) => {
             if !spawned.is_empty() {
                 let number = spawned.len();
@@ -98,6 +112,7 @@ pub(crate) async fn up_with(
         let names: Vec<&str> = spawned.iter().map(|s| s.name.as_str()).collect();
         stop::stop(&mut cluster, Some(&names), false).await;
         cluster.write(dir)?;
+        before.write(dir)?;
         return Err(error);
     }
     Ok(Started { cluster, started: spawned.into_iter().map(|s| s.name).collect() })
@@ -166,39 +181,44 @@ fn executor(number: usize, ports: &mut Ports) -> anyhow::Result<ExecutorEntry> {
     Ok(ExecutorEntry { name: format!("executor-{number}"), process: ProcessMark::STOPPED, address: ports.take()? })
 }
 
-/// Starts every process that does not run. The file is written after each, so that `down` finds all of them.
-fn spawn_missing(
+/// Starts the named processes on their recorded binaries, schedulers first.
+pub(super) fn spawn_all(
     dir: &Path,
-    program: &Path,
-    arguments: &BTreeMap<String, Vec<String>>,
+    names: &[String],
     cluster: &mut ClusterFile,
+    launches: &mut Launches,
     spawned: &mut Vec<Spawned>,
 ) -> anyhow::Result<()> {
     for folder in ["logs", "run"] {
         fs::create_dir_all(dir.join(folder)).with_context(|| format!("create {}", dir.join(folder).display()))?;
     }
     check_ports(cluster)?;
-    for position in 0..cluster.schedulers.len() + cluster.executors.len() {
-        let (name, mark) = match position.checked_sub(cluster.schedulers.len()) {
-            None => {
-                let entry = &mut cluster.schedulers[position];
-                (entry.name.clone(), &mut entry.process)
-            }
-            Some(position) => {
-                let entry = &mut cluster.executors[position];
-                (entry.name.clone(), &mut entry.process)
-            }
-        };
-        if mark.is_alive() {
-            continue;
-        }
-        let Some(arguments) = arguments.get(&name) else { continue };
-        let started = spawn(dir, program, &name, arguments)?;
-        *mark = started.process;
-        spawned.push(started);
-        cluster.write(dir)?;
+    let all = cluster.schedulers.iter().map(|s| &s.name).chain(cluster.executors.iter().map(|e| &e.name));
+    let ordered: Vec<String> = all.filter(|name| names.contains(name)).cloned().collect();
+    for name in &ordered {
+        spawned.push(spawn_one(dir, name, None, cluster, launches)?);
     }
     Ok(())
+}
+
+/// Starts a process on its recorded binary, or on `trial`. The files are written at once, so that `down` finds it.
+pub(super) fn spawn_one(
+    dir: &Path,
+    name: &str,
+    trial: Option<&Path>,
+    cluster: &mut ClusterFile,
+    launches: &mut Launches,
+) -> anyhow::Result<Spawned> {
+    let launch = launches.nodes.get_mut(name).with_context(|| format!("launch.json does not list {name}"))?;
+    let started = spawn(dir, trial.unwrap_or(&launch.binary.path), name, &launch.arguments)?;
+    launch.process = started.process;
+    launch.on_trial = trial.is_some();
+    if let Some((_, mark)) = cluster.processes_mut().find(|(known, _)| *known == name) {
+        *mark = started.process;
+    }
+    cluster.write(dir)?;
+    launches.write(dir)?;
+    Ok(started)
 }
 
 fn check_ports(cluster: &ClusterFile) -> anyhow::Result<()> {

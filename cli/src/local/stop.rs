@@ -9,8 +9,8 @@ use super::{
     process,
 };
 
-/// How long a process may take to end by itself.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a process may take to end by itself: more than its own waits for running work.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 const PAUSE: Duration = Duration::from_millis(50);
 
