@@ -1,0 +1,117 @@
+//! `ancho upgrade` on a cluster of `ancho up`.
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Stdio,
+};
+
+use ancho_cli::local::ClusterFile;
+use ancho_integration::{
+    Client,
+    client::single_integer,
+    cluster::{next_binary, processes::binary},
+    run, turns,
+};
+use anyhow::{Context, ensure};
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    process::Command,
+};
+
+use super::{all_nodes_run, upgrade_status};
+
+const NODES: usize = 5;
+
+#[test]
+fn a_local_cluster_is_rolled_and_survives_bad_binaries_and_interruptions() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (old, new) = (binary()?, next_binary()?);
+        let local = Local { dir: tempfile::tempdir()?, cli: old.clone() };
+        local.succeeds(&["up", "--schedulers", "3", "--executors", "2", "--streams", "3"]).await?;
+        let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
+        client.update("CREATE TABLE t (k BIGINT) WITH (replicas = 2) PARTITION BY (bucket(2, k))").await?;
+        client.update("INSERT INTO t SELECT value FROM range(100)").await?;
+        let first = all_nodes_run(&client, &old, NODES).await?;
+
+        local.refuses(&local.script("other", "echo hello")?, "printed no version").await?;
+        let crashing = format!("[ \"$1\" = version ] && exec '{}' version\nexit 3", new.display());
+        local.refuses(&local.script("crashing", &crashing)?, "executor-1 runs its former binary again").await?;
+        all_nodes_run(&client, &old, NODES).await?;
+
+        local.interrupt_at(&new, "restarting executor-2").await?;
+        local.upgrade(&old).await?;
+        all_nodes_run(&client, &old, NODES).await?;
+
+        let said = local.upgrade(&new).await?;
+        ensure!(said.contains("restarted 5 nodes") && said.contains("cluster upgrade finalize"), "{said}");
+        ensure!(local.upgrade(&new).await?.contains("restarted 0 nodes"));
+        ensure!(upgrade_status(&client).await?["cluster_version"] == first, "it finalized by itself");
+        let status = client.status().await?;
+        ensure!(status["executors"][0]["streams"] == 3, "a flag of `ancho up` was lost: {status}");
+
+        client.action("ancho.upgrade_finalize", "").await?;
+        local.refuses(&old, "supports cluster versions").await?;
+        local.succeeds(&["down"]).await?;
+        local.refuses(&new, "nothing runs").await?;
+        local.succeeds(&["up"]).await?;
+        all_nodes_run(&client, &new, NODES).await?;
+        ensure!(single_integer(&client.query("SELECT sum(k) FROM t").await?)? == 4950);
+        Ok(())
+    });
+}
+
+/// A cluster's directory. Its processes are killed when it is dropped.
+struct Local {
+    dir: TempDir,
+    cli: PathBuf,
+}
+
+impl Local {
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.cli);
+        command.args(arguments).arg("--data-dir").arg(self.dir.path()).kill_on_drop(true);
+        command
+    }
+
+    async fn succeeds(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let output = self.command(arguments).output().await?;
+        ensure!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    async fn upgrade(&self, binary: &Path) -> anyhow::Result<String> {
+        self.succeeds(&["upgrade", "--binary", &binary.to_string_lossy()]).await
+    }
+
+    async fn refuses(&self, binary: &Path, reason: &str) -> anyhow::Result<()> {
+        let output = self.command(&["upgrade", "--binary", &binary.to_string_lossy()]).output().await?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.code() == Some(1) && said.contains(reason), "expected `{reason}`: {said}");
+        Ok(())
+    }
+
+    /// Kills an upgrade when it prints `line`.
+    async fn interrupt_at(&self, binary: &Path, line: &str) -> anyhow::Result<()> {
+        let mut command = self.command(&["upgrade", "--binary", &binary.to_string_lossy()]);
+        let mut child = command.stderr(Stdio::piped()).spawn()?;
+        let mut lines = BufReader::new(child.stderr.take().context("no pipe")?).lines();
+        while lines.next_line().await?.with_context(|| format!("the upgrade ended before `{line}`"))? != line {}
+        Ok(child.kill().await?)
+    }
+
+    fn script(&self, name: &str, body: &str) -> anyhow::Result<PathBuf> {
+        let path = self.dir.path().join(name);
+        fs::write(&path, format!("#!/bin/sh\n{body}\n"))?;
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+        Ok(path)
+    }
+}
+
+impl Drop for Local {
+    fn drop(&mut self) {
+        let _ = self.command(&["down", "--kill"]).as_std_mut().output();
+    }
+}
