@@ -20,8 +20,13 @@ pub const MAX_HEADER_LIST: u32 = 256 * 1024;
 /// Flow-control windows: shuffles between two processes must not wait for acknowledgements.
 pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 
-/// The same for all streams of a connection together.
-pub const CONNECTION_WINDOW: u32 = 32 * 1024 * 1024;
+/// The same for all streams of a connection together: the most that HTTP/2 allows. A stream that nobody reads keeps its
+/// share, so a small window would let a few of them stall all others. [`STREAM_WINDOW`] is what bounds memory.
+pub const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
+
+/// Calls that a peer may cancel before the server has accepted them. One more closes the connection with all its calls, and
+/// a write that fails cancels one call per partition at once.
+const MAX_EARLY_RESETS: usize = 16 << 10;
 
 /// Largest frame to be sent here: a batch of rows is not to be cut into the 16 KiB pieces of the default.
 pub const MAX_FRAME: u32 = 256 * 1024;
@@ -42,6 +47,8 @@ pub fn endpoint(url: &str) -> Result<Endpoint> {
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_frame_size(MAX_FRAME)
+        // Late frames of cancelled calls count towards this limit, over the whole life of a connection.
+        .http2_max_local_error_reset_streams(None)
         .http2_max_header_list_size(MAX_HEADER_LIST))
 }
 
@@ -63,10 +70,108 @@ pub fn server() -> Server {
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_frame_size(MAX_FRAME)
+        .http2_max_pending_accept_reset_streams(Some(MAX_EARLY_RESETS))
+        .http2_max_local_error_reset_streams(None)
 }
 
 /// A server with nothing set, for a caller with settings of its own.
 #[must_use]
 pub fn plain_server() -> Server {
     Server::builder()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::poll_fn, net::SocketAddr};
+
+    use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
+    use axum::{Router, body::Body};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpStream},
+    };
+    use tonic::{
+        client::GrpcService,
+        transport::{Channel, server::TcpIncoming},
+    };
+
+    use super::*;
+
+    /// A server that answers every call with these bytes.
+    async fn answering(body: Vec<u8>) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let body = bytes::Bytes::from(body);
+        let routes: Router =
+            Router::new().fallback(move || async move { ([("content-type", "application/grpc")], body) });
+        let router = server().add_routes(routes.into());
+        tokio::spawn(router.serve_with_incoming(TcpIncoming::from(listener)));
+        address
+    }
+
+    async fn connect(address: SocketAddr) -> Channel {
+        endpoint(&format!("http://{address}")).unwrap().connect().await.unwrap()
+    }
+
+    async fn start_call(channel: &mut Channel) -> Body {
+        poll_fn(|cx| GrpcService::<tonic::body::Body>::poll_ready(channel, cx)).await.unwrap();
+        let response = GrpcService::call(channel, http::Request::new(tonic::body::Body::empty())).await;
+        Body::new(response.unwrap().into_body())
+    }
+
+    #[tokio::test]
+    async fn unread_results_do_not_stall_other_calls() {
+        let size = STREAM_WINDOW as usize;
+        let mut channel = connect(answering(vec![0; size]).await).await;
+        let read = async {
+            let mut unread = Vec::new();
+            for _ in 0..24 {
+                unread.push(start_call(&mut channel).await);
+            }
+            axum::body::to_bytes(start_call(&mut channel).await, usize::MAX).await.unwrap()
+        };
+        assert_eq!(tokio::time::timeout(Duration::from_secs(100), read).await.expect("stalled").len(), size);
+    }
+
+    #[tokio::test]
+    async fn many_cancelled_calls_do_not_close_the_connection() {
+        const HEADERS: u8 = 1;
+        const RESET: u8 = 3;
+        const SETTINGS: u8 = 4;
+        const PING: u8 = 6;
+        const GO_AWAY: u8 = 7;
+        let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+            [&[0, 0, payload.len() as u8, kind, flags][..], &stream.to_be_bytes()[..], payload].concat()
+        };
+        // Raw frames in one write, so that each reset arrives before its call is accepted.
+        let mut sent = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+        sent.extend(frame(SETTINGS, 0, 0, &[]));
+        for stream in (1..200).step_by(2) {
+            // POST http://a/ with END_HEADERS, then CANCEL.
+            sent.extend(frame(HEADERS, 4, stream, &[0x83, 0x86, 0x84, 0x01, 1, b'a']));
+            sent.extend(frame(RESET, 0, stream, &[0, 0, 0, 8]));
+        }
+        sent.extend(frame(PING, 0, 0, &[0; 8]));
+        let mut socket = TcpStream::connect(answering(Vec::new()).await).await.unwrap();
+        socket.write_all(&sent).await.unwrap();
+        loop {
+            let mut head = [0; 9];
+            socket.read_exact(&mut head).await.unwrap();
+            let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+            socket.read_exact(&mut payload).await.unwrap();
+            assert_ne!(head[3], GO_AWAY, "{}", String::from_utf8_lossy(&payload));
+            if head[3..5] == [PING, 1] {
+                break;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_message_beyond_the_limit_is_no_numeric_overflow() {
+        // The prefix of a message of 1 GiB.
+        let channel = connect(answering(vec![0, 0x40, 0, 0, 0]).await).await;
+        let status = SchedulerClient::new(channel).probe(ProbeRequest::default()).await.unwrap_err();
+        assert_eq!(Error::from(status).sqlstate(), "54000");
+        assert_eq!(Error::from(tonic::Status::from(Error::out_of_range("256"))).sqlstate(), "22003");
+    }
 }

@@ -4,6 +4,7 @@ mod conditional;
 mod errors;
 mod new_file;
 mod s3;
+mod single_deletes;
 mod source_file;
 
 use std::{collections::HashMap, sync::Arc};
@@ -21,8 +22,8 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use url::{Position, Url};
 
-pub(crate) use self::s3::bucket_builder;
 pub use self::{errors::store_error, new_file::NewFile, source_file::SourceFile};
+pub(crate) use self::{s3::bucket_builder, single_deletes::with_single_deletes};
 use crate::{
     compute::network,
     error::{Error, Result},

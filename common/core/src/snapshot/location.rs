@@ -1,19 +1,28 @@
 //! Where snapshots go.
 use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc, time::Duration};
 
-use object_store::{RetryConfig, path::Path};
+use object_store::{
+    BackoffConfig, ClientConfigKey, RetryConfig,
+    aws::{AmazonS3Builder, AmazonS3ConfigKey},
+    path::Path,
+};
 use serde::{Deserialize, Serialize};
 
 use super::store::SnapshotStore;
 use crate::{
     error::{Error, Result},
-    object_stores::bucket_builder,
+    object_stores::{bucket_builder, with_single_deletes},
     source::{FileFormat, Location, S3Options, SourceSpec, cloud::Cloud, prefix::snapshot_prefix, s3_options},
 };
 
-/// Longest time that one request is repeated by itself. What lasts longer is tried again from above, where it shows.
+/// How long a request is retried, beyond the time that one attempt may take. What lasts longer is tried again from above,
+/// where it shows.
 const RETRY_TIME: Duration = Duration::from_secs(20);
 const RETRIES: usize = 4;
+/// The pauses add up to more than a second, since Google Cloud Storage takes one write per object and second.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(300);
+/// The request timeout of `object_store` where none is set.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A folder or a prefix in a bucket, and how it is reached. Secrets in it are references to the environment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,15 +91,16 @@ impl SnapshotLocation {
     /// # Errors
     /// `Invalid` where a variable that it names is not set here, or the client cannot be made of it.
     pub fn open(&self) -> Result<SnapshotStore> {
-        let retry = RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIME, ..RetryConfig::default() };
         match &self.place {
             Location::Cloud(cloud) => {
-                let (client, prefix) = cloud.open(retry)?;
+                let (client, prefix) = cloud.open(retry_config(DEFAULT_TIMEOUT))?;
                 Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
             }
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
             Location::S3 { bucket, key } => {
-                let client = bucket_builder(bucket, &self.s3)?.with_retry(retry).build();
+                let builder = bucket_builder(bucket, &self.s3)?;
+                let retry = retry_config(request_timeout(&builder));
+                let client = with_single_deletes(builder.with_retry(retry)).build();
                 let client =
                     client.map_err(|e| Error::invalid(format!("{self} cannot be reached as configured: {e}")))?;
                 let prefix = Path::parse(key).map_err(|e| Error::invalid(format!("{self}: {e}")))?;
@@ -100,9 +110,90 @@ impl SnapshotLocation {
     }
 }
 
+fn request_timeout(builder: &AmazonS3Builder) -> Duration {
+    let text = builder.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::Timeout));
+    text.and_then(|text| humantime::parse_duration(&text).ok()).unwrap_or(DEFAULT_TIMEOUT)
+}
+
+/// The budget counts from the first attempt, so it must exceed `timeout` for a request that timed out to be retried.
+fn retry_config(timeout: Duration) -> RetryConfig {
+    RetryConfig {
+        backoff: BackoffConfig { init_backoff: SHORTEST_PAUSE, ..BackoffConfig::default() },
+        max_retries: RETRIES,
+        retry_timeout: timeout.saturating_add(RETRY_TIME),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
+    use axum::{Router, extract::Request};
+    use http::{Method, StatusCode};
+    use parking_lot::Mutex;
+
     use super::*;
+
+    /// A store on an S3 server that answers with the status that `answer` gives.
+    async fn store(answer: impl Fn(&Request) -> StatusCode + Clone + Send + Sync + 'static) -> SnapshotStore {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let routes: Router =
+            Router::new().fallback(move |request: Request| async move { (answer(&request), [("etag", "\"1\"")]) });
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        // Any variable that is set will do as a secret.
+        let params = [("s3_endpoint", endpoint.as_str()), ("s3_key", "key"), ("s3_secret", "${env:PATH}")];
+        parse("s3://bucket/p", &params).unwrap().open().unwrap()
+    }
+
+    #[test]
+    fn a_request_that_timed_out_is_within_the_budget() {
+        for (stated, seconds) in [(None, 30), (Some("2m"), 120)] {
+            let options = S3Options { client_timeout: stated.map(str::to_owned), ..S3Options::default() };
+            let timeout = request_timeout(&bucket_builder("bucket", &options).unwrap());
+            assert_eq!(timeout, Duration::from_secs(seconds));
+            assert!(retry_config(timeout).retry_timeout > timeout);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_store_that_takes_one_write_per_second_gets_them_all() {
+        let last = Arc::new(Mutex::new(None::<Instant>));
+        let store = store(move |_| {
+            let mut last = last.lock();
+            if last.is_some_and(|at| at.elapsed() < Duration::from_millis(1100)) {
+                return StatusCode::TOO_MANY_REQUESTS;
+            }
+            *last = Some(Instant::now());
+            StatusCode::OK
+        })
+        .await;
+        for _ in 0..4 {
+            store.write("head", "x".into()).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_server_without_bulk_deletes_is_asked_for_each_object() {
+        let deleted = Arc::new(Mutex::new(Vec::new()));
+        let seen = Arc::clone(&deleted);
+        let store = store(move |request| {
+            let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+            if request.method() != Method::DELETE {
+                return StatusCode::NOT_IMPLEMENTED;
+            }
+            if path.ends_with("locked") || !query.contains("X-Amz-Signature=") {
+                return StatusCode::FORBIDDEN;
+            }
+            seen.lock().push(path.to_owned());
+            if path.ends_with("gone") { StatusCode::NOT_FOUND } else { StatusCode::NO_CONTENT }
+        })
+        .await;
+        store.remove("a&b").await.unwrap();
+        store.remove("gone").await.unwrap();
+        assert!(store.remove("locked").await.unwrap_err().message.contains("403"));
+        assert_eq!(*deleted.lock(), ["/bucket/p/a%26b", "/bucket/p/gone"]);
+    }
 
     #[test]
     fn a_wrong_parameter_is_refused_and_never_replaced_by_a_default() {

@@ -1,4 +1,6 @@
-//! Connections between processes: one lazily connected, self-healing HTTP/2 channel per address.
+//! Connections between processes: lazily connected, self-healing HTTP/2 channels, two per address.
+//!
+//! The tasks of queries have one to themselves, so that results that nobody fetches cannot hold up a commit.
 //!
 //! A connection attempt ends after two seconds and a silent peer is noticed by keep-alive within fifteen, so that no
 //! query waits for a host that is gone.
@@ -28,8 +30,12 @@ pub use ancho_core::rpc::endpoint;
 /// Channels by address; cheap to clone, shared by everything in a process.
 #[derive(Debug, Clone, Default)]
 pub struct Channels {
-    open: Arc<Mutex<HashMap<String, Channel>>>,
+    calls: Pool,
+    tasks: Pool,
 }
+
+#[derive(Debug, Clone, Default)]
+struct Pool(Arc<Mutex<HashMap<String, Channel>>>);
 
 impl Channels {
     /// The channel to an address such as `http://10.0.0.1:50052`. Connects with the first use.
@@ -37,7 +43,13 @@ impl Channels {
     /// # Errors
     /// The address is not a URL.
     pub fn get(&self, url: &str) -> Result<Channel> {
-        let mut open = self.open.lock();
+        self.calls.get(url)
+    }
+}
+
+impl Pool {
+    fn get(&self, url: &str) -> Result<Channel> {
+        let mut open = self.0.lock();
         if let Some(channel) = open.get(url) {
             return Ok(channel.clone());
         }
@@ -55,7 +67,24 @@ impl Channels {
 impl ChannelResolver for Channels {
     async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>, DataFusionError> {
         // `Url` adds a slash to a bare authority; the same address must be the same channel.
-        let channel = self.get(url.as_str().trim_end_matches('/'))?;
+        let channel = self.tasks.get(url.as_str().trim_end_matches('/'))?;
         Ok(Box::new(Reporting(create_worker_client(BoxCloneSyncChannel::new(channel)))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn tasks_do_not_share_the_connection_of_other_calls() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let channels = Channels::default();
+        channels.get_worker_client_for_url(&Url::parse(&url).unwrap()).await.unwrap();
+        assert!(channels.tasks.0.lock().contains_key(&url));
+        assert!(channels.calls.0.lock().is_empty());
     }
 }
