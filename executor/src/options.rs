@@ -24,7 +24,8 @@ pub struct ExecutorOptions {
     pub compaction_threads: usize,
     /// Memory in bytes for footers of data files, beside the other memory.
     pub footer_cache_bytes: u64,
-    /// Bytes of data files that are kept in memory, beside the other memory; `None` for a 64th of that, between 256 MiB and 2 GiB.
+    /// Bytes of data files that are kept in memory, beside the other memory; `None` for a 64th of that, between 256 MiB and 2 GiB
+    /// but at most a quarter of it.
     pub segment_cache_bytes: Option<u64>,
     /// Bytes that writes leave free on the disk of the data directory; `None` for a twentieth of it, at most 1 GiB. With
     /// fewer free no rows are taken in, while reads go on.

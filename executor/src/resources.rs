@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::object_stores::ObjectStores;
+use ancho_common::{machine::spill_limit, object_stores::ObjectStores};
 use cayenne::{CompactionResources, CompactionRunnerOptions, DiskLimit, PartitionOptions, ReadCache};
 use datafusion::execution::{
     memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool},
@@ -28,7 +28,7 @@ use crate::{
     options::ExecutorOptions,
 };
 
-/// Memory where none is set: what most machines can spare.
+/// Memory where the options name none. The command line always does.
 const DEFAULT_MEMORY: usize = 4 << 30;
 /// Share of the memory that indexes of keys may take.
 const KEY_SHARE: usize = 8;
@@ -45,6 +45,7 @@ const LARGEST_RESERVE: u64 = 1 << 30;
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Resources {
+    memory: usize,
     pool: Arc<dyn MemoryPool>,
     compaction: usize,
     keys: usize,
@@ -75,13 +76,14 @@ impl Resources {
             None => (DiskSpace::of(data_dir.path())?.total / RESERVE_SHARE).min(LARGEST_RESERVE),
         };
         Ok(Self {
+            memory,
             pool: Arc::new(FairSpillPool::new(memory.saturating_sub(compaction + keys))),
             compaction,
             keys,
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),
             threads: options.compaction_threads,
             footers: usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX),
-            segments: options.segment_cache_bytes.unwrap_or((memory as u64 / 64).clamp(256 << 20, 2 << 30)),
+            segments: options.segment_cache_bytes.unwrap_or(default_segment_cache(memory as u64)),
             spill: emptied(data_dir.path().join(SPILL))?,
             reserve,
         })
@@ -112,7 +114,9 @@ impl Resources {
     /// # Errors
     /// The spill directory cannot be used.
     pub(crate) fn of_queries(&self) -> Result<Arc<RuntimeEnv>> {
+        let limit = spill_limit(&self.spill.clone().unwrap_or_else(std::env::temp_dir));
         let mut builder = RuntimeEnvBuilder::new()
+            .with_max_temp_directory_size(limit)
             .with_memory_pool(Arc::clone(&self.pool))
             .with_object_store_registry(Arc::new(ObjectStores::default()));
         if let Some(dir) = &self.spill {
@@ -129,6 +133,7 @@ impl Resources {
     /// For the log.
     pub(crate) fn report(&self) {
         tracing::info!(
+            memory_mib = self.memory >> 20,
             compaction_mib = self.compaction >> 20,
             keys_mib = self.keys >> 20,
             footers_mib = self.footers >> 20,
@@ -138,6 +143,11 @@ impl Resources {
             "memory and disk"
         );
     }
+}
+
+/// The cache comes on top of the memory, so it shrinks with a small one.
+fn default_segment_cache(memory: u64) -> u64 {
+    (memory / 64).clamp(256 << 20, 2 << 30).min(memory / 4)
 }
 
 /// The directory for spilled rows, without those of an earlier start. None where the disk is too full even for that: an
@@ -173,6 +183,21 @@ mod tests {
         fs::write(spill.join("queries/old/rows"), "x").unwrap();
         assert_eq!(emptied(spill.clone()).unwrap(), Some(spill.clone()));
         assert_eq!(fs::read_dir(spill.join(QUERIES)).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn the_segment_cache_follows_the_memory() {
+        let mib = [512, 4 << 10, 64 << 10, 1 << 20].map(|memory: u64| default_segment_cache(memory << 20) >> 20);
+        assert_eq!(mib, [128, 256, 1024, 2048]);
+    }
+
+    #[test]
+    fn queries_may_spill_as_much_as_the_disk_holds() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = DataDir::open(dir.path()).unwrap();
+        let resources = Resources::new(&ExecutorOptions::new(dir.path(), Vec::new()), &data_dir).unwrap();
+        let limit = resources.of_queries().unwrap().disk_manager.max_temp_directory_size();
+        assert_eq!(limit, DiskSpace::of(dir.path()).unwrap().total);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::{
     path::PathBuf,
 };
 
+use ancho_common::machine::DefaultMemory;
 use ancho_executor::{Executor, ExecutorOptions, RestoreLimits};
 
 use super::server;
@@ -37,7 +38,7 @@ pub struct Args {
     /// Streams per task of a plan; by default one per core
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     streams: Option<u32>,
-    /// Memory for queries, writes and compaction together, as 4GiB (the default)
+    /// Memory for queries, writes and compaction together, as 4GiB; by default half of what the machine or its cgroup has
     #[arg(long, visible_alias = "memory-limit", value_name = "SIZE", value_parser = bytes)]
     memory: Option<u64>,
     /// Share of the memory that is compaction's, from 0.05 to 0.5
@@ -50,7 +51,7 @@ pub struct Args {
     #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = bytes)]
     footer_cache: u64,
     /// Memory for segments of data files and the rows of small writes, beside the other memory; 0 for none; by default a 64th of that,
-    /// between 256MiB and 2GiB
+    /// between 256MiB and 2GiB but at most a quarter of it
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     segment_cache: Option<u64>,
     /// Space that writes leave free on the disk of the data directory: with less no rows are taken in, and reads go on; by
@@ -98,7 +99,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.metrics = args.metrics_port.map(|port| SocketAddr::new(args.bind, port));
     options.advertise_url = args.advertise_url;
     options.streams = args.streams.unwrap_or(options.streams);
-    options.memory_bytes = args.memory.unwrap_or(options.memory_bytes);
+    options.memory_bytes = args.memory.unwrap_or_else(|| DefaultMemory::alone().executor);
     options.compaction_memory_fraction = args.compaction_memory_fraction;
     options.compaction_threads = usize::try_from(args.compaction_threads)?;
     options.footer_cache_bytes = args.footer_cache;
