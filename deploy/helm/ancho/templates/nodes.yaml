@@ -1,0 +1,163 @@
+{{- range $role := list "scheduler" "executor" }}
+{{- $values := get $.Values $role }}
+{{- $name := printf "%s-%s" (include "ancho.name" $) $role }}
+{{- $selector := include "ancho.selector" (list $ $role) }}
+{{- $domain := include "ancho.domain" (list $ $role) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  clusterIP: None
+  # Nodes must reach each other to become ready, and while they drain.
+  publishNotReadyAddresses: true
+  selector: {{- $selector | nindent 4 }}
+  ports:
+    - {name: internal, port: {{ eq $role "scheduler" | ternary 50052 50053 }}}
+    - {name: metrics, port: 9090}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- $selector | nindent 4 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ $values.replicas }}
+  # No scheduler is ready before a majority runs. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $selector | nindent 8 }}
+    spec:
+      terminationGracePeriodSeconds: {{ $.Values.terminationGracePeriodSeconds }}
+      enableServiceLinks: false
+      {{- with $.Values.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
+      imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
+      nodeSelector: {{ toJson $values.nodeSelector }}
+      tolerations: {{ toJson $values.tolerations }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- $selector | nindent 20 }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 5005
+        fsGroup: 5005
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: {{ $role }}
+          image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag | default $.Chart.AppVersion }}"
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          args:
+            - {{ $role }}
+            - --data-dir=/var/lib/ancho/{{ $role }}
+            - --bind=0.0.0.0
+            {{- if eq $role "scheduler" }}
+            - --advertise-url=http://$(POD_NAME).{{ $domain }}:50052
+            - --peers={{ include "ancho.schedulers" (list $ true) }}
+            {{- else }}
+            - --advertise-url=http://$(POD_NAME).{{ $domain }}:50053
+            - --scheduler-address={{ include "ancho.schedulers" (list $ false) }}
+            - --metrics-port=9090
+            {{- end }}
+            {{- range $values.args }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            {{- range $.Values.env }}
+            - {{ toJson . }}
+            {{- end }}
+          envFrom: {{ toJson $.Values.envFrom }}
+          {{- if eq $role "scheduler" }}
+          ports:
+            - {name: flight, containerPort: 50051}
+            - {name: internal, containerPort: 50052}
+            - {name: http, containerPort: 8090}
+            - {name: metrics, containerPort: 9090}
+          startupProbe:
+            httpGet: {path: /health, port: 8090}
+            periodSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet: {path: /health, port: 8090}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Succeeds once this scheduler has caught up with a leader. /v1/ready also fails while any partition is
+          # unavailable, which would take all schedulers out of the Service at once.
+          readinessProbe:
+            exec:
+              command: [ancho, sql, --url, "grpc://127.0.0.1:50051", -c, SELECT 1]
+            periodSeconds: 5
+            timeoutSeconds: 5
+          # The Service needs a moment to stop sending new connections here.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, "5"]
+          {{- else }}
+          ports:
+            - {name: internal, containerPort: 50053}
+            - {name: metrics, containerPort: 9090}
+          startupProbe:
+            httpGet: {path: /health, port: 9090}
+            periodSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet: {path: /health, port: 9090}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /v1/ready, port: 9090}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          {{- end }}
+          resources: {{ toJson $values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/ancho}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ $values.storage.size }}
+{{- end }}
