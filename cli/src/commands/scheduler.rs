@@ -11,7 +11,7 @@ use ancho_scheduler::{Scheduler, SchedulerOptions, placement::PlacementPolicy};
 use super::server;
 use crate::values::{bytes, duration, peer};
 
-/// Options of a scheduler. A group has 1, 3 or 5 members; each is started with the same list of peers.
+/// Options of a scheduler. A new group has 1, 3 or 5 members with the same list of peers; later ones use --join.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Directory of its own: identity, log and snapshots of the group
@@ -23,6 +23,9 @@ pub struct Args {
     /// All members with the URLs of their internal services, as 1=http://a:50052,2=http://b:50052
     #[arg(long, value_name = "N=URL,…", value_delimiter = ',', value_parser = peer, env = "ANCHO_PEERS")]
     peers: Vec<(u64, String)>,
+    /// Form no group, but wait for `ancho cluster add-scheduler` in the cluster of this internal service; a member ignores it
+    #[arg(long, value_name = "URL", env = "ANCHO_JOIN")]
+    join: Option<String>,
     /// Address to listen on
     #[arg(long, value_name = "IP", default_value = "127.0.0.1", env = "ANCHO_BIND")]
     bind: IpAddr,
@@ -85,7 +88,7 @@ pub struct Args {
     ready_file: Option<PathBuf>,
 }
 
-/// Runs it until SIGTERM or SIGINT.
+/// Runs it until SIGTERM or SIGINT, or until it is removed from the cluster.
 ///
 /// # Errors
 /// It cannot start, or ends by itself.
@@ -93,7 +96,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
     let ready_file = args.ready_file.clone();
     let planning_timeout = args.planning_timeout;
-    let handle = Scheduler::start_with_planning_timeout(options(args)?, planning_timeout).await?;
+    let join = args.join.clone().filter(|url| !url.is_empty());
+    let handle = Scheduler::start_or_join(options(args)?, planning_timeout, join).await?;
     let optional =
         |name: &str, address: Option<SocketAddr>| address.map_or(String::new(), |a| format!(", {name} http://{a}"));
     let line = format!(
@@ -106,7 +110,12 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     server::announce(&line, ready_file.as_deref())?;
     tokio::select! {
         signal = server::stop_signal() => tracing::info!("{}: stopping", signal?),
-        error = handle.wait() => return Err(anyhow::Error::new(error).context("the scheduler ended by itself")),
+        error = handle.wait() => {
+            if !handle.node().is_removed() {
+                return Err(anyhow::Error::new(error).context("the scheduler ended by itself"));
+            }
+            tracing::info!("{}; stopping", error.message);
+        }
     }
     handle.shutdown().await;
     Ok(())

@@ -1,12 +1,16 @@
 //! One fault after the other in a cluster of three schedulers and three executors, each on a host of its own, with S3.
 //! `ANCHO_FAULT_ROUNDS` repeats the series with other victims; `ANCHO_FAULT_ONLY=Isolate,Kill` keeps the faults so named.
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use ancho_common::snapshot::{Head, SnapshotSet};
 use ancho_integration::{
     Client,
     client::single_integer,
-    cluster::{network::Network, processes::Processes},
+    cluster::{
+        network::Network,
+        next_binary,
+        processes::{Processes, binary},
+    },
     gate,
     object_store::S3Server,
     run,
@@ -15,6 +19,7 @@ use ancho_integration::{
 };
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{cluster_of, delete, ledger::Ledger, wait_whole};
@@ -33,6 +38,12 @@ enum Fault {
     WipeUnderOldName,
     CorruptNewestSnapshot,
     AllPublishAtOnce,
+    /// The leader dies and loses its directory, and an empty one replaces it.
+    ReplaceLeader,
+    /// The leader is removed, and joins again with an empty directory.
+    RemoveLeader,
+    /// A scheduler and an executor run the next release for a while, and go back.
+    MixReleases,
     /// The leader's clock is set by so many seconds, and an executor's the other way.
     ClockJump(i64),
     Store(StoreFault),
@@ -47,7 +58,7 @@ enum Link {
     Slow,
 }
 
-const SERIES: [Fault; 18] = [
+const SERIES: [Fault; 21] = [
     Fault::KillLeader,
     // With it each scheduler has tried the store out before that begins to lie.
     Fault::AllPublishAtOnce,
@@ -67,10 +78,13 @@ const SERIES: [Fault; 18] = [
     Fault::Store(StoreFault::Slow(Duration::from_millis(500))),
     Fault::Link(Link::Slow),
     Fault::KillAllExecutors,
+    Fault::ReplaceLeader,
+    Fault::MixReleases,
+    Fault::RemoveLeader,
 ];
 
-/// The sample of a quick run: of schedulers, the store, clocks, snapshots, links and executors.
-const QUICK: [Fault; 7] = [
+/// The sample of a quick run: of schedulers, the store, clocks, snapshots, links, executors and membership.
+const QUICK: [Fault; 8] = [
     Fault::KillLeader,
     Fault::AllPublishAtOnce,
     Fault::Store(StoreFault::LosesAnswers(3)),
@@ -78,6 +92,7 @@ const QUICK: [Fault; 7] = [
     Fault::CorruptNewestSnapshot,
     Fault::Link(Link::IsolateExecutor),
     Fault::KillAllExecutors,
+    Fault::ReplaceLeader,
 ];
 
 impl Link {
@@ -112,6 +127,21 @@ impl Fault {
                 cluster.kill_scheduler(leader)?;
                 sleep(SHORT).await;
                 cluster.start_scheduler(leader)
+            }
+            Self::ReplaceLeader => {
+                cluster.kill_scheduler(leader)?;
+                join_empty(cluster, leader).await
+            }
+            Self::RemoveLeader => {
+                let body = json!({ "node_id": leader + 1 }).to_string();
+                cluster.client((leader + 1) % EACH)?.action("ancho.remove_scheduler", body).await?;
+                ensure!(cluster.scheduler_exit(leader).await?.success(), "a removed scheduler fails");
+                join_empty(cluster, leader).await
+            }
+            Self::MixReleases => {
+                restart_on(cluster, victim, &next_binary()?).await?;
+                sleep(LONG).await;
+                restart_on(cluster, victim, &binary()?).await
             }
             Self::KillAllExecutors => {
                 (0..EACH).try_for_each(|executor| cluster.kill_executor(executor))?;
@@ -158,6 +188,36 @@ impl Fault {
             Self::Link(link) => link.strike(network, leader, EACH + victim).await,
         }
     }
+}
+
+/// Wipes a stopped scheduler and makes it a member again.
+async fn join_empty(cluster: &mut Processes, scheduler: usize) -> anyhow::Result<()> {
+    let via = (scheduler + 1) % EACH;
+    let (client, member) = (cluster.client(via)?, cluster.scheduler_url(via));
+    delete(cluster.scheduler_dir(scheduler))?;
+    cluster.set_scheduler_flag(scheduler, "--join", Some(&member));
+    cluster.start_scheduler(scheduler)?;
+    let body = json!({ "url": cluster.scheduler_url(scheduler) }).to_string();
+    // The others may still be electing a leader.
+    let reply = wait_until("the scheduler is added", Duration::from_secs(90), || async {
+        Ok(Some(client.action("ancho.add_scheduler", body.clone()).await?))
+    })
+    .await?;
+    let reply: Value = serde_json::from_slice(&reply)?;
+    let members = reply["schedulers"].as_array().context("the members")?;
+    ensure!(members.len() == EACH && members.iter().all(|member| member["voter"] == true), "{reply}");
+    cluster.wait_scheduler_ready(scheduler).await
+}
+
+/// Restarts the scheduler and the executor of this number.
+async fn restart_on(cluster: &mut Processes, number: usize, binary: &Path) -> anyhow::Result<()> {
+    cluster.set_scheduler_binary(number, binary);
+    cluster.set_executor_binary(number, binary);
+    cluster.stop_scheduler(number).await?;
+    cluster.start_scheduler(number)?;
+    cluster.kill_executor(number)?;
+    cluster.start_executor(number)?;
+    cluster.wait_executors_ready().await
 }
 
 async fn head(server: &S3Server) -> anyhow::Result<Head> {

@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_core::release::ClusterVersion;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, params};
 use tokio::sync::oneshot;
 
@@ -34,6 +35,12 @@ pub(super) mod key {
     pub(crate) const VOTE: &str = "vote";
     pub(crate) const COMMITTED: &str = "committed";
     pub(crate) const PURGED: &str = "purged";
+    /// The highest cluster version in the log or the snapshot. Missing at version 1.
+    pub(crate) const CLUSTER_VERSION: &str = "cluster_version";
+    /// The configured URLs of the last start.
+    pub(crate) const PEERS: &str = "peers";
+    /// Present once the node knows that it was removed.
+    pub(crate) const REMOVED: &str = "removed";
 }
 
 const SCHEMA: &str = "
@@ -202,6 +209,20 @@ pub(super) fn set(connection: &Connection, key: &str, value: &str) -> rusqlite::
         .prepare_cached("INSERT INTO meta (key, value) VALUES (?1, ?2) ON CONFLICT (key) DO UPDATE SET value = ?2")?
         .execute([key, value])
         .map(drop)
+}
+
+/// The cluster version that a release must support to read this file.
+pub(super) fn cluster_version(connection: &Connection) -> rusqlite::Result<ClusterVersion> {
+    let stored = get(connection, key::CLUSTER_VERSION)?;
+    Ok(stored.and_then(|text| text.parse().ok()).map(ClusterVersion).unwrap_or_default())
+}
+
+/// Call it before storing data of `version`, so that an older release refuses the file before it decodes any.
+pub(super) fn raise_cluster_version(connection: &Connection, version: ClusterVersion) -> rusqlite::Result<()> {
+    if version > cluster_version(connection)? {
+        set(connection, key::CLUSTER_VERSION, &version.to_string())?;
+    }
+    Ok(())
 }
 
 fn describe(error: &rusqlite::Error) -> String {

@@ -54,8 +54,8 @@ pub enum Error {
     #[error(
         "data directory {path} of node {node} is not the one that the group knows: node {peer} at {url} is in a formed \
          group{of_cluster} whose node {node} has incarnation {known}, this directory has {own}. A wiped or replaced directory must \
-         not vote with its old id, or acknowledged changes could be lost: restore the former directory of node {node}; \
-         if it is gone, keep this node stopped, since the others serve without it while they are a majority",
+         not vote with its old id, or acknowledged changes could be lost: to replace the member, start this node \
+         with --join {url} and run `ancho cluster add-scheduler`",
         of_cluster = cluster_suffix(.cluster),
         known = none_if_empty(.expected)
     )]

@@ -1,132 +1,136 @@
-//! From empty directories to a group.
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+//! From an empty directory to a group: forming a new one, or waiting to be added to one.
+use std::{collections::BTreeMap, time::Duration};
 
-use ancho_proto::v1::RaftMessage;
-use futures::future::join_all;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use ancho_core::ids::RequestId;
+use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
 use super::{
-    channels::{Channels, Use},
     error::{Error, Result},
-    identity::Identity,
-    rules,
-    types::Raft,
-    wire::{self, Introduction, kind},
+    node::RaftNode,
+    rules, versions,
+    wire::Introduction,
 };
+use crate::state::{Command, Request};
 
-/// Longest wait for a peer's answer, connecting included.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two rounds of looking for the peers.
 const ROUND: Duration = Duration::from_millis(200);
 /// A wait for the peers is logged this often.
 const REPORT_EVERY: u32 = 50;
+/// How long a new cluster waits for a member to report its release. After that it starts at the oldest version.
+const RELEASES_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether this node has a group.
-#[derive(Debug, Clone)]
-pub(super) enum Phase {
-    /// Its log is empty: it looks for its peers.
-    Forming,
-    /// It has heard of its group, now or in an earlier life.
-    Formed,
-    /// It must not take part.
-    Refused(Error),
-}
-
-/// What is needed to find the peers and to judge them.
-#[derive(Debug, Clone)]
-pub(super) struct Peers {
-    pub(super) identity: Identity,
-    pub(super) channels: Channels,
-    /// All members as configured, this node included.
-    pub(super) urls: Arc<BTreeMap<u64, String>>,
-}
-
-impl Peers {
-    /// Asks every other peer who it is. Those that do not answer are left out.
+impl RaftNode {
+    /// Looks for the peers until the group is formed, by this node or by another.
     ///
     /// # Errors
-    /// A peer's answer rules out that this node takes part.
-    pub(super) async fn survey(&self) -> Result<BTreeMap<u64, Introduction>> {
-        let others = self.urls.iter().filter(|(id, _)| **id != self.identity.node_id);
-        let answers = join_all(others.map(|(id, url)| async move { (*id, url, self.identify(url).await) })).await;
-        let mut reached = BTreeMap::new();
-        for (id, url, answer) in answers {
-            match answer {
-                Ok(peer) => {
-                    rules::check_peer(&self.identity, id, url, &peer)?;
-                    reached.insert(id, peer);
+    /// This node has no place in the group.
+    pub(super) async fn form(&self) -> Result<()> {
+        let (peers, urls) = (&self.inner.peers, &self.inner.configured);
+        let mut round: u32 = 0;
+        while !self.has_members().await? {
+            let reached = peers.survey(urls).await;
+            for (id, peer) in &reached {
+                rules::check_peer(&peers.identity, *id, &urls[id], peer)?;
+            }
+            if let Some(members) = rules::first_members(&peers.identity, urls, &reached) {
+                tracing::info!(members = ?members.keys(), "all schedulers are here and new: forming the group");
+                if let Err(error) = self.inner.raft.initialize(members).await {
+                    // Also when a message of the group came in between: then there is one.
+                    tracing::info!(%error, "the group was not formed by this node");
                 }
-                Err(error) => tracing::debug!(node = id, %url, %error, "a scheduler peer does not answer"),
+            } else if round % REPORT_EVERY == REPORT_EVERY - 1 {
+                self.report_wait(&reached);
             }
+            round = round.wrapping_add(1);
+            sleep(ROUND).await;
         }
-        Ok(reached)
+        Ok(())
     }
 
-    async fn identify(&self, url: &str) -> Result<Introduction> {
-        let question = RaftMessage { kind: kind::IDENTIFY.to_owned(), payload: Default::default() };
-        let mut client = self.channels.client(Use::Metadata, url)?;
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, client.raft(question))
-            .await
-            .map_err(|_| Error::Unavailable(format!("no answer within {ANSWER_TIMEOUT:?}")))?
-            .map_err(|status| Error::Unavailable(status.to_string()))?;
-        wire::decode(&answer.into_inner())
+    async fn has_members(&self) -> Result<bool> {
+        Ok(self.memberships().await?.effective.log_id().is_some())
     }
 
-    fn missing(&self, reached: &BTreeMap<u64, Introduction>) -> Vec<u64> {
-        self.urls.keys().filter(|id| **id != self.identity.node_id && !reached.contains_key(id)).copied().collect()
-    }
-}
-
-/// Looks for the peers until the group is formed, by this node or by another, or until it is clear that this node has
-/// no place in it.
-pub(super) async fn form(peers: Peers, raft: Raft, phase: watch::Sender<Phase>, cancel: CancellationToken) {
-    let mut round: u32 = 0;
-    loop {
-        match attempt(&peers, &raft, round).await {
-            Ok(false) => {}
-            Ok(true) => {
-                phase.send_replace(Phase::Formed);
-                return;
-            }
-            Err(error) => {
-                tracing::error!(%error, "this scheduler takes no part in the group");
-                phase.send_replace(Phase::Refused(error));
-                return;
-            }
-        }
-        round = round.wrapping_add(1);
-        if cancel.run_until_cancelled(tokio::time::sleep(ROUND)).await.is_none() {
-            return;
-        }
-    }
-}
-
-/// One round. `true` once this node has a group.
-async fn attempt(peers: &Peers, raft: &Raft, round: u32) -> Result<bool> {
-    if has_members(raft, peers).await? {
-        return Ok(true);
-    }
-    let reached = peers.survey().await?;
-    if let Some(members) = rules::first_members(&peers.identity, &peers.urls, &reached) {
-        tracing::info!(members = ?members.keys(), "all schedulers are here and new: forming the group");
-        if let Err(error) = raft.initialize(members).await {
-            // Also when a message of the group came in between: then there is one.
-            tracing::info!(%error, "the group was not formed by this node");
-        }
-        return has_members(raft, peers).await;
-    }
-    if round % REPORT_EVERY == REPORT_EVERY - 1 {
-        let missing = peers.missing(&reached);
+    fn report_wait(&self, reached: &BTreeMap<u64, Introduction>) {
+        let urls = &self.inner.configured;
+        let missing: Vec<u64> =
+            urls.keys().filter(|id| **id != self.node_id() && !reached.contains_key(id)).copied().collect();
         let unlike: Vec<u64> =
-            reached.iter().filter(|(_, p)| !p.configured.iter().eq(peers.urls.keys())).map(|(id, _)| *id).collect();
+            reached.iter().filter(|(_, p)| !p.configured.iter().eq(urls.keys())).map(|(id, _)| *id).collect();
         tracing::warn!(?missing, configured_with_other_peers = ?unlike, "waiting for the other schedulers to form the group");
     }
-    Ok(false)
-}
 
-async fn has_members(raft: &Raft, peers: &Peers) -> Result<bool> {
-    raft.with_raft_state(|state| state.membership_state.effective().membership().nodes().next().is_some())
-        .await
-        .map_err(|e| Error::Stopped { node: peers.identity.node_id, reason: e.to_string() })
+    /// Learns from the scheduler at `url` which cluster may add this node.
+    ///
+    /// # Errors
+    /// This release or this directory does not fit that cluster.
+    pub(super) async fn offer_to_join(&self, url: &str, own_url: &str) -> Result<()> {
+        let peers = &self.inner.peers;
+        let mut round: u32 = 0;
+        while !peers.identity.is_in(&peers.membership()) {
+            let reason = match peers.identify(url).await {
+                Ok(peer) if !peer.cluster_id.is_empty() => {
+                    rules::check_address(&peers.identity, peer.node_id, url, &peer)?;
+                    versions::check(self.node_id(), peer.cluster_version)?;
+                    tracing::info!(
+                        cluster = %peer.cluster_id,
+                        "waiting to be added: run `ancho cluster add-scheduler {own_url}`"
+                    );
+                    *self.inner.joins.lock() = Some(peer.cluster_id);
+                    return Ok(());
+                }
+                Ok(_) => "it belongs to no cluster yet".to_owned(),
+                Err(error @ Error::Config(_)) => return Err(error),
+                Err(error) => error.to_string(),
+            };
+            if round % REPORT_EVERY == REPORT_EVERY - 1 {
+                tracing::warn!(url, reason, "waiting for the scheduler that --join names");
+            }
+            round = round.wrapping_add(1);
+            sleep(ROUND).await;
+        }
+        Ok(())
+    }
+
+    /// Gives a new cluster its version and its identity, as soon as this node leads. Ends once there is one.
+    pub(super) async fn name_cluster(&self) {
+        let mut state = self.inner.published.state.clone();
+        let mut leadership = self.inner.leadership.clone();
+        while state.borrow_and_update().cluster_id.is_empty() {
+            if leadership.borrow_and_update().is_leader {
+                if let Err(error) = self.init_cluster().await {
+                    tracing::warn!(%error, "naming the new cluster");
+                    sleep(ROUND).await;
+                }
+                continue;
+            }
+            tokio::select! {
+                changed = state.changed() => if changed.is_err() { return },
+                changed = leadership.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+
+    /// The version comes first: nothing uses a cluster without an ID, so nothing sees it at a lower version.
+    async fn init_cluster(&self) -> ancho_core::error::Result<()> {
+        let deadline = Instant::now() + RELEASES_TIMEOUT;
+        let mut members = self.member_releases().await;
+        while members.iter().any(|member| member.reported.is_none()) && Instant::now() < deadline {
+            sleep(ROUND).await;
+            members = self.member_releases().await;
+        }
+        let state = self.state();
+        if !state.cluster_id.is_empty() {
+            return Ok(());
+        }
+        let to = versions::first_version(&members)?;
+        let raise = (to > state.cluster_version()).then_some(Command::RaiseClusterVersion { to });
+        let init = Command::InitCluster { cluster_id: Uuid::new_v4().to_string() };
+        for command in raise.into_iter().chain([init]) {
+            let response = self.propose(Request { id: RequestId::new(), now_ms: 0, command }).await?;
+            response.outcome.map_err(ancho_core::error::Error::from)?;
+        }
+        Ok(())
+    }
 }

@@ -4,7 +4,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use super::types::Node;
+use super::types::{Node, StoredMembership};
 
 /// The identity of a node. Cheap to clone; the cluster id becomes known once and is then shared by all clones.
 #[derive(Debug, Clone)]
@@ -36,6 +36,11 @@ impl Identity {
     pub(super) fn set_cluster_id(&self, id: &str) -> Result<(), String> {
         let known = self.cluster_id.get_or_init(|| id.to_owned());
         if known == id { Ok(()) } else { Err(known.clone()) }
+    }
+
+    /// Whether `membership` lists this very directory, and not just its number.
+    pub(super) fn is_in(&self, membership: &StoredMembership) -> bool {
+        membership.get_node(&self.node_id).is_some_and(|node| node.incarnation == *self.incarnation)
     }
 
     /// This node as a member.

@@ -1,11 +1,14 @@
 //! Who leads the group, as a watch that changes only when the answer does.
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::types::{Raft, TypeConfig};
+use super::{
+    peers::Peers,
+    types::{Raft, TypeConfig},
+};
 
 /// What this node believes about the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,12 +24,10 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    pub(super) fn read(metrics: &RaftMetrics<TypeConfig>, urls: &BTreeMap<u64, String>) -> Self {
-        let leader_id = metrics.current_leader;
-        let leader_url = leader_id.and_then(|id| {
-            let member = || metrics.membership_config.membership().get_node(&id).map(|node| node.url.clone());
-            urls.get(&id).cloned().or_else(member)
-        });
+    fn read(metrics: &RaftMetrics<TypeConfig>, peers: &Peers) -> Self {
+        let lost = *peers.leader_lost.borrow();
+        let leader_id = metrics.current_leader.filter(|id| *id == metrics.id || !lost);
+        let leader_url = leader_id.and_then(|id| peers.urls().remove(&id));
         // The blank entry of its own term comes after all entries of earlier terms: with it applied, nothing that was
         // acknowledged is missing.
         let caught_up = metrics
@@ -40,14 +41,18 @@ impl Leadership {
     }
 }
 
-/// Follows the node's metrics until it stops.
-pub(super) fn follow(
-    raft: &Raft,
-    urls: Arc<BTreeMap<u64, String>>,
-    cancel: CancellationToken,
-) -> watch::Receiver<Leadership> {
+/// Follows the node's metrics until it stops, and keeps the membership in `peers` current.
+pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> watch::Receiver<Leadership> {
     let mut metrics = raft.metrics();
-    let (sender, receiver) = watch::channel(Leadership::read(&metrics.borrow_watched(), &urls));
+    let mut lost = peers.leader_lost.subscribe();
+    let read = move |metrics: &RaftMetrics<TypeConfig>| {
+        // The metrics are empty until the node has run.
+        if metrics.membership_config.log_id().is_some() {
+            peers.addresses.write().membership = Arc::clone(&metrics.membership_config);
+        }
+        Leadership::read(metrics, &peers)
+    };
+    let (sender, receiver) = watch::channel(read(&metrics.borrow_watched()));
     tokio::spawn(async move {
         let publish = |now: Leadership| {
             sender.send_if_modified(|current| {
@@ -56,8 +61,13 @@ pub(super) fn follow(
                 changed
             })
         };
-        while let Some(Ok(())) = cancel.run_until_cancelled(metrics.changed()).await {
-            let now = Leadership::read(&metrics.borrow_watched(), &urls);
+        loop {
+            tokio::select! {
+                () = cancel.cancelled() => break,
+                changed = metrics.changed() => if changed.is_err() { break },
+                Ok(()) = lost.changed() => {}
+            }
+            let now = read(&metrics.borrow_watched());
             publish(now);
         }
         let term = sender.borrow().term;

@@ -12,6 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     database::{self, Database, key, sql_index},
     types::{Entry, LogId, TypeConfig, Vote},
+    versions,
 };
 
 /// A message to a follower holds about this many bytes of log at most.
@@ -118,6 +119,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        if let Some(version) = versions::raised_by(&entries) {
+            self.db.run(move |c| database::raise_cluster_version(c, version)).await?;
+        }
         let rows = entries
             .into_iter()
             .map(|entry| Ok((entry.log_id.index, to_json("log entry", &entry)?)))

@@ -1,42 +1,41 @@
 //! Consensus messages to the other members, over the internal gRPC service.
-use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
+use std::{future::Future, time::Duration};
 
+use ancho_core::release::ClusterVersion;
 use openraft::{
     OptionalSend,
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2},
-    raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse},
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
+    },
 };
 use serde::{Serialize, de::DeserializeOwned};
+use tonic::Code;
+use uuid::Uuid;
 
 use super::{
-    channels::{Channels, Use},
-    identity::Identity,
+    channels::Use,
+    chunks::{self, Chunk},
+    error::Error,
+    peers::Peers,
     types::{Node, Snapshot, SnapshotData, TypeConfig, Vote},
-    wire::{self, Envelope, SnapshotMessage, kind},
+    versions,
+    wire::{self, SnapshotMessage, kind},
 };
 
 /// Makes a [`Peer`] per member and use.
 #[derive(Debug, Clone)]
 pub(super) struct Network {
-    pub(super) channels: Channels,
-    pub(super) identity: Identity,
-    /// Where to find the members now; the member list may hold an address from before a move.
-    pub(super) urls: Arc<BTreeMap<u64, String>>,
+    pub(super) peers: Peers,
     /// Time for a batch of entries to arrive and become durable.
     pub(super) append_timeout: Duration,
 }
 
 impl Network {
     fn peer(&self, target: u64, node: &Node, purpose: Use) -> Peer {
-        Peer {
-            network: self.clone(),
-            target,
-            incarnation: node.incarnation.clone(),
-            url: self.urls.get(&target).unwrap_or(&node.url).clone(),
-            purpose,
-            reported: None,
-        }
+        Peer { network: self.clone(), target, node: node.clone(), purpose, needs: ClusterVersion::V1, reported: false }
     }
 }
 
@@ -61,14 +60,20 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(super) struct Peer {
     network: Network,
     target: u64,
-    incarnation: String,
-    url: String,
+    node: Node,
     purpose: Use,
-    /// The last refusal that was logged, so that a lasting one is logged once.
-    reported: Option<String>,
+    /// The highest cluster version of what was sent. The leader's own state may not have reached it yet.
+    needs: ClusterVersion,
+    /// The current refusal was logged.
+    reported: bool,
 }
 
 impl Peer {
+    /// Looked up for every message, since openraft keeps its clients when an address changes.
+    fn url(&self) -> String {
+        self.network.peers.url(self.target, &self.node)
+    }
+
     async fn call<T, R>(
         &mut self,
         kind: &'static str,
@@ -80,43 +85,72 @@ impl Peer {
         T: Serialize,
         R: DeserializeOwned,
     {
-        let identity = &self.network.identity;
-        let envelope = Envelope {
-            from: identity.node_id,
-            from_incarnation: identity.incarnation.to_string(),
-            to: self.target,
-            to_incarnation: self.incarnation.clone(),
-            cluster_id: identity.cluster_id().unwrap_or_default().to_owned(),
-            body,
-        };
-        let message = wire::encode(kind, &envelope).map_err(|e| self.unreachable(&e))?;
-        let mut client = self.network.channels.client(self.purpose, &self.url).map_err(|e| self.unreachable(&e))?;
+        let peers = &self.network.peers;
+        let message = wire::encode(kind, &peers.envelope(self.target, &self.node, self.needs, body))
+            .map_err(|e| self.unreachable(&e))?;
+        let mut client = peers.channels.client(self.purpose, &self.url()).map_err(|e| self.unreachable(&e))?;
         let reply = match tokio::time::timeout(timeout, client.raft(message)).await {
             Err(_) => {
-                let id = self.network.identity.node_id;
+                let id = self.network.peers.identity.node_id;
                 return Err(RPCError::Timeout(Timeout { action, id, target: self.target, timeout }));
             }
             Ok(Err(status)) => {
-                if status.code() == tonic::Code::InvalidArgument {
-                    self.report_refusal(status.message());
+                // The first release refuses every pre-vote, and fails to decode newer entries.
+                let refused = matches!(status.code(), Code::InvalidArgument | Code::Internal);
+                if refused && kind != kind::PRE_VOTE && !self.reported {
+                    self.report_refusal(status.message()).await;
+                    self.reported = true;
                 }
                 return Err(self.unreachable(&status));
             }
             Ok(Ok(reply)) => reply.into_inner(),
         };
-        self.reported = None;
+        self.reported = false;
         wire::decode(&reply).map_err(|e| self.unreachable(&e))
     }
 
     fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> RPCError<TypeConfig> {
-        RPCError::Unreachable(Unreachable::from_string(format!("node {} at {}: {error}", self.target, self.url)))
+        RPCError::Unreachable(Unreachable::from_string(format!("node {} at {}: {error}", self.target, self.url())))
     }
 
-    fn report_refusal(&mut self, reason: &str) {
-        if self.reported.as_deref() != Some(reason) {
-            tracing::warn!(node = self.target, url = %self.url, reason, "a scheduler refuses our consensus messages");
-            self.reported = Some(reason.to_owned());
+    /// Names the versions if they are the cause, which the first release cannot do itself.
+    async fn report_refusal(&self, reason: &str) {
+        let (peers, url) = (&self.network.peers, self.url());
+        let (name, version) = (format!("scheduler {}", self.target), self.needs.max(peers.cluster_version()));
+        let answer = peers.identify(&url).await.ok();
+        let unsupported = answer.and_then(|peer| peer.reported().cluster_versions.check(&name, version).err());
+        let reason = unsupported.map_or_else(|| reason.to_owned(), |error| error.message);
+        tracing::warn!(node = self.target, %url, reason, "a scheduler refuses our consensus messages");
+    }
+
+    async fn send_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        timeout: Duration,
+    ) -> Result<SnapshotResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // Encoding is costly, and a member that is down is tried again and again.
+        self.network.peers.identify(&self.url()).await.map_err(|e| self.unreachable(&e))?;
+        let Snapshot { meta, snapshot: state } = snapshot;
+        self.needs = self.needs.max(state.cluster_version());
+        if self.needs.max(self.network.peers.cluster_version()) < ClusterVersion::V2 {
+            let body = SnapshotMessage { vote, meta, state: &*state };
+            return self.call(kind::SNAPSHOT, RPCTypes::InstallSnapshot, body, timeout).await;
         }
+        let encode = move || serde_json::to_string(&SnapshotMessage { vote, meta, state: &*state });
+        let text = tokio::task::spawn_blocking(encode)
+            .await
+            .map_err(|e| self.unreachable(&e))?
+            .map_err(|e| self.unreachable(&e))?;
+        let transfer = Uuid::new_v4().to_string();
+        let mut offset = 0;
+        let mut answer: Option<SnapshotResponse<TypeConfig>> = None;
+        for part in chunks::split(&text) {
+            let chunk = Chunk { transfer: transfer.clone(), offset, total: text.len(), text: part.into() };
+            answer = self.call(kind::SNAPSHOT_CHUNK, RPCTypes::InstallSnapshot, chunk, timeout).await?;
+            offset += part.len();
+        }
+        answer.ok_or_else(|| self.unreachable(&Error::Unavailable("the snapshot was not installed".into())))
     }
 }
 
@@ -131,6 +165,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         // A sign of life must be quick; entries have to reach the follower's disk.
         let timeout =
             if rpc.entries.is_empty() { option.soft_ttl() } else { option.soft_ttl().max(self.network.append_timeout) };
+        self.needs = self.needs.max(versions::raised_by(&rpc.entries).unwrap_or_default());
         self.call(kind::APPEND, RPCTypes::AppendEntries, rpc, timeout).await
     }
 
@@ -139,7 +174,35 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
         self.call(kind::VOTE, RPCTypes::Vote, rpc, option.soft_ttl()).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.network.peers.set_leader_lost(true);
+        self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
+        let vote = rpc.vote;
+        let answer = self.call(kind::PRE_VOTE, RPCTypes::Vote, rpc, option.soft_ttl()).await;
+        if matches!(answer, Err(RPCError::Unreachable(_))) {
+            // A member of the first release cannot be asked. Counting it in leaves the decision to the real vote.
+            let peer = self.network.peers.identify(&self.url()).await;
+            if peer.is_ok_and(|peer| peer.release.is_none()) {
+                return Ok(VoteResponse::new(vote, None, true));
+            }
+        }
+        answer
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        rpc: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.call(kind::TRANSFER, RPCTypes::TransferLeader, rpc, option.hard_ttl()).await
     }
 
     async fn full_snapshot(
@@ -149,8 +212,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let body = SnapshotMessage { vote, meta: snapshot.meta, state: &*snapshot.snapshot };
-        let call = self.call(kind::SNAPSHOT, RPCTypes::InstallSnapshot, body, option.soft_ttl());
+        let call = self.send_snapshot(vote, snapshot, option.soft_ttl());
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = call => Ok(answer?),

@@ -1,30 +1,29 @@
 //! [`RaftNode`]: one member of the group, as the rest of the scheduler sees it.
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-
-use ancho_proto::v1::{ProbeReply, RaftMessage};
-use openraft::{
-    RaftMetrics, ServerState,
-    async_runtime::watch::WatchReceiver,
-    raft::{AppendEntriesRequest, VoteRequest},
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
 };
-use parking_lot::RwLock;
+
+use ancho_proto::v1::ProbeReply;
+use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
+use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    channels::{Channels, Use},
+    channels::Use,
+    chunks::Assembly,
     coalesce::Coalescer,
     database::Database,
     error::{Error, Result},
-    forming::Phase,
     identity::Identity,
     leadership::Leadership,
+    peers::Peers,
     read::ReadAnswer,
-    rules,
     state_machine::Published,
-    types::{Node, Raft, Snapshot, TypeConfig},
-    wire::{self, Envelope, Introduction, ReceivedSnapshot, kind},
+    types::{Raft, TypeConfig},
 };
 use crate::state::{ClusterState, Request};
 
@@ -41,8 +40,9 @@ pub struct RaftNode {
 pub(super) struct Inner {
     pub(super) identity: Identity,
     pub(super) raft: Raft,
-    pub(super) channels: Channels,
-    pub(super) urls: Arc<BTreeMap<u64, String>>,
+    pub(super) peers: Peers,
+    /// The peers that it was started with.
+    pub(super) configured: BTreeMap<u64, String>,
     pub(super) published: Published,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) stamper: RwLock<Option<Stamper>>,
@@ -52,7 +52,18 @@ pub(super) struct Inner {
     pub(super) reads: Coalescer<ReadAnswer>,
     pub(super) db: Database,
     pub(super) had_log: bool,
-    pub(super) phase: watch::Receiver<Phase>,
+    /// It was started to be added to a group, and was no member then.
+    pub(super) joining: bool,
+    /// The cluster that may add it.
+    pub(super) joins: Mutex<Option<String>>,
+    /// Why it must not take part.
+    pub(super) refusal: watch::Sender<Option<Error>>,
+    pub(super) removed: AtomicBool,
+    /// Set by every message from a leader.
+    pub(super) heard_leader: AtomicBool,
+    /// Held during a membership change.
+    pub(super) changing: tokio::sync::Mutex<()>,
+    pub(super) receiving: Mutex<Assembly>,
     pub(super) cancel: CancellationToken,
 }
 
@@ -84,12 +95,12 @@ impl RaftNode {
     /// This node must not take part (see [`RaftNode::start`]; a peer that came up later can be the reason), has
     /// stopped, or `timeout` has passed.
     pub async fn wait_ready(&self, timeout: Duration) -> Result<()> {
-        let mut phase = self.inner.phase.clone();
+        let mut refusal = self.inner.refusal.subscribe();
         let mut state = self.inner.published.state.clone();
         let mut leadership = self.inner.leadership.clone();
         let ready = async {
             loop {
-                if let Phase::Refused(error) = &*phase.borrow_and_update() {
+                if let Some(error) = &*refusal.borrow_and_update() {
                     return Err(error.clone());
                 }
                 if let Some(error) = self.stop_reason() {
@@ -101,7 +112,7 @@ impl RaftNode {
                     return Ok(());
                 }
                 tokio::select! {
-                    Ok(()) = phase.changed() => {},
+                    Ok(()) = refusal.changed() => {},
                     Ok(()) = state.changed() => {},
                     Ok(()) = leadership.changed() => {},
                     () = tokio::time::sleep(Duration::from_millis(200)) => {},
@@ -111,25 +122,25 @@ impl RaftNode {
         tokio::time::timeout(timeout, ready).await.unwrap_or_else(|_| {
             Err(Error::Unavailable(format!(
                 "the schedulers {:?} have not formed a group with a leader within {timeout:?}: start all of them",
-                self.inner.urls.keys().collect::<Vec<_>>()
+                self.member_urls().keys().collect::<Vec<_>>()
             )))
         })
     }
 
-    /// Resolves when this node can no longer take part, with the reason: it was refused, its store failed, or it was
-    /// shut down.
+    /// Resolves when this node can no longer take part, with the reason: it was refused or removed, its store failed, or
+    /// it was shut down.
     pub async fn stopped(&self) -> Error {
-        let mut phase = self.inner.phase.clone();
+        let mut refusal = self.inner.refusal.subscribe();
         let mut metrics = self.inner.raft.metrics();
         loop {
-            if let Phase::Refused(error) = &*phase.borrow_and_update() {
+            if let Some(error) = &*refusal.borrow_and_update() {
                 return error.clone();
             }
             if let Some(error) = self.stop_reason() {
                 return error;
             }
             tokio::select! {
-                Ok(()) = phase.changed() => {},
+                Ok(()) = refusal.changed() => {},
                 changed = metrics.changed() => if changed.is_err() {
                     let reason = "it was shut down".to_owned();
                     return self.stop_reason().unwrap_or(Error::Stopped { node: self.node_id(), reason });
@@ -138,68 +149,9 @@ impl RaftNode {
         }
     }
 
-    /// Answers a consensus message of another scheduler.
-    ///
-    /// # Errors
-    /// The message is not for this node, comes from a stranger, cannot be read, or this node has stopped.
-    pub async fn handle(&self, message: RaftMessage) -> Result<RaftMessage> {
-        if message.kind == kind::IDENTIFY {
-            return wire::encode(kind::IDENTIFY, &self.introduce().await?);
-        }
-        if let Phase::Refused(error) = &*self.inner.phase.borrow() {
-            return Err(error.clone());
-        }
-        let raft = &self.inner.raft;
-        match message.kind.as_str() {
-            kind::VOTE => {
-                let body: VoteRequest<TypeConfig> = self.open_envelope(&message)?;
-                let answer = raft.vote(body).await.map_err(|e| self.fatal(&e))?;
-                wire::encode(kind::VOTE, &answer)
-            }
-            kind::APPEND => {
-                let body: AppendEntriesRequest<TypeConfig> = self.open_envelope(&message)?;
-                let answer = raft.append_entries(body).await.map_err(|e| self.fatal(&e))?;
-                wire::encode(kind::APPEND, &answer)
-            }
-            kind::SNAPSHOT => {
-                let body: ReceivedSnapshot = self.open_envelope(&message)?;
-                let snapshot = Snapshot { meta: body.meta, snapshot: Arc::new(body.state) };
-                let answer = raft.install_full_snapshot(body.vote, snapshot).await.map_err(|e| self.fatal(&e))?;
-                wire::encode(kind::SNAPSHOT, &answer)
-            }
-            other => Err(Error::Refused(format!("unknown kind `{other}`: the schedulers run different releases"))),
-        }
-    }
-
-    fn open_envelope<T: serde::de::DeserializeOwned>(&self, message: &RaftMessage) -> Result<T> {
-        let envelope: Envelope<T> = wire::decode(message)?;
-        rules::admit(&self.inner.identity, &self.members(), &envelope)?;
-        Ok(envelope.body)
-    }
-
-    fn members(&self) -> BTreeMap<u64, Node> {
-        let metrics = self.metrics();
-        metrics.membership_config.membership().nodes().map(|(id, node)| (*id, node.clone())).collect()
-    }
-
-    async fn introduce(&self) -> Result<Introduction> {
-        let inner = &self.inner;
-        let members: BTreeMap<u64, Node> = inner
-            .raft
-            .with_raft_state(|state| {
-                let effective = state.membership_state.effective();
-                effective.membership().nodes().map(|(id, node)| (*id, node.clone())).collect()
-            })
-            .await
-            .map_err(|e| self.fatal(&e))?;
-        Ok(Introduction {
-            node_id: self.node_id(),
-            incarnation: inner.identity.incarnation.to_string(),
-            cluster_id: inner.identity.cluster_id().unwrap_or_default().to_owned(),
-            has_log: inner.had_log || !members.is_empty() || self.metrics().last_log_index.is_some(),
-            members,
-            configured: inner.urls.keys().copied().collect(),
-        })
+    /// All voters and learners with the URLs of their internal services; the configured peers until there is a group.
+    pub fn member_urls(&self) -> BTreeMap<u64, String> {
+        self.inner.peers.urls()
     }
 
     /// What this node knows of its group; answered also before there is one.
@@ -240,19 +192,15 @@ impl RaftNode {
     /// A summary for operators.
     pub fn status(&self) -> Status {
         let metrics = self.metrics();
-        let mut peers = (*self.inner.urls).clone();
-        for (id, node) in self.members() {
-            peers.entry(id).or_insert(node.url);
-        }
         Status {
             node_id: self.node_id(),
             cluster_id: self.inner.identity.cluster_id().unwrap_or_default().to_owned(),
             role: role(&metrics),
             term: metrics.current_term,
-            leader_id: metrics.current_leader,
+            leader_id: metrics.current_leader.filter(|id| *id == metrics.id || !*self.inner.peers.leader_lost.borrow()),
             applied_index: self.applied_index(),
             last_log_index: metrics.last_log_index,
-            peers,
+            peers: self.member_urls(),
         }
     }
 
@@ -283,7 +231,21 @@ impl RaftNode {
         self.metrics().running_state.err().map(|e| self.fatal(&e))
     }
 
-    fn fatal(&self, error: &dyn std::error::Error) -> Error {
+    pub(super) fn refusal(&self) -> Option<Error> {
+        self.inner.refusal.borrow().clone()
+    }
+
+    /// Ends this node's part in the group, and returns the reason.
+    pub(super) fn refuse(&self, error: Error) -> Error {
+        self.inner.raft.runtime_config().elect(false);
+        self.inner.raft.runtime_config().heartbeat(false);
+        if self.inner.refusal.send_replace(Some(error.clone())).is_none() && !self.is_removed() {
+            tracing::error!(%error, "this scheduler takes no part in the group");
+        }
+        error
+    }
+
+    pub(super) fn fatal(&self, error: &dyn std::error::Error) -> Error {
         Error::Stopped { node: self.node_id(), reason: error.to_string() }
     }
 
@@ -291,7 +253,7 @@ impl RaftNode {
         &self,
         url: &str,
     ) -> Result<ancho_proto::v1::scheduler_client::SchedulerClient<tonic::transport::Channel>> {
-        self.inner.channels.client(Use::Metadata, url)
+        self.inner.peers.channels.client(Use::Metadata, url)
     }
 }
 

@@ -11,8 +11,8 @@ pub struct RaftOptions {
     pub node_id: Option<u64>,
     /// URL at which the other schedulers reach this one's internal service.
     pub advertise_url: String,
-    /// All members by number, this node included: 1, 3 or 5 of them. A formed group goes by its own member list; the
-    /// URLs given here then only say where to find the members.
+    /// All members by number, this node included: 1, 3 or 5 of them. A formed group goes by its own member list; a URL
+    /// given here then only says where to find a member, until the next membership change.
     pub peers: BTreeMap<u64, String>,
     /// Holds `raft.db`; made if missing.
     pub data_dir: PathBuf,
@@ -53,10 +53,9 @@ impl RaftOptions {
     ///
     /// # Errors
     /// The settings contradict each other, or the directory.
-    pub(super) fn resolve_node_id(&self, stored: Option<u64>) -> Result<u64> {
-        if !matches!(self.peers.len(), 1 | 3 | 5) {
-            let listed = self.peers.len();
-            return Err(Error::Config(format!("{listed} scheduler peers are listed: a group has 1, 3 or 5 members")));
+    pub(super) fn resolve_node_id(&self, stored: Option<u64>, joining: bool) -> Result<u64> {
+        if joining && self.node_id.or(stored).is_none() {
+            return Err(Error::Config("a scheduler that joins needs a number: give --node-id".into()));
         }
         let by_url = || self.peers.iter().find(|(_, url)| **url == self.advertise_url).map(|(id, _)| *id);
         let only = || (self.peers.len() == 1).then(|| self.peers.keys().next().copied()).flatten();
@@ -72,11 +71,31 @@ impl RaftOptions {
                 ))
             })?,
         };
+        if stored.is_none() && !joining {
+            self.check_first_peers(node_id)?;
+        }
+        Ok(node_id)
+    }
+
+    /// Checks that the peers can form a new group with node `node_id`.
+    pub(super) fn check_first_peers(&self, node_id: u64) -> Result<()> {
+        if !matches!(self.peers.len(), 1 | 3 | 5) {
+            let listed = self.peers.len();
+            return Err(Error::Config(format!("{listed} scheduler peers are listed: a group has 1, 3 or 5 members")));
+        }
         if !self.peers.contains_key(&node_id) {
             let ids: Vec<_> = self.peers.keys().collect();
             return Err(Error::Config(format!("node {node_id} is not among the scheduler peers {ids:?}: list it")));
         }
-        Ok(node_id)
+        Ok(())
+    }
+
+    /// The configured URLs. Without `--peers` they hold only this node, perhaps under a default number.
+    pub(super) fn configured(&self, node_id: u64) -> BTreeMap<u64, String> {
+        if self.peers.values().eq([&self.advertise_url]) {
+            return BTreeMap::from([(node_id, self.advertise_url.clone())]);
+        }
+        self.peers.clone()
     }
 
     pub(super) fn raft_config(&self) -> Result<openraft::Config> {
@@ -95,6 +114,12 @@ impl RaftOptions {
             // A restarted leader is elected anew: its state may be behind what it once served, and only a blank
             // entry of a new term proves that it has caught up.
             enable_leader_restore: Some(false),
+            // A member that was cut off does not raise its term, so it deposes no leader when it returns.
+            enable_pre_vote: Some(true),
+            // Turned on once the log names this directory as a member.
+            enable_elect: false,
+            // A member that runs on an older copy of its directory gets the missing entries again.
+            allow_log_reversion: Some(true),
             ..openraft::Config::default()
         }
         .validate()

@@ -14,11 +14,7 @@ use openraft::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::{
-    channels::was_not_sent,
-    node::RaftNode,
-    types::{LeaderId, Node},
-};
+use super::{channels::was_not_sent, node::RaftNode, types::LeaderId, versions};
 use crate::state::{Request, Response};
 
 /// How long [`RaftNode::propose`] keeps trying.
@@ -145,6 +141,9 @@ impl RaftNode {
         if let Some(stamper) = stamper {
             stamper(&self.state(), &mut request);
         }
+        if let Err(error) = versions::check_command(&self.state(), &request.command) {
+            return Attempt::Applied(Response { outcome: Err(error.into()), revision: self.state().revision });
+        }
         let written = async {
             let Some(term) = term else { return self.inner.raft.client_write(request).await };
             let (responder, outcome) = ProgressResponder::complete_only();
@@ -155,7 +154,7 @@ impl RaftNode {
         match timeout_at(deadline, written).await {
             Ok(Ok(written)) => Attempt::Applied(written.data),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
-                let url = forward.leader_node.map(|node: Node| node.url);
+                let url = forward.leader_id.and_then(|id| self.member_urls().remove(&id));
                 Attempt::NotLeader(forward.leader_id.zip(url))
             }
             Ok(Err(error)) => {

@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 
 use super::{
+    addresses::index_of,
     error::{Error, Result},
     identity::Identity,
-    types::Node,
+    types::{Node, StoredMembership},
     wire::{Envelope, Introduction},
 };
 
-/// Checks what a peer says of itself against this node's directory.
+/// Checks that the node at a URL is the expected one, and of this cluster.
 ///
 /// # Errors
-/// The peer is another node than listed, belongs to another cluster, or its group knows this node by another
-/// incarnation.
-pub(super) fn check_peer(own: &Identity, expected: u64, url: &str, peer: &Introduction) -> Result<()> {
+/// The peer is another node than listed, or belongs to another cluster.
+pub(super) fn check_address(own: &Identity, expected: u64, url: &str, peer: &Introduction) -> Result<()> {
     if peer.node_id != expected {
         return Err(Error::PeerId { url: url.to_owned(), expected, reported: peer.node_id });
     }
@@ -33,6 +33,20 @@ pub(super) fn check_peer(own: &Identity, expected: u64, url: &str, peer: &Introd
             reported: peer.cluster_id.clone(),
         });
     }
+    Ok(())
+}
+
+/// Whether a committed membership, later than one at `member_at` that included this node, lacks it.
+pub(super) fn was_removed(own: &Identity, member_at: u64, committed: &StoredMembership) -> bool {
+    index_of(committed) > member_at && !own.is_in(committed)
+}
+
+/// Checks what a peer says of itself against a directory that has no log.
+///
+/// # Errors
+/// As for [`check_address`], or the peer's group knows this node by another incarnation.
+pub(super) fn check_peer(own: &Identity, expected: u64, url: &str, peer: &Introduction) -> Result<()> {
+    check_address(own, expected, url, peer)?;
     if peer.members.is_empty() {
         return Ok(());
     }
@@ -77,11 +91,16 @@ pub(super) fn first_members(
 }
 
 /// Whether a consensus message may be handed to the log: it is meant for this very directory, and comes from one that
-/// the member list knows. `members` is empty before this node has heard of the group.
+/// the member list knows. `members` is empty before this node has heard of the group; `index` is its place in the log.
 ///
 /// # Errors
 /// Says which of the two does not fit.
-pub(super) fn admit<T>(own: &Identity, members: &BTreeMap<u64, Node>, envelope: &Envelope<T>) -> Result<()> {
+pub(super) fn admit<T>(
+    own: &Identity,
+    members: &BTreeMap<u64, Node>,
+    index: u64,
+    envelope: &Envelope<T>,
+) -> Result<()> {
     let refuse = |why: String| Err(Error::Refused(why));
     if envelope.to != own.node_id {
         return refuse(format!("it is for node {}, this is node {}", envelope.to, own.node_id));
@@ -101,7 +120,9 @@ pub(super) fn admit<T>(own: &Identity, members: &BTreeMap<u64, Node>, envelope: 
     {
         return refuse(format!("it comes from cluster {}, node {} is in {known}", envelope.cluster_id, own.node_id));
     }
-    if let Some(sender) = members.get(&envelope.from)
+    // A later membership may have replaced the sender's directory while this node was down.
+    if envelope.membership <= index
+        && let Some(sender) = members.get(&envelope.from)
         && sender.incarnation != envelope.from_incarnation
     {
         return refuse(format!(
@@ -136,6 +157,7 @@ mod tests {
             has_log: false,
             members: BTreeMap::new(),
             configured: vec![1, 2, 3],
+            ..Introduction::default()
         }
     }
 
@@ -193,17 +215,22 @@ mod tests {
             to: 2,
             to_incarnation: "inc-2".to_owned(),
             cluster_id: "c1".to_owned(),
+            cluster_version: Default::default(),
+            membership: 0,
             body: (),
         };
-        assert!(admit(&own(Some("c1")), &members, &message()).is_ok());
-        assert!(admit(&own(None), &BTreeMap::new(), &message()).is_ok(), "the first message of a new group");
-        assert!(admit(&own(Some("c0")), &members, &message()).is_err());
+        assert!(admit(&own(Some("c1")), &members, 0, &message()).is_ok());
+        assert!(admit(&own(None), &BTreeMap::new(), 0, &message()).is_ok(), "the first message of a new group");
+        assert!(admit(&own(Some("c0")), &members, 0, &message()).is_err());
+        let replaced = Envelope { from_incarnation: "fresh".into(), membership: 9, ..message() };
+        assert!(admit(&own(Some("c1")), &members, 0, &replaced).is_ok(), "this node missed the replacement");
+        assert!(admit(&own(Some("c1")), &members, 9, &replaced).is_err());
         for wrong in [
             Envelope { to: 3, ..message() },
             Envelope { to_incarnation: "old".into(), ..message() },
             Envelope { from_incarnation: "fresh".into(), ..message() },
         ] {
-            assert!(admit(&own(Some("c1")), &members, &wrong).is_err(), "{wrong:?}");
+            assert!(admit(&own(Some("c1")), &members, 0, &wrong).is_err(), "{wrong:?}");
         }
     }
 }

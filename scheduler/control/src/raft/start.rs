@@ -1,29 +1,29 @@
 //! Starting a node: its directory, its identity, and its way into the group.
-use std::{sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc};
 
-use ancho_core::{clock::now_ms, ids::RequestId};
 use openraft::storage::RaftLogStorage;
-use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{
-    channels::Channels,
+    addresses::{Addresses, index_of},
     database::{self, Database, StoredIdentity, key},
     error::{Error, Result},
-    forming::{self, Peers, Phase},
     identity::Identity,
     leadership,
     log_store::LogStore,
     network::Network,
     node::{Inner, RaftNode},
     options::RaftOptions,
+    peers::Peers,
     read::start_reads,
+    rules,
+    standing::{self, Memberships},
     state_machine::StateMachine,
     types::Raft,
+    versions,
 };
-use crate::state::{Command, Request};
 
 impl RaftNode {
     /// Opens the data directory and takes part in the group that it belongs to, or forms one.
@@ -35,115 +35,172 @@ impl RaftNode {
     /// The settings or the directory contradict each other or what a peer reports; the directory was wiped while its
     /// node is a member of a formed group; the directory cannot be used.
     pub async fn start(options: RaftOptions) -> Result<Self> {
-        let config = Arc::new(options.raft_config()?);
-        let (db, identity) = open(&options).await?;
-        let started = Self::start_on(&options, config, db.clone(), identity).await;
-        if started.is_err() {
-            db.close().await;
-        }
-        started
+        Self::start_or_join(options, None).await
     }
 
-    async fn start_on(
-        options: &RaftOptions,
-        config: Arc<openraft::Config>,
-        db: Database,
-        identity: Identity,
-    ) -> Result<Self> {
-        let storage = |e: std::io::Error| Error::Storage { path: db.path().to_owned(), reason: e.to_string() };
-        let mut log = LogStore::open(db.clone()).await.map_err(storage)?;
-        let had_log = log.get_log_state().await.map_err(storage)?.last_log_id.is_some();
-
-        let channels = Channels::default();
-        let urls = Arc::new(options.peers.clone());
-        let peers = Peers { identity: identity.clone(), channels: channels.clone(), urls: Arc::clone(&urls) };
-        // Peers that are not up yet are judged later; one that answers may rule this start out right away.
-        let reached = peers.survey().await?;
-        tracing::info!(
-            node = identity.node_id, cluster = identity.cluster_id(), restart = had_log,
-            peers_reached = ?reached.keys(), "starting the consensus layer"
-        );
-
-        let (machine, published) = StateMachine::new(db.clone(), identity.clone());
-        let network = Network {
-            channels: channels.clone(),
-            identity: identity.clone(),
-            urls: Arc::clone(&urls),
-            append_timeout: options.election_timeout.0,
-        };
-        let raft = Raft::new(identity.node_id, config, network, log, machine)
+    /// As [`RaftNode::start`]. With `join`, a node that is no member forms no group: it waits until the cluster of the
+    /// scheduler at that URL adds it. A member ignores `join`.
+    ///
+    /// # Errors
+    /// As for [`RaftNode::start`].
+    pub async fn start_or_join(options: RaftOptions, join: Option<String>) -> Result<Self> {
+        let config = Arc::new(options.raft_config()?);
+        let dir = options.data_dir.clone();
+        let (db, stored) = tokio::task::spawn_blocking(move || Database::open(&dir))
             .await
-            .map_err(|e| Error::Storage { path: db.path().to_owned(), reason: e.to_string() })?;
-
-        let cancel = CancellationToken::new();
-        let leadership = leadership::follow(&raft, Arc::clone(&urls), cancel.clone());
-        let phase = join_group(peers, &raft, had_log, cancel.clone()).await?;
-        let (leader_reads, reads) = start_reads(&raft, &channels, leadership.clone(), identity.node_id, cancel.clone());
-        let stamper = RwLock::new(None);
-        let inner = Arc::new(Inner {
-            identity,
-            raft,
-            channels,
-            urls,
-            published,
-            leadership,
-            stamper,
-            leader_reads,
-            reads,
-            db,
-            had_log,
-            phase,
-            cancel,
-        });
-        let node = Self { inner };
-        tokio::spawn(node.clone().name_cluster());
+            .map_err(|e| Error::Storage { path: options.data_dir.clone(), reason: e.to_string() })??;
+        let node = match Self::open(&options, join.is_some(), config, &db, stored).await {
+            Ok(node) => node,
+            Err(error) => {
+                db.close().await;
+                return Err(error);
+            }
+        };
+        if let Err(error) = node.take_part(&options, join).await {
+            node.shutdown().await;
+            return Err(error);
+        }
         Ok(node)
     }
 
-    /// Gives a new cluster its identity, as soon as this node leads. Ends once there is one.
-    async fn name_cluster(self) {
-        let cancel = self.inner.cancel.clone();
-        let work = async {
-            let mut state = self.inner.published.state.clone();
-            let mut leadership = self.inner.leadership.clone();
-            while state.borrow_and_update().cluster_id.is_empty() {
-                if leadership.borrow_and_update().is_leader {
-                    let request = Request {
-                        id: RequestId::new(),
-                        now_ms: now_ms(),
-                        command: Command::InitCluster { cluster_id: Uuid::new_v4().to_string() },
-                    };
-                    if let Err(error) = self.propose(request).await {
-                        tracing::warn!(%error, "naming the new cluster");
-                        tokio::time::sleep(Duration::from_millis(100)).await;
-                    }
-                    continue;
-                }
-                tokio::select! {
-                    changed = state.changed() => if changed.is_err() { return },
-                    changed = leadership.changed() => if changed.is_err() { return },
-                }
+    /// Rebuilds the state. The node does not stand for election yet.
+    async fn open(
+        options: &RaftOptions,
+        join: bool,
+        config: Arc<openraft::Config>,
+        db: &Database,
+        stored: Option<StoredIdentity>,
+    ) -> Result<Self> {
+        let identity = identify(options, join, db, stored).await?;
+        let node_id = identity.node_id;
+        versions::check_readable(
+            node_id,
+            db.run(|c| database::cluster_version(c)).await.map_err(|e| storage(db, &e))?,
+        )?;
+        if db.get(key::REMOVED).await.map_err(|e| storage(db, &e))?.is_some() {
+            return Err(standing::removed(&identity));
+        }
+        let mut log = LogStore::open(db.clone()).await.map_err(|e| storage(db, &e))?;
+        let had_log = log.get_log_state().await.map_err(|e| storage(db, &e))?.last_log_id.is_some();
+        if !had_log && !join {
+            options.check_first_peers(node_id)?;
+        }
+
+        let (machine, published) = StateMachine::new(db.clone(), identity.clone());
+        let peers = Peers::new(identity.clone(), published.state.clone());
+        let network = Network { peers: peers.clone(), append_timeout: options.election_timeout.0 };
+        let raft = Raft::new(node_id, config, network, log, machine).await.map_err(|e| storage(db, &e))?;
+        let membership = Memberships::of(&raft).await?.effective;
+        let joining = join && !identity.is_in(&membership);
+        let configured = options.configured(node_id);
+        let addresses = Addresses::load(db, &configured, membership).await.map_err(|e| storage(db, &e))?;
+        *peers.addresses.write() = addresses;
+
+        let cancel = CancellationToken::new();
+        let leadership = leadership::follow(&raft, peers.clone(), cancel.clone());
+        let (leader_reads, reads) = start_reads(&raft, &peers.channels, leadership.clone(), node_id, cancel.clone());
+        let inner = Arc::new(Inner {
+            identity,
+            raft,
+            peers,
+            configured,
+            published,
+            leadership,
+            stamper: Default::default(),
+            leader_reads,
+            reads,
+            db: db.clone(),
+            had_log,
+            joining,
+            joins: Default::default(),
+            refusal: watch::Sender::new(None),
+            removed: false.into(),
+            heard_leader: true.into(),
+            changing: Default::default(),
+            receiving: Default::default(),
+            cancel,
+        });
+        Ok(Self { inner })
+    }
+
+    /// Starts what leads to a group, and what keeps this node in it.
+    async fn take_part(&self, options: &RaftOptions, join: Option<String>) -> Result<()> {
+        let inner = &self.inner;
+        tracing::info!(
+            node = self.node_id(),
+            cluster = inner.identity.cluster_id(),
+            restart = inner.had_log,
+            "starting the consensus layer"
+        );
+        if let Some(url) = join.filter(|_| inner.joining) {
+            let own_url = options.advertise_url.clone();
+            self.spawn(move |node| async move { node.offer_to_join(&url, &own_url).await });
+        } else {
+            self.check_peers().await?;
+            if !inner.had_log {
+                self.spawn(|node| async move { node.form().await });
+            } else if self.is_alone() {
+                // Nobody else can lead, so there is nothing to wait for.
+                inner.raft.trigger().elect(false).await.map_err(|e| self.fatal(&e))?;
             }
-        };
-        cancel.run_until_cancelled(work).await;
+        }
+        self.spawn(|node| async move { node.watch_standing().await });
+        self.spawn(|node| async move {
+            node.name_cluster().await;
+            Ok(())
+        });
+        Ok(())
+    }
+
+    /// Peers that are not up yet are judged later; one that answers may rule this start out right away.
+    async fn check_peers(&self) -> Result<()> {
+        let (identity, urls) = (&self.inner.identity, self.member_urls());
+        let Memberships { effective, committed } = self.memberships().await?;
+        let reached = self.inner.peers.survey(&urls).await;
+        let mut version = self.state().cluster_version();
+        for (id, peer) in &reached {
+            let same_cluster = identity.cluster_id() == Some(peer.cluster_id.as_str());
+            if !self.inner.had_log {
+                rules::check_peer(identity, *id, &urls[id], peer)?;
+            } else if !same_cluster || index_of(&peer.committed_membership) <= index_of(&effective) {
+                // Otherwise the addresses may have changed while this node was down.
+                rules::check_address(identity, *id, &urls[id], peer)?;
+            }
+            if same_cluster {
+                version = version.max(peer.cluster_version);
+            }
+        }
+        self.learn_from(&reached, identity.is_in(&committed).then(|| index_of(&committed))).await?;
+        if self.state().cluster_id.is_empty() { Ok(()) } else { versions::check(self.node_id(), version) }
+    }
+
+    /// Runs a task until the node shuts down. If it fails, the node takes no further part.
+    fn spawn<F>(&self, task: impl FnOnce(Self) -> F)
+    where
+        F: Future<Output = Result<()>> + Send + 'static,
+    {
+        let (node, work) = (self.clone(), task(self.clone()));
+        tokio::spawn(async move {
+            match node.inner.cancel.run_until_cancelled(work).await {
+                None | Some(Ok(()) | Err(Error::Stopped { .. })) => {}
+                Some(Err(error)) => drop(node.refuse(error)),
+            }
+        });
     }
 }
 
-/// Opens the directory and reads, or makes, its identity.
-async fn open(options: &RaftOptions) -> Result<(Database, Identity)> {
-    let dir = options.data_dir.clone();
-    let (db, stored) = tokio::task::spawn_blocking(move || Database::open(&dir))
-        .await
-        .map_err(|e| Error::Storage { path: options.data_dir.clone(), reason: e.to_string() })??;
-    let identity = identify(options, &db, stored).await;
-    if identity.is_err() {
-        db.close().await;
-    }
-    Ok((db, identity?))
+fn storage(db: &Database, error: &dyn std::error::Error) -> Error {
+    Error::Storage { path: db.path().to_owned(), reason: error.to_string() }
 }
 
-async fn identify(options: &RaftOptions, db: &Database, stored: Option<StoredIdentity>) -> Result<Identity> {
-    let node_id = options.resolve_node_id(stored.as_ref().map(|s| s.node_id))?;
+/// Reads the identity of the directory, or gives it one.
+async fn identify(
+    options: &RaftOptions,
+    join: bool,
+    db: &Database,
+    stored: Option<StoredIdentity>,
+) -> Result<Identity> {
+    let node_id = options.resolve_node_id(stored.as_ref().map(|s| s.node_id), join)?;
     let stored = match stored {
         Some(stored) => stored,
         None => {
@@ -156,30 +213,9 @@ async fn identify(options: &RaftOptions, db: &Database, stored: Option<StoredIde
                 transaction.commit()
             })
             .await
-            .map_err(|e| Error::Storage { path: db.path().to_owned(), reason: e.to_string() })?;
+            .map_err(|e| storage(db, &e))?;
             new
         }
     };
     Ok(Identity::new(node_id, &stored.incarnation, options.data_dir.clone(), stored.cluster_id))
-}
-
-/// Starts what leads to a group: at once for a group of one, in the background for a larger new one, nothing for a
-/// directory that has one.
-async fn join_group(
-    peers: Peers,
-    raft: &Raft,
-    had_log: bool,
-    cancel: CancellationToken,
-) -> Result<watch::Receiver<Phase>> {
-    let (sender, phase) = watch::channel(if had_log { Phase::Formed } else { Phase::Forming });
-    let stopped = |reason: String| Error::Stopped { node: peers.identity.node_id, reason };
-    let alone = peers.urls.len() == 1;
-    if !had_log {
-        tokio::spawn(forming::form(peers, raft.clone(), sender, cancel));
-    } else if alone {
-        // Nobody else can lead, so there is nothing to wait for. (A member of a larger group ignores the call's effect:
-        // it needs the votes of a majority like any other candidate.)
-        raft.trigger().elect(false).await.map_err(|e| stopped(e.to_string()))?;
-    }
-    Ok(phase)
 }

@@ -9,13 +9,12 @@ use openraft::{
     EntryPayload, OptionalSend,
     storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine},
 };
-use rusqlite::{OptionalExtension, params};
 use tokio::sync::watch;
 
 use super::{
-    database::{Database, key, sql_index},
+    database::{Database, key},
     identity::Identity,
-    log_store::{from_json, to_json},
+    snapshot_store::SnapshotStore,
     types::{LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig},
 };
 use crate::state::{ClusterState, Outcome, Response};
@@ -33,6 +32,7 @@ pub(super) struct Published {
 #[derive(Debug)]
 pub struct StateMachine {
     db: Database,
+    snapshots: SnapshotStore,
     identity: Identity,
     state: Arc<ClusterState>,
     applied: Option<LogId>,
@@ -46,6 +46,7 @@ impl StateMachine {
         let (state_sender, state) = watch::channel(Arc::new(ClusterState::default()));
         let (applied_sender, applied) = watch::channel(None);
         let machine = Self {
+            snapshots: SnapshotStore::new(db.clone()),
             db,
             identity,
             state: Arc::default(),
@@ -112,11 +113,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
-        SnapshotBuilder { db: self.db.clone(), meta: self.snapshot_meta(), state: Arc::clone(&self.state) }
+        SnapshotBuilder {
+            snapshots: self.snapshots.clone(),
+            meta: self.snapshot_meta(),
+            state: Arc::clone(&self.state),
+        }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
-        save_snapshot(&self.db, meta, Arc::clone(&snapshot)).await?;
+        self.snapshots.save(meta, Arc::clone(&snapshot)).await?;
         self.state = snapshot;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -124,16 +129,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let stored: Option<(String, String)> = self
-            .db
-            .run(|c| {
-                c.query_row("SELECT meta, state FROM snapshot", [], |row| Ok((row.get(0)?, row.get(1)?))).optional()
-            })
-            .await?;
-        let Some((meta, state)) = stored else { return Ok(None) };
-        let meta = from_json("snapshot header", &meta)?;
-        let state: ClusterState = from_json("snapshot", &state)?;
-        Ok(Some(Snapshot { meta, snapshot: Arc::new(state) }))
+        self.snapshots.current().await
     }
 }
 
@@ -144,7 +140,7 @@ fn unchanged(state: &ClusterState) -> Response {
 /// Writes a snapshot of the state as it was when the builder was made.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    db: Database,
+    snapshots: SnapshotStore,
     meta: SnapshotMeta,
     state: SnapshotData,
 }
@@ -153,26 +149,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        save_snapshot(&self.db, &self.meta, Arc::clone(&self.state)).await?;
+        self.snapshots.save(&self.meta, Arc::clone(&self.state)).await?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: Arc::clone(&self.state) })
     }
-}
-
-async fn save_snapshot(db: &Database, meta: &SnapshotMeta, state: SnapshotData) -> io::Result<()> {
-    let last_index = meta.last_log_id.map_or(-1, |id| sql_index(id.index));
-    let meta = to_json("snapshot header", meta)?;
-    // A large state takes a while to encode; the network should not wait for it.
-    let state = tokio::task::spawn_blocking(move || to_json("snapshot", &*state))
-        .await
-        .map_err(|e| io::Error::other(format!("encoding the snapshot: {e}")))??;
-    db.run(move |c| {
-        // A build that was overtaken by a received, newer snapshot must not replace that.
-        c.execute(
-            "INSERT INTO snapshot (slot, last_index, meta, state) VALUES (1, ?1, ?2, ?3)
-             ON CONFLICT (slot) DO UPDATE SET last_index = ?1, meta = ?2, state = ?3 WHERE last_index <= ?1",
-            params![last_index, meta, state],
-        )
-        .map(drop)
-    })
-    .await
 }

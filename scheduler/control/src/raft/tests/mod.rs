@@ -1,8 +1,11 @@
 //! Groups of schedulers on loopback: each node in a runtime of its own, so that dropping the runtime ends it the way
 //! a kill does, with nothing flushed or said goodbye.
+mod elections;
 mod group;
+mod membership;
 mod refusals;
 mod storage;
+mod versions;
 
 use std::{
     collections::BTreeMap,
@@ -91,9 +94,13 @@ impl Group {
     }
 
     fn start(&self, id: u64) -> Result<(), Error> {
+        self.launch(id, self.options(id), None)
+    }
+
+    fn launch(&self, id: u64, options: RaftOptions, join: Option<String>) -> Result<(), Error> {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("runtime");
         let started = runtime.block_on(async {
-            let node = RaftNode::start(self.options(id)).await?;
+            let node = RaftNode::start_or_join(options, join).await?;
             let listener = bind(self.addresses[&id]).await;
             let service = SchedulerService::new(node.clone(), Arc::new(NoSessions)).into_server();
             tokio::spawn(Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(listener)));

@@ -1,0 +1,242 @@
+//! Keeps the catalog in the object store up to date, and keeps a state that is older than it from doing harm.
+//!
+//! The log alone knows which staged writes were committed. So a write to an `object_store` table is acknowledged only
+//! once a catalog that includes its commit is in the store. Concurrent commits share one upload.
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use ancho_core::{
+    durability::Durability,
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    release::ClusterVersion,
+    snapshot::{SnapshotLocation, SnapshotStore},
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::node::RaftNode;
+use crate::{
+    archive::{self, Writer},
+    state::{ClusterState, Command},
+};
+
+/// How often the leader saves changes that no statement waits for.
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// Its pause after a failure.
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// How often it removes old objects.
+const PRUNE_EVERY: Duration = Duration::from_secs(10 * 60);
+/// How long a statement that can do without the store waits for it.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A scheduler's part in keeping the catalog.
+#[derive(Debug, Default)]
+pub(super) struct Archive {
+    /// The store that was last found to hold no newer catalog.
+    checked: Mutex<Option<(Scope, SnapshotStore)>>,
+    writer: tokio::sync::Mutex<(Option<Scope>, Writer)>,
+    /// The store did not answer the last time, so statements that can do without it do not wait.
+    failing: AtomicBool,
+}
+
+/// What a check and a chain are valid for.
+#[derive(Debug, Clone, PartialEq)]
+struct Scope {
+    location: SnapshotLocation,
+    restored_at: u64,
+}
+
+impl Scope {
+    /// `None` if the cluster keeps no catalog. A blank one keeps none, so that a restore does not find it.
+    fn of(state: &ClusterState) -> Option<Self> {
+        let kept = state.cluster_version() >= ClusterVersion::V2 && !state.is_blank();
+        let location = state.snapshots.location.as_ref().filter(|_| kept)?.clone();
+        Some(Self { location, restored_at: state.history().restored_at })
+    }
+}
+
+/// How much a command depends on the catalog being saved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// It is saved in the background.
+    None,
+    /// The command waits for it while the store answers.
+    BestEffort,
+    /// The command is not acknowledged without it.
+    Required,
+}
+
+impl Need {
+    pub(super) fn of(state: &ClusterState, command: &Command) -> Self {
+        // A table that this scheduler does not know yet may be journaled.
+        let journaled =
+            |id: &TableId| state.tables.get(id).is_none_or(|table| table.durability() == Durability::ObjectStore);
+        let loading = |id: &TableId| state.tables.get(id).is_some_and(|table| table.load.is_some());
+        match command {
+            Command::Named { command, .. } => Self::of(state, command),
+            Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
+            Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
+            Command::CommitWrite { table, .. } if loading(table) => Self::BestEffort,
+            Command::CreateTable(_)
+            | Command::DropTable { .. }
+            | Command::RenameTable { .. }
+            | Command::AlterColumns { .. }
+            | Command::SetParams { .. }
+            | Command::AwaitDataset { .. }
+            | Command::AcceptLoss { .. }
+            | Command::TakeSnapshotLease { .. }
+            | Command::RecordSnapshot { .. } => Self::BestEffort,
+            _ => Self::None,
+        }
+    }
+}
+
+impl RaftNode {
+    /// Makes sure that the store has a catalog with everything in the local state, if the cluster keeps one.
+    ///
+    /// # Errors
+    /// `Conflict` if the store has a newer catalog; those of the store.
+    pub async fn save_catalog(&self) -> Result<()> {
+        self.save_revision(self.state().revision).await
+    }
+
+    /// Checks, before anything is removed from the store, that no newer state is known anywhere and that the saved
+    /// catalog names nothing that the current state does not.
+    ///
+    /// # Errors
+    /// `Conflict` if an executor or the store knows a newer state; those of the store.
+    pub async fn check_before_cleanup(&self) -> Result<()> {
+        if self.linearizable().await?.is_behind_an_executor() {
+            return Err(Error::conflict("an executor has seen a newer cluster state; run `ancho cluster restore`"));
+        }
+        self.inner.archive.checked.lock().take();
+        self.checked_store().await?;
+        self.save_catalog().await
+    }
+
+    /// Saves changes in the background while this scheduler leads, for as long as it is polled.
+    pub(crate) async fn keep_catalog(&self) {
+        let mut pruned = Instant::now();
+        loop {
+            sleep(SAVE_EVERY).await;
+            let leads = self.leadership().borrow().is_leader;
+            if !leads {
+                continue;
+            }
+            let mut outcome = self.save_catalog().await;
+            if outcome.is_ok() && pruned.elapsed() >= PRUNE_EVERY {
+                pruned = Instant::now();
+                outcome = self.prune_catalog().await;
+            }
+            self.inner.archive.failing.store(outcome.as_ref().is_err_and(|e| !is_stale(e)), Ordering::Relaxed);
+            if let Err(error) = outcome {
+                tracing::error!(%error, "the catalog in the object store is not up to date");
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    /// Refuses a command if the state is older than the saved catalog, or if it needs a store that does not answer.
+    pub(super) async fn before_proposal(&self, need: Need) -> Result<()> {
+        match need {
+            Need::None => Ok(()),
+            Need::BestEffort => self.best_effort(async { self.checked_store().await.map(drop) }).await,
+            Need::Required => self.checked_store().await.map(drop),
+        }
+    }
+
+    /// Saves the revision that a command made.
+    pub(super) async fn after_proposal(&self, need: Need, revision: u64) -> Result<()> {
+        let saved = match need {
+            Need::None => Ok(()),
+            Need::BestEffort => self.best_effort(self.save_revision(revision)).await,
+            Need::Required => self.save_revision(revision).await,
+        };
+        saved.map_err(|error| {
+            Error::unknown(format!(
+                "it was committed, but would not survive the loss of all schedulers, since the catalog could not be \
+                 saved: {}",
+                error.message
+            ))
+        })
+    }
+
+    /// Fails only for a stale state.
+    async fn best_effort(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+        let failing = &self.inner.archive.failing;
+        let leads = self.leadership().borrow().is_leader;
+        // Only the leader finds out in the background when the store is back.
+        if leads && failing.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let outcome = timeout(PATIENCE, work).await;
+        match outcome.unwrap_or_else(|_| Err(Error::unavailable(format!("no answer within {PATIENCE:?}")))) {
+            Err(error) if !is_stale(&error) => {
+                tracing::warn!(%error, "a change is acknowledged before the catalog in the object store has it");
+                failing.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn save_revision(&self, revision: u64) -> Result<()> {
+        if self.state().revision < revision {
+            self.linearizable().await?;
+        }
+        loop {
+            let Some((scope, store)) = self.checked_store().await? else { return Ok(()) };
+            let mut guard = self.inner.archive.writer.lock().await;
+            let (written_to, writer) = &mut *guard;
+            let state = self.state();
+            if Scope::of(&state).as_ref() != Some(&scope) {
+                continue;
+            }
+            if written_to.as_ref() != Some(&scope) {
+                (*written_to, *writer) = (Some(scope), Writer::default());
+            }
+            if !writer.has_saved(revision) {
+                writer.save(&store, &state).await?;
+            }
+            return Ok(());
+        }
+    }
+
+    /// The store of the catalog, once it is known to hold no newer one.
+    async fn checked_store(&self) -> Result<Option<(Scope, SnapshotStore)>> {
+        let state = self.state();
+        let Some(scope) = Scope::of(&state) else { return Ok(None) };
+        let checked = self.inner.archive.checked.lock().clone();
+        if let Some(checked) = checked.filter(|(known, _)| *known == scope) {
+            return Ok(Some(checked));
+        }
+        let store = scope.location.open()?;
+        // The state is read after the listing, so it has whatever other schedulers have saved.
+        if let Some(newest) = archive::newest(&store, &state.cluster_id).await?
+            && !newest.is_known_to(&*self.linearizable().await?)
+        {
+            return Err(Error::conflict(format!(
+                "the catalog in {} is newer than the state of these schedulers; if they were restored from a backup, \
+                 run `ancho cluster restore`, and if other schedulers have replaced them, stop them",
+                scope.location
+            )));
+        }
+        *self.inner.archive.checked.lock() = Some((scope.clone(), store.clone()));
+        Ok(Some((scope, store)))
+    }
+
+    async fn prune_catalog(&self) -> Result<()> {
+        self.inner.archive.checked.lock().take();
+        match self.checked_store().await? {
+            Some((_, store)) => archive::prune(&store, &self.state().cluster_id).await,
+            None => Ok(()),
+        }
+    }
+}
+
+fn is_stale(error: &Error) -> bool {
+    error.kind == ErrorKind::Conflict
+}
