@@ -83,6 +83,7 @@ pub use options::disk_space::{DiskLimit, DiskSpace};
 pub use options::metastore::MetastoreTuning;
 pub use partition::garbage::GarbageReport;
 
+pub use file::late_timestamps::has_late_timestamps;
 pub use file::tail::LARGEST_TAIL_FILE;
 pub use format::row_id::{FILE_COLUMN, ROW_COLUMN};
 pub use options::tuning::Tuning;

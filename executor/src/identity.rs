@@ -34,6 +34,9 @@ struct Stored {
     format: u32,
     executor_id: String,
     cluster_id: Option<String>,
+    /// Fields of a newer release, kept when the file is rewritten.
+    #[serde(flatten)]
+    unknown: serde_json::Map<String, serde_json::Value>,
 }
 
 /// An opened and locked data directory.
@@ -59,7 +62,12 @@ impl DataDir {
             Ok(bytes) => read(&path, &bytes)?,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
                 refuse_orphans(&path, &partitions)?;
-                let fresh = Stored { format: FORMAT, executor_id: Uuid::new_v4().to_string(), cluster_id: None };
+                let fresh = Stored {
+                    format: FORMAT,
+                    executor_id: Uuid::new_v4().to_string(),
+                    cluster_id: None,
+                    unknown: serde_json::Map::new(),
+                };
                 write(dir, &fresh)?;
                 fresh
             }
@@ -205,6 +213,17 @@ mod tests {
         second.join("one").unwrap();
         let refused = second.join("two").unwrap_err().to_string();
         assert!(refused.contains("one") && refused.contains("two"), "{refused}");
+    }
+
+    #[test]
+    fn fields_of_a_newer_release_survive_a_rewrite() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut stored = serde_json::json!({"format": 1, "executor_id": Uuid::nil().to_string(), "rack": [7]});
+        fs::write(dir.path().join(FILE), stored.to_string()).unwrap();
+        DataDir::open(dir.path()).unwrap().join("one").unwrap();
+        stored["cluster_id"] = "one".into();
+        let written: serde_json::Value = serde_json::from_slice(&fs::read(dir.path().join(FILE)).unwrap()).unwrap();
+        assert_eq!(written, stored);
     }
 
     #[test]

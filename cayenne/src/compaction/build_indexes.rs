@@ -168,7 +168,7 @@ fn wanted(pin: &PinnedVersion) -> Vec<Definition> {
 }
 
 fn has(inner: &Inner, entry: &VisibleFile, definition: &Definition) -> bool {
-    inner.lookup.find(entry.file.id, &definition.text).is_some()
+    inner.lookup.has(entry.file.id, &definition.text)
 }
 
 /// Files of runs that nobody names, unless they are kept.

@@ -76,6 +76,17 @@ impl Error {
         false
     }
 
+    /// Whether the data is in a format of another build. It may be intact, so it must not be repaired or replaced.
+    pub fn is_unsupported_format(&self) -> bool {
+        // No format has the number 0, which stands for a missing one.
+        matches!(
+            self,
+            Error::Format { found: 1.., .. }
+                | Error::ManifestFormat { found: 1.., .. }
+                | Error::KeyEncoding { found: 1.., .. }
+        )
+    }
+
     /// Whether data that was acknowledged is gone or wrong.
     pub fn is_damage(&self) -> bool {
         matches!(

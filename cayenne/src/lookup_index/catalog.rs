@@ -1,6 +1,7 @@
 //! The runs of an open partition, by data file and index.
 
 use std::collections::{HashMap, HashSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -24,8 +25,16 @@ pub(crate) struct Catalog {
 struct Known {
     definition: String,
     run: Arc<Run>,
-    /// It was not found missing or damaged.
-    usable: bool,
+    condition: Condition,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Condition {
+    Usable,
+    /// Missing or corrupt: it is built again.
+    Corrupt,
+    /// A newer build wrote it: it is neither used nor replaced.
+    TooNew,
 }
 
 impl Catalog {
@@ -51,27 +60,44 @@ impl Catalog {
             known.retain(|known| known.definition != record.definition);
             let memory = self.pool.as_ref().map(|pool| MemoryConsumer::new("cayenne index").register(pool));
             let run = Arc::new(Run::new(place, rows, memory));
-            known.push(Known { definition: record.definition.clone(), run, usable: true });
+            known.push(Known { definition: record.definition.clone(), run, condition: Condition::Usable });
         }
     }
 
     pub(crate) fn find(&self, file: Uuid, definition: &str) -> Option<Arc<Run>> {
         let runs = self.runs.lock();
-        let known = runs.get(&file)?.iter().find(|known| known.usable && known.definition == definition)?;
+        let known = runs
+            .get(&file)?
+            .iter()
+            .find(|known| known.condition == Condition::Usable && known.definition == definition)?;
         Some(Arc::clone(&known.run))
     }
 
     /// The usable runs of a data file, with their definitions.
     pub(crate) fn of_file(&self, file: Uuid) -> Vec<(String, Arc<Run>)> {
         let runs = self.runs.lock();
-        let usable = runs.get(&file).into_iter().flatten().filter(|known| known.usable);
+        let usable = runs.get(&file).into_iter().flatten().filter(|known| known.condition == Condition::Usable);
         usable.map(|known| (known.definition.clone(), Arc::clone(&known.run))).collect()
     }
 
-    /// A run is of no use. It stays until another one takes its place, or its data file goes.
-    pub(crate) fn give_up(&self, file: Uuid, run: &Arc<Run>) {
+    /// Whether a data file has a run that must not be built again.
+    pub(crate) fn has(&self, file: Uuid, definition: &str) -> bool {
+        let runs = self.runs.lock();
+        let mut known = runs.get(&file).into_iter().flatten();
+        known.any(|known| known.condition != Condition::Corrupt && known.definition == definition)
+    }
+
+    /// A run could not be read. It stays until another one takes its place, or its data file goes.
+    pub(crate) fn give_up(&self, partition: &crate::error::Place, file: Uuid, run: &Arc<Run>, error: &io::Error) {
+        let condition = if error.kind() == io::ErrorKind::Unsupported {
+            tracing::warn!(%partition, %file, %error, "an index of a newer release is kept; its data file is read in full");
+            Condition::TooNew
+        } else {
+            tracing::warn!(%partition, %file, %error, "an index of a data file is damaged and made again");
+            Condition::Corrupt
+        };
         if let Some(known) = self.runs.lock().get_mut(&file) {
-            known.iter_mut().filter(|known| Arc::ptr_eq(&known.run, run)).for_each(|known| known.usable = false);
+            known.iter_mut().filter(|known| Arc::ptr_eq(&known.run, run)).for_each(|known| known.condition = condition);
         }
     }
 

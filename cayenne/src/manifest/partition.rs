@@ -168,6 +168,19 @@ impl ManifestFile {
     }
 }
 
+/// The format is read first: another one may have other fields.
+pub(super) fn check_format(json: &[u8], damaged: impl Fn(String) -> Error) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Head {
+        format: u32,
+    }
+    let head: Head = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
+    if head.format != FORMAT {
+        return Err(Error::ManifestFormat { found: head.format, supported: FORMAT });
+    }
+    Ok(())
+}
+
 impl PartitionManifest {
     /// Reads a manifest and checks it against itself.
     ///
@@ -175,15 +188,7 @@ impl PartitionManifest {
     /// [`Error::ManifestFormat`] and [`Error::ManifestDamaged`].
     pub fn decode(json: &[u8]) -> Result<Self> {
         let damaged = |detail: String| Error::ManifestDamaged { what: "a partition".to_owned(), detail };
-        // The format comes first: another one may have other fields.
-        #[derive(Deserialize)]
-        struct Head {
-            format: u32,
-        }
-        let head: Head = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
-        if head.format != FORMAT {
-            return Err(Error::ManifestFormat { found: head.format, supported: FORMAT });
-        }
+        check_format(json, damaged)?;
         // The reader of the statistics' encoding panics where an offset in it is damaged.
         let decoded = catch_unwind(|| {
             let manifest: Self = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;

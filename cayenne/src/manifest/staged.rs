@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::partition::{FORMAT, ManifestFile, ManifestSchema, ManifestWrite};
+use super::partition::{ManifestFile, ManifestSchema, ManifestWrite, check_format};
 use crate::error::{Error, Result};
 use crate::format::encoding::{Blob, Checksum};
 
@@ -54,11 +54,8 @@ impl StagedManifest {
     /// [`Error::ManifestFormat`] and [`Error::ManifestDamaged`].
     pub fn decode(json: &[u8]) -> Result<Self> {
         let damaged = |detail: String| Error::ManifestDamaged { what: "a staged write".to_owned(), detail };
-        let manifest: Self = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
-        if manifest.format != FORMAT {
-            return Err(Error::ManifestFormat { found: manifest.format, supported: FORMAT });
-        }
-        Ok(manifest)
+        check_format(json, damaged)?;
+        serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))
     }
 
     /// As JSON.

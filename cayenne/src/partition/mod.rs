@@ -31,7 +31,7 @@ use crate::file::file_set::FileSet;
 use crate::file::record::{FileRecord, Storage};
 use crate::file::resident::Resident;
 use crate::format::layout;
-use crate::keys::encoder::KeyEncoder;
+use crate::keys::encoder::{KeyEncoder, KeyEncoding};
 use crate::keys::spec::{ConflictDetection, TableSettings};
 use crate::lookup_index::catalog::Catalog;
 use crate::lookup_index::definition;
@@ -193,6 +193,11 @@ impl Partition {
         let (metastore, identity) = Metastore::open(&dir, read_only, memory.database, convert)?;
         let place = Arc::new(Place { table: identity.table.clone(), partition: identity.partition.clone() });
         let (settings, encoding) = metastore.table_settings()?;
+        // Before the keys of staged writes are read, which would look corrupt.
+        if let Some(found) = encoding.filter(|id| KeyEncoding::from_id(*id).is_none()) {
+            let expected = KeyEncoding::ALL.into_iter().map(KeyEncoding::id).max().unwrap_or_default();
+            return Err(Error::KeyEncoding { place, found, expected });
+        }
         let mut loaded = metastore.load()?;
         for file in &mut loaded.files {
             if let Some(resident) = memory.files.get(&file.path) {

@@ -72,8 +72,7 @@ fn verify(inner: &Arc<Inner>) -> Result<VerifyReport> {
     for (file, run) in inner.lookup.all() {
         report.indexes += 1;
         if let Err(error) = run.verify() {
-            tracing::warn!(partition = %inner.place, %file, %error, "an index of a data file is damaged and made again");
-            inner.lookup.give_up(file, &run);
+            inner.lookup.give_up(&inner.place, file, &run, &error);
         }
     }
     let files = inner.state.lock().all_files();

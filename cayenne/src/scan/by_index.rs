@@ -169,8 +169,7 @@ fn rows_of(file: &PinnedFile, asked: &Asked<'_>) -> Option<RoaringTreemap> {
         false => Ok(()),
     });
     if let Err(error) = found {
-        tracing::warn!(partition = %inner.place, file = %data.name, %error, "an index of a data file is made again");
-        inner.lookup.give_up(data.id, &run);
+        inner.lookup.give_up(&inner.place, data.id, &run, &error);
         return None;
     }
     if let Some(deleted) = &file.entry.deleted {

@@ -44,8 +44,7 @@ pub(super) fn export(pin: &PinnedVersion) -> Vec<ManifestRun> {
             match ManifestRun::of(file, definition, &run) {
                 Ok(run) => runs.push(run),
                 Err(error) => {
-                    tracing::warn!(partition = %inner.place, %file, %error, "an index of a data file is damaged and made again");
-                    inner.lookup.give_up(file, &run);
+                    inner.lookup.give_up(&inner.place, file, &run, &error);
                 }
             }
         }

@@ -367,3 +367,26 @@ async fn a_copy_has_the_runs_and_makes_those_that_are_missing_or_wrong() {
     let report = copy.build_indexes(&resources()).await.unwrap();
     assert_eq!((report.read, report.covered), (2, 4));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_of_a_newer_format_is_neither_used_nor_replaced() {
+    let dir = TempDir::new().unwrap();
+    let partition = Partition::create(dir.path(), identity(), numbers_schema(), options(&[&["name"]])).unwrap();
+    put(&partition, WriteMode::Append, &[numbers(0, 2_000)]).await;
+    drop(partition);
+    let runs = run_files(dir.path());
+    assert!(!runs.is_empty());
+    for run in &runs {
+        let path = dir.path().join("lookup_index").join(run);
+        let mut bytes = std::fs::read(&path).unwrap();
+        let last = bytes.len() - 1;
+        (bytes[7], bytes[last]) = (b'2', b'2');
+        std::fs::write(path, bytes).unwrap();
+    }
+    let partition = Partition::open(dir.path(), options(&[&["name"]])).unwrap();
+    let wanted = is(&partition.schema(), "name", text("name of number 7"));
+    same_rows(&partition.pin(None).unwrap(), vec![wanted], "a newer run").await;
+    assert!(partition.verify().await.unwrap().damaged.is_empty());
+    assert_eq!(partition.build_indexes(&resources()).await.unwrap().read, 0);
+    assert_eq!(run_files(dir.path()), runs);
+}

@@ -156,6 +156,15 @@ fn assignment<'a>(
 ) -> Result<Assignment> {
     let place = || format!("table {}, partition {} (id {})", message.table, message.partition, message.partition_id);
     let bad = |what: String| Error::internal(format!("assignment of {} cannot be used: {what}", place()));
+    let duty = match proto::Duty::try_from(message.duty) {
+        Ok(proto::Duty::Hold) => Duty::Hold,
+        Ok(proto::Duty::Copy) => Duty::Copy,
+        Ok(proto::Duty::Leave) => Duty::Leave,
+        Err(_) => {
+            let (place, duty) = (place(), message.duty);
+            return Err(Error::unsupported(format!("{place}: duty {duty} is not supported; upgrade this executor")));
+        }
+    };
     let schema = schemas
         .entry(&message.schema)
         .or_insert_with(|| schema::from_ipc(&message.schema))
@@ -198,11 +207,7 @@ fn assignment<'a>(
         snapshot: message.snapshot.clone(),
         primary: Some(message.primary_url.clone()).filter(|url| !url.is_empty()),
         replicated: message.replicated,
-        duty: match message.duty() {
-            proto::Duty::Hold => Duty::Hold,
-            proto::Duty::Copy => Duty::Copy,
-            proto::Duty::Leave => Duty::Leave,
-        },
+        duty,
         source: message.source.as_ref().map(|source| CopySource {
             url: source.url.clone(),
             epoch: source.epoch,
@@ -242,7 +247,8 @@ mod tests {
         let bad_value = of(r#"{"cayenne_compression_strategy":"gzip"}"#);
         let automatic = proto::Assignment { partition_id: 5, ..of(r#"{"cayenne_target_file_size_mb":"auto"}"#) };
         let of_keys = good.clone();
-        let partitions = vec![good, bad_schema, bad_params, bad_value, automatic];
+        let unknown_duty = proto::Assignment { partition_id: 6, duty: 77, ..good.clone() };
+        let partitions = vec![good, bad_schema, bad_params, bad_value, automatic, unknown_duty];
         let set = Assignments::from_proto(&proto::Assignments { state_index: 9, partitions });
         let outcome = |id| set.partitions[&PartitionId(id)].assignment.clone();
         assert_eq!(
@@ -266,6 +272,7 @@ mod tests {
         let error = outcome(2).unwrap_err().message;
         assert!(error.contains("table orders, partition 3 (id 2)"), "{error}");
         assert!(outcome(3).is_err());
+        assert!(outcome(6).unwrap_err().message.contains("duty 77 is not supported"));
         assert!(outcome(4).unwrap_err().message.contains("cayenne_compression_strategy has the value \"gzip\""));
         assert_eq!(outcome(5).unwrap().write_options, WriteOptions { tail_bytes: 8 << 10, ..WriteOptions::default() });
     }

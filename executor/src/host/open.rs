@@ -75,6 +75,7 @@ impl PartitionHost {
             aside,
             options,
             lease,
+            cluster: Arc::default(),
             copies,
             snapshots,
             compaction: RwLock::new(Some(Arc::new(compaction))),
@@ -132,6 +133,10 @@ pub(super) fn open_one(id: PartitionId, path: &Path, options: cayenne::Partition
         }
         // A creation that did not end: nothing was ever acknowledged in it.
         Err(cayenne::Error::NotAPartition { .. }) => Store::Missing,
+        Err(e) if e.is_unsupported_format() => {
+            warn!(path = %path.display(), error = %e, "a partition of another release is kept and not served");
+            Store::Unsupported(ancho_common::error::Error::unsupported(format!("partition id {id}: {e}")))
+        }
         Err(e) => {
             error!(path = %path.display(), error = %e, "partition cannot be opened and is not served");
             Store::Damaged(e.to_string())

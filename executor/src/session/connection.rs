@@ -194,7 +194,7 @@ impl Session {
         }
     }
 
-    fn receive(&self, message: proto::SessionDown, beats: &mut Beats, ttl: Duration) -> Option<Ended> {
+    fn receive(&mut self, message: proto::SessionDown, beats: &mut Beats, ttl: Duration) -> Option<Ended> {
         match message.body {
             Some(Down::Ack(ack)) => {
                 if let Some(sent) = beats.unacknowledged.acknowledged(ack.sequence) {
@@ -202,7 +202,14 @@ impl Session {
                 }
                 None
             }
+            Some(Down::ClusterInfo(info)) => {
+                self.informed(&info);
+                None
+            }
             Some(Down::Assignments(assignments)) => {
+                if let Err(error) = self.check_release() {
+                    return Some(Ended::Refused(error));
+                }
                 debug!(
                     index = assignments.state_index,
                     partitions = assignments.partitions.len(),

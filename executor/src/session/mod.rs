@@ -19,6 +19,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_common::release::{ClusterVersion, Release};
 use ancho_proto::v1 as proto;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -28,6 +29,7 @@ pub use crate::lease::Lease;
 
 use self::{connection::Ended, urls::SchedulerUrls};
 use crate::{
+    cluster::KnownCluster,
     error::{Error, Result},
     fetch::Copies,
     host::{HinderedPartition, LoadedPartition},
@@ -39,6 +41,8 @@ use crate::{
 pub(crate) struct SessionLinks {
     /// Renewed by acknowledged beats.
     pub(crate) lease: Arc<Lease>,
+    /// What the leader says of the cluster.
+    pub(crate) cluster: Arc<KnownCluster>,
     /// What can be served now.
     pub(crate) loaded: watch::Receiver<Arc<Vec<LoadedPartition>>>,
     /// What is assigned and cannot be served.
@@ -94,7 +98,7 @@ impl Session {
     /// executor to go on.
     pub(crate) fn spawn(
         data_dir: Arc<DataDir>,
-        hello: proto::Hello,
+        mut hello: proto::Hello,
         scheduler_urls: Vec<String>,
         links: SessionLinks,
         stop: watch::Receiver<bool>,
@@ -108,6 +112,8 @@ impl Session {
             .map_err(Error::io("creating the session's runtime for", data_dir.path()))?;
         let (done, ended) = tokio::sync::oneshot::channel();
         let dir = data_dir.path().to_owned();
+        hello.version = Release::current().cluster_versions.tag(&hello.version);
+        links.cluster.set_schedulers(scheduler_urls.clone());
         let session = Self { data_dir, hello, urls: SchedulerUrls::new(scheduler_urls), links, stop };
         std::thread::Builder::new()
             .name("ancho-session".into())
@@ -164,12 +170,31 @@ impl Session {
         }
         self.data_dir.join(&welcome.cluster_id)?;
         self.hello.cluster_id.clone_from(&welcome.cluster_id);
-        self.urls.learn(&welcome.scheduler_urls);
+        self.learn_schedulers(url, &welcome.scheduler_urls);
         self.urls.welcomed();
         let ttl = Duration::from_millis(welcome.ttl_millis);
         self.links.lease.renew(sent, ttl);
         self.report(Some(url.to_owned()), None);
         info!(scheduler = %url, cluster = %welcome.cluster_id, ttl_ms = welcome.ttl_millis, "session with the scheduler");
         Ok(ttl)
+    }
+
+    fn learn_schedulers(&mut self, leader: &str, members: &[String]) {
+        self.urls.learn(members);
+        self.links.cluster.set_schedulers(self.urls.starting_with(leader));
+    }
+
+    /// The leader reported the cluster version and the current schedulers.
+    fn informed(&mut self, info: &proto::ClusterInfo) {
+        self.links.cluster.set_version(ClusterVersion(info.cluster_version));
+        let leader = self.links.status.borrow().scheduler.clone().unwrap_or_default();
+        self.learn_schedulers(&leader, &info.scheduler_urls);
+    }
+
+    /// A leader of release 0.1.0 admits every executor, so the executor checks too.
+    fn check_release(&self) -> Result<()> {
+        let executor = format!("executor {} at {}", self.hello.executor_id, self.hello.url);
+        let checked = Release::current().cluster_versions.check(&executor, self.links.cluster.version());
+        checked.map_err(|error| Error::Refused(error.message))
     }
 }

@@ -54,6 +54,12 @@ impl SchedulerUrls {
         }
     }
 
+    /// All known URLs, the leader's first: it is the one that is known to answer.
+    pub(super) fn starting_with(&self, leader: &str) -> Vec<String> {
+        let others = self.known.iter().map(String::as_str).filter(|url| *url != leader);
+        std::iter::once(leader).chain(others).filter(|url| !url.is_empty()).map(str::to_owned).collect()
+    }
+
     /// A scheduler said who leads. Answers whether to go there at once.
     pub(super) fn redirect(&mut self, leader: &str) -> bool {
         if leader.is_empty() || self.hints_followed >= HINTS_IN_A_ROW {
@@ -98,6 +104,7 @@ mod tests {
         let mut urls = SchedulerUrls::new(vec!["seed".into()]);
         urls.learn(&["x".into(), "y".into(), "x".into(), String::new()]);
         assert_eq!([urls.pick(), urls.pick(), urls.pick(), urls.pick()], ["x", "y", "seed", "x"]);
+        assert_eq!(urls.starting_with("y"), ["y", "x", "seed"]);
     }
 
     #[test]

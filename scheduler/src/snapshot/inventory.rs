@@ -4,15 +4,40 @@ use std::collections::{BTreeMap, HashMap};
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
-    snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, store::Listed},
+    snapshot::{SetPartition, SnapshotSet, SnapshotStore, StoredObject, names, newer, store::Listed},
 };
 use ancho_control::state::PublishedSnapshot;
 use futures::{StreamExt, TryStreamExt, stream};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use uuid::Uuid;
 
 /// Documents that are read at a time.
 pub(super) const AT_ONCE: usize = 16;
+
+/// The format of Cayenne's manifests that [`files_of`] reads.
+const MANIFEST_FORMAT: u32 = 1;
+/// The fields of its manifests of versions and of writes that name no object. An unknown one might.
+const MANIFEST_FIELDS: [&str; 19] = [
+    "format",
+    "table",
+    "partition",
+    "partition_id",
+    "version",
+    "generation",
+    "published_ms",
+    "rows",
+    "bytes",
+    "settings",
+    "schema_id",
+    "schema_fingerprint",
+    "schemas",
+    "kind",
+    "write",
+    "version_write",
+    "schema",
+    "deleted_keys",
+    "deletes",
+];
 
 /// The objects below a folder at one moment, by key.
 pub(super) struct Inventory(pub(super) BTreeMap<String, Listed>);
@@ -47,7 +72,7 @@ impl Inventory {
         let mut named = vec![set.key.clone()];
         // It may have been published after the listing.
         if self.0.contains_key(&set.key) || store.look(&set.key).await?.is_some() {
-            for partition in SnapshotSet::decode(&store.read_checked(set).await?)?.partitions {
+            for partition in SnapshotSet::decode_complete(&store.read_checked(set).await?)?.partitions {
                 named.push(partition.manifest.key);
                 named.extend(partition.files.into_iter().map(|id| names::file(folder, id)));
             }
@@ -70,15 +95,37 @@ impl Inventory {
 }
 
 /// The files that a manifest names.
+///
+/// # Errors
+/// `Unsupported` for a manifest of a newer release, whose files are not known.
 pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> Result<Vec<File>> {
+    files_in(&manifest.key, &store.read_checked(manifest).await?)
+}
+
+fn files_in(key: &str, json: &[u8]) -> Result<Vec<File>> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        #[serde(default)]
+        format: u32,
+    }
     #[derive(Deserialize)]
     struct Manifest {
         files: Vec<File>,
         #[serde(default)]
         runs: Vec<File>,
+        #[serde(flatten)]
+        others: BTreeMap<String, IgnoredAny>,
     }
-    let read = serde_json::from_slice::<Manifest>(&store.read_checked(manifest).await?);
-    let Manifest { files, runs } = read.map_err(|e| Error::corrupt(format!("{} is no manifest: {e}", manifest.key)))?;
+    let corrupt = |e: serde_json::Error| Error::corrupt(format!("{key} is no manifest: {e}"));
+    let Versioned { format } = serde_json::from_slice(json).map_err(corrupt)?;
+    if format > MANIFEST_FORMAT {
+        let found = format!("manifest {key} has format {format}, and this release reads format {MANIFEST_FORMAT}");
+        return Err(newer::refusal(&found));
+    }
+    let Manifest { files, runs, others } = serde_json::from_slice(json).map_err(corrupt)?;
+    if let Some(field) = others.keys().find(|field| !MANIFEST_FIELDS.contains(&field.as_str())) {
+        return Err(newer::refusal(&format!("manifest {key} has the unknown field `{field}`")));
+    }
     // Short runs are in the manifest itself.
     Ok(files.into_iter().chain(runs).filter(|file| !file.id.is_nil()).collect())
 }
@@ -118,5 +165,45 @@ pub(super) fn unless_damaged<T>(read: Result<T>) -> Result<Option<T>> {
     match read {
         Err(error) if error.kind == ErrorKind::Corrupt => Ok(None),
         read => read.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::snapshot::{Head, change::change_head, head::GRACE};
+    use serde_json::json;
+
+    use super::{super::cleanup::clean, *};
+
+    #[test]
+    fn a_manifest_of_a_newer_release_is_not_taken_for_corrupt() {
+        let read = |json: &str| unless_damaged(files_in("m", json.as_bytes())).map(|files| files.map(|f| f.len()));
+        assert_eq!(read(r#"{"format": 1, "rows": 0, "files": []}"#), Ok(Some(0)));
+        assert_eq!(read(r#"{"format": 1}"#), Ok(None));
+        for (json, named) in
+            [(r#"{"format": 2}"#, "format 2"), (r#"{"format": 1, "files": [], "blobs": [1]}"#, "`blobs`")]
+        {
+            let error = read(json).unwrap_err();
+            assert!(error.kind == ErrorKind::Unsupported && error.message.contains(named), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_head_of_a_newer_release_is_neither_rewritten_nor_cleaned_up_after() {
+        let memory = std::sync::Arc::new(object_store::memory::InMemory::new());
+        let store = SnapshotStore::bucket(memory, "below".into(), "memory".into());
+        let (folder, head) = ("v1/dataset=t", Head::new("t", "c"));
+        let file = names::file(folder, Uuid::from_u128(1));
+        store.write(&file, "rows".into()).await.unwrap();
+        for (field, value) in [("format", json!(2)), ("held_files", json!([file]))] {
+            let mut newer = serde_json::to_value(&head).unwrap();
+            newer[field] = value;
+            store.write(&names::head(folder), newer.to_string().into()).await.unwrap();
+            let changed = change_head(&store, folder, 1, &head, |_| Ok(true.into())).await;
+            assert_eq!(changed.unwrap_err().kind, ErrorKind::Unsupported);
+            assert_eq!(clean(&store, folder, u64::MAX, GRACE).await.unwrap_err().kind, ErrorKind::Unsupported);
+            assert_eq!(store.read(&names::head(folder)).await.unwrap(), newer.to_string());
+            assert!(store.look(&file).await.unwrap().is_some());
+        }
     }
 }

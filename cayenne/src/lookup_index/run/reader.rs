@@ -103,6 +103,12 @@ impl<'a> Reader<'a> {
         let part = |index: usize| number::<8>(&trailer, index * 8).map_or(0, u64::from_le_bytes);
         let (length, entries, counted, checksum) = (part(0), part(1), part(2), part(3));
         if trailer[TRAILER - MAGIC.len()..] != *MAGIC {
+            let (start, version) = (self.read(0, MAGIC.len())?, MAGIC.len() - 1);
+            if start[..version] == MAGIC[..version] && start[version] > MAGIC[version] {
+                let (found, supported) = (start.escape_ascii(), MAGIC.escape_ascii());
+                let detail = format!("it has format {found}, this build reads {supported}");
+                return Err(io::Error::new(io::ErrorKind::Unsupported, detail));
+            }
             return Err(damaged("it ends in something else".to_owned()));
         }
         if counted != rows {

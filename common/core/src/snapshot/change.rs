@@ -108,7 +108,8 @@ async fn change_with<S: HeadStore>(
             Err(error) => return Err(error),
         };
         let version = found.as_ref().map(|(_, version)| version);
-        let head = found.as_ref().map(|(bytes, _)| Head::decode(bytes).map_err(|e| e.context(&key))).transpose()?;
+        let head =
+            found.as_ref().map(|(bytes, _)| Head::decode_complete(bytes).map_err(|e| e.context(&key))).transpose()?;
         let head = match step(head, new, (epoch, id), &mut change)? {
             Step::Done(head) => return Ok(head),
             Step::Write(head) => head,

@@ -4,7 +4,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{ENGINE, FORMAT, policy::SnapshotPolicy, set::StoredObject};
+use super::{ENGINE, FORMAT, newer, policy::SnapshotPolicy, set::StoredObject};
 use crate::error::{Error, Result};
 
 /// Entries that a head has at most. It is read and written as a whole; retention keeps it far below.
@@ -12,6 +12,8 @@ pub const MOST_ENTRIES: usize = 10_000;
 
 /// How long objects stay that no listed snapshot names: an upload may count on them, or a reader still read them.
 pub const GRACE: Duration = Duration::from_secs(24 * 3600);
+
+const WHAT: &str = "head of snapshots";
 
 /// The document.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,23 +106,25 @@ impl Head {
     /// Reads a head and checks that it makes sense.
     ///
     /// # Errors
-    /// `Corrupt` with what is wrong.
+    /// `Unsupported` for a newer format; `Corrupt` with what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            format: u32,
-        }
-        let unreadable = |e: serde_json::Error| Error::corrupt(format!("it is no head of snapshots: {e}"));
-        let Versioned { format } = serde_json::from_slice(bytes).map_err(unreadable)?;
-        if format != FORMAT {
-            return Err(Error::corrupt(format!("it has format {format}; this release reads {FORMAT}")));
-        }
-        let head: Self = serde_json::from_slice(bytes).map_err(unreadable)?;
+        newer::check_format(WHAT, bytes)?;
+        let head: Self = serde_json::from_slice(bytes).map_err(|e| Error::corrupt(format!("it is no {WHAT}: {e}")))?;
         let known = |id: &Uuid| head.entry(*id).is_some();
         if !head.current.iter().all(known) {
             return Err(Error::corrupt("its current snapshot is not in its list"));
         }
         Ok(head)
+    }
+
+    /// As [`decode`](Self::decode), for a caller that writes it back or removes what it does not name.
+    ///
+    /// # Errors
+    /// Also `Unsupported` for a field of a newer release.
+    pub fn decode_complete(bytes: &[u8]) -> Result<Self> {
+        let decoded = Self::decode(bytes)?;
+        newer::check_complete(WHAT, bytes, &decoded)?;
+        Ok(decoded)
     }
 
     /// As bytes.

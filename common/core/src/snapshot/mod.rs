@@ -15,6 +15,7 @@
 //! * [`names`] – keys of objects
 //! * [`policy`] – what a table's options say about its snapshots
 //! * [`head`], [`set`] – the documents; pure
+//! * [`newer`] – documents of a newer release; pure
 //! * [`reader`] – which snapshot those take who serve what is published; pure
 //! * [`store`] – objects of a location, with conditional writes on S3 and in folders
 //! * `folder` – a folder as a store
@@ -25,6 +26,7 @@ mod folder;
 pub mod head;
 pub mod location;
 pub mod names;
+pub mod newer;
 pub mod probe;
 pub mod reader;
 pub mod set;

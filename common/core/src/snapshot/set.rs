@@ -6,12 +6,14 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::FORMAT;
+use super::newer;
 use crate::{
     error::{Error, Result},
     ids::PartitionId,
     partition::{PartitionKey, PartitionSpec},
 };
+
+const WHAT: &str = "set of a snapshot";
 
 /// An object and what it must be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +70,7 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
 /// The document.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SnapshotSet {
-    /// See [`FORMAT`].
+    /// See [`FORMAT`](super::FORMAT).
     pub format: u32,
     /// The snapshot's id.
     pub id: Uuid,
@@ -133,18 +135,25 @@ impl SnapshotSet {
     /// Reads a set and checks that its parts fit its sums.
     ///
     /// # Errors
-    /// `Corrupt` with what is wrong.
+    /// `Unsupported` for a newer format; `Corrupt` with what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let set: Self =
-            serde_json::from_slice(bytes).map_err(|e| Error::corrupt(format!("it is no set of a snapshot: {e}")))?;
-        if set.format != FORMAT {
-            return Err(Error::corrupt(format!("it has format {}; this release reads {FORMAT}", set.format)));
-        }
+        newer::check_format(WHAT, bytes)?;
+        let set: Self = serde_json::from_slice(bytes).map_err(|e| Error::corrupt(format!("it is no {WHAT}: {e}")))?;
         let sum = |of: fn(&SetPartition) -> u64| set.partitions.iter().try_fold(0_u64, |sum, p| sum.checked_add(of(p)));
         if sum(|p| p.rows) != Some(set.rows) || sum(|p| p.bytes) != Some(set.bytes) {
             return Err(Error::corrupt("its partitions do not have the rows and bytes that it names"));
         }
         Ok(set)
+    }
+
+    /// As [`decode`](Self::decode), for a caller that removes what it does not name.
+    ///
+    /// # Errors
+    /// Also `Unsupported` for a field of a newer release.
+    pub fn decode_complete(bytes: &[u8]) -> Result<Self> {
+        let decoded = Self::decode(bytes)?;
+        newer::check_complete(WHAT, bytes, &decoded)?;
+        Ok(decoded)
     }
 
     /// As bytes.
@@ -158,7 +167,7 @@ impl SnapshotSet {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::FORMAT, *};
 
     #[test]
     fn a_set_whose_parts_do_not_fit_is_refused() {

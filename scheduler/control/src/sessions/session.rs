@@ -1,9 +1,10 @@
 //! One session of one executor, from its hello to its end.
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use ancho_core::{error::Error, ids::ExecutorId};
+use ancho_core::{error::Error, ids::ExecutorId, release::VersionRange};
 use ancho_proto::v1::{
-    Ack, Beat, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down, session_up::Body as Up,
+    Ack, Beat, ClusterInfo, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down,
+    session_up::Body as Up,
 };
 use futures::{
     FutureExt, StreamExt,
@@ -63,6 +64,7 @@ struct Held {
     key: SessionKey,
     told: Digest,
     told_at: Instant,
+    told_cluster: Option<ClusterInfo>,
     /// A correction of the state that is being written.
     correction: Option<Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>>,
     /// When the next correction may start.
@@ -120,6 +122,7 @@ impl Session {
             key,
             told: Digest::default(),
             told_at: Instant::now(),
+            told_cluster: None,
             correction: None,
             correct_from: Instant::now(),
             correction_waits: false,
@@ -161,6 +164,11 @@ impl Session {
                 hello.executor_id, hello.cluster_id, state.cluster_id
             )));
         }
+        // A new leader may not have applied the version that the executor needs yet.
+        let oldest = VersionRange::untag(&hello.version).1.min;
+        let reached = |state: &ClusterState| state.cluster_version() >= oldest;
+        let _ = wait_until(self.inner.raft.watch(), reached, Instant::now() + NAME_TIMEOUT).await;
+        check_release(hello, &self.inner.raft.state())?;
         Ok(state.cluster_id.clone())
     }
 
@@ -168,6 +176,8 @@ impl Session {
         let inner = Arc::clone(&self.inner);
         let registered = inner.propose(held.term, held.claims.registration()).await;
         self.check_term(held)?;
+        // The version may have risen since it was admitted.
+        check_release(&held.claims.hello, &inner.raft.state())?;
         registered.map_err(End::Failed)?;
         self.renew(held)?;
         tracing::info!(executor = %held.id, url = held.claims.hello.url, "executor registered");
@@ -180,9 +190,11 @@ impl Session {
         let mut states = inner.raft.watch();
         let mut leadership = inner.raft.leadership();
         let state = Arc::clone(&states.borrow_and_update());
+        self.tell_cluster(held, &state).await?;
         self.tell(held, &state).await?;
         loop {
             let state = Arc::clone(&states.borrow());
+            self.tell_cluster(held, &state).await?;
             let mut due = self.tell_changes(held, &state).await?;
             if held.correction_waits {
                 due = due.min(held.correct_from);
@@ -286,6 +298,23 @@ impl Session {
         Ok(())
     }
 
+    /// Sends the cluster version and the schedulers' addresses if they changed.
+    async fn tell_cluster(&mut self, held: &mut Held, state: &ClusterState) -> Ended<()> {
+        // An executor that was marked down by mistake keeps its session, and does not prevent a finalization.
+        check_release(&held.claims.hello, state)?;
+        // Release 0.1.0 does not know the message.
+        if VersionRange::untag(&held.claims.hello.version).1 == VersionRange::default() {
+            return Ok(());
+        }
+        let scheduler_urls = self.inner.raft.member_urls().into_values().collect();
+        let info = ClusterInfo { cluster_version: state.cluster_version().0, scheduler_urls };
+        if held.told_cluster.as_ref() == Some(&info) {
+            return Ok(());
+        }
+        held.told_cluster = Some(info.clone());
+        self.send(Down::ClusterInfo(info)).await
+    }
+
     /// Sends the assignments if they changed. Returns when to look again.
     async fn tell_changes(&mut self, held: &mut Held, state: &ClusterState) -> Ended<Instant> {
         let now = Instant::now();
@@ -338,6 +367,13 @@ impl Held {
             Correction::StartedAnew => Err(End::Quiet("the executor was started anew")),
         }
     }
+}
+
+/// Refuses an executor that does not support the cluster version.
+fn check_release(hello: &Hello, state: &ClusterState) -> Ended<()> {
+    let (_, versions) = VersionRange::untag(&hello.version);
+    let executor = format!("executor {} at {}", hello.executor_id, hello.url);
+    versions.check(&executor, state.cluster_version()).map_err(|error| End::Refused(error.message))
 }
 
 fn ended_by(standing: Standing) -> Ended<()> {

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_core::{
     ids::{ExecutorId, RequestId, TableId},
     partition::{PartitionKey, PartitionSpec},
+    release::Release,
 };
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 
@@ -30,7 +31,7 @@ pub fn register(name: &str, incarnation: &str) -> Command {
         executor: id(name),
         incarnation: incarnation.into(),
         url: format!("http://{name}"),
-        version: "0.1.0".into(),
+        version: Release::current().cluster_versions.tag("0.1.0"),
         plan_key: "p".into(),
         streams: 4,
     }

@@ -7,6 +7,7 @@ mod moves;
 mod properties;
 mod snapshots;
 mod transactions;
+mod version;
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -9,9 +9,9 @@
 //! | a rule of `apply` | branch on [`ClusterState::cluster_version`], never on the running release |
 //! | a statement or stored format | call [`ClusterState::require`] before the first effect |
 //!
-//! Then add a sample to `integration/tests/suite/golden/`.
+//! Then add a sample to `integration/golden/`.
 use ancho_core::{
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
 };
@@ -105,17 +105,7 @@ impl ClusterState {
     /// # Errors
     /// `Unsupported`, naming both versions and the remedy.
     pub fn require(&self, needed: ClusterVersion, what: &str) -> Result<()> {
-        if self.cluster_version >= needed {
-            return Ok(());
-        }
-        Err(Error::new(
-            ErrorKind::Unsupported,
-            format!(
-                "{what} needs cluster version {needed}, but the cluster is at version {}; upgrade all nodes, then run \
-                 `ancho cluster upgrade finalize`",
-                self.cluster_version
-            ),
-        ))
+        self.cluster_version.require(needed, what)
     }
 
     /// Executors are checked here and when they register, so the log orders the two and neither can miss the other.

@@ -1,0 +1,52 @@
+//! The cluster version, and executors that race with raising it.
+use ancho_core::{error::ErrorKind, release::ClusterVersion};
+
+use crate::state::{
+    Command,
+    testing::{Cluster, id},
+};
+
+fn register(name: &str, version: &str) -> Command {
+    Command::RegisterExecutor {
+        executor: id(name),
+        incarnation: "1".into(),
+        url: format!("http://{name}"),
+        version: version.into(),
+        plan_key: "p".into(),
+        streams: 1,
+        zone: String::new(),
+    }
+}
+
+fn raise(to: u32) -> Command {
+    Command::RaiseClusterVersion { to: ClusterVersion(to) }
+}
+
+#[test]
+fn an_old_executor_either_prevents_the_raise_or_is_refused_after_it() {
+    let mut cluster = Cluster::default();
+    cluster.ok(register("new", "0.2.0+cluster.1-2"));
+    cluster.ok(register("old", "0.1.0"));
+    assert!(cluster.refused(raise(2)).message.contains("executor old at http://old supports versions 1 to 1"));
+    cluster.ok(Command::ExecutorDown { executor: id("old"), incarnation: "1".into() });
+    cluster.ok(raise(2));
+    assert!(cluster.refused(register("old", "0.1.0")).message.contains("the cluster is at version 2"));
+    assert!(cluster.refused(register("newer", "0.4.0+cluster.3-4")).message.contains("versions 3 to 4"));
+    cluster.ok(register("old", "0.2.0+cluster.1-2"));
+    for repeated in [2, 1] {
+        cluster.ok(raise(repeated));
+        assert_eq!(cluster.0.cluster_version(), ClusterVersion::V2);
+    }
+}
+
+#[test]
+fn version_1_is_applied_and_stored_as_by_the_first_release() {
+    let mut cluster = Cluster::default();
+    cluster.ok(register("newer", "0.3.0+cluster.2-3"));
+    assert!(serde_json::to_value(&cluster.0).unwrap().get("cluster_version").is_none());
+    let error = cluster.0.require(ClusterVersion::V2, "this").unwrap_err();
+    assert!(error.kind == ErrorKind::Unsupported && error.message.contains("`ancho cluster upgrade finalize`"));
+    cluster.ok(raise(2));
+    assert_eq!(serde_json::to_value(&cluster.0).unwrap()["cluster_version"], 2);
+    cluster.0.require(ClusterVersion::V2, "this").unwrap();
+}
