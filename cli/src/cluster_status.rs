@@ -105,6 +105,27 @@ pub struct ExecutorStatus {
     pub streams: u64,
 }
 
+/// The part of the same reply that says which executors are slow or unreachable.
+#[derive(Debug, Deserialize)]
+pub(crate) struct ExecutorProblems {
+    #[serde(default)]
+    executors: Vec<ExecutorProblem>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ExecutorProblem {
+    url: String,
+    #[serde(default)]
+    problem: Option<String>,
+}
+
+impl ExecutorProblems {
+    /// A line for each of them.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        self.executors.iter().filter_map(|e| Some(format!("AVOIDED: executor {} is {}", e.url, e.problem.as_ref()?)))
+    }
+}
+
 /// A table.
 #[derive(Debug, Clone, Deserialize)]
 pub struct TableStatus {

@@ -13,6 +13,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,
     catalog::{files::FileTables, loads::RunningLoads},
+    distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
     options::PlanOptions,
     refusal::PlanResult,
@@ -22,7 +23,7 @@ use datafusion::logical_expr::LogicalPlan;
 
 use super::{
     retry::{until_alone, until_served},
-    write::{WriteKind, Writer, asked_by},
+    write::{WriteKind, Writer, asked_by, scheduler_name},
 };
 use crate::{
     files::{AnnouncedFiles, CallOpener, Purpose},
@@ -39,6 +40,7 @@ use crate::{
 pub struct QueryEngine {
     node: RaftNode,
     sessions: Sessions,
+    channels: Channels,
     writer: Writer,
     publisher: Publisher,
     pub(crate) recent: RecentPlans,
@@ -80,12 +82,14 @@ impl QueryEngine {
         balance_tolerance: u8,
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
-        let writer = Writer::new(node.clone(), channels);
+        let sessions = sessions.named(scheduler_name(&node));
+        let writer = Writer::new(node.clone(), channels.clone());
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
         Self {
             node,
             sessions,
+            channels,
             writer,
             publisher,
             recent,
@@ -131,6 +135,16 @@ impl QueryEngine {
     /// The dataset loads that this scheduler runs.
     pub(crate) fn loads(&self) -> &RunningLoads {
         self.sessions.loads()
+    }
+
+    /// The executors that this scheduler avoids.
+    pub(crate) fn suspects(&self) -> &Suspects {
+        self.sessions.suspects()
+    }
+
+    /// Looks for slow and unreachable executors until it is dropped.
+    pub(crate) async fn probe_executors(self: Arc<Self>) {
+        self.suspects().probe(&scheduler_name(&self.node), &self.channels, self.node.watch()).await;
     }
 
     /// What statements read, the newest state being this.
@@ -197,7 +211,10 @@ impl QueryEngine {
             let attempt = self.attempt_with(&state, options, Arc::clone(&files));
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
-            async move { Box::pin(work(state, attempt?)).await }
+            async move {
+                let outcome = Box::pin(work(state, attempt?)).await;
+                outcome.inspect_err(|failure| self.suspects().observe(&failure.error))
+            }
         })
         .await
     }

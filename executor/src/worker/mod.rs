@@ -1,4 +1,6 @@
 //! Runs tasks of distributed plans on this executor's partitions.
+pub(crate) mod stable_scan;
+
 use std::sync::Arc;
 
 use ancho_common::{

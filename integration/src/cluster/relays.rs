@@ -31,9 +31,31 @@ pub(super) struct Rules {
     pub(super) cut: BTreeSet<(usize, usize)>,
     /// Kilobits a second that a host sends in each connection.
     pub(super) slow: BTreeMap<usize, u32>,
+    /// How long the answers of a host are held back. Its own calls are not delayed.
+    delayed: BTreeMap<usize, Duration>,
+    /// From which host to which all connections are closed.
+    broken: BTreeSet<(usize, usize)>,
+    /// The newest relay of each host.
+    addresses: BTreeMap<usize, SocketAddr>,
 }
 
 impl Relays {
+    /// Where other hosts reach a host.
+    #[must_use]
+    pub fn address(&self, host: usize) -> Option<SocketAddr> {
+        self.rules.borrow().addresses.get(&host).copied()
+    }
+
+    /// From now on a host answers late by this time; zero ends that.
+    pub fn delay_answers(&self, host: usize, delay: Duration) {
+        self.rules.send_modify(|rules| rules.delayed.extend([(host, delay)]));
+    }
+
+    /// From now on the connections that one host opens to another are closed at once.
+    pub fn break_calls(&self, from: usize, to: usize) {
+        self.rules.send_modify(|rules| rules.broken.extend([(from, to)]));
+    }
+
     /// Opens a relay to a port of a host, and answers where it is.
     pub(super) fn open(&self, host: usize, port: u16) -> anyhow::Result<SocketAddr> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -45,6 +67,7 @@ impl Relays {
                 tokio::spawn(relay(client, (host, port), rules.clone()));
             }
         });
+        self.rules.send_modify(|rules| rules.addresses.extend([(host, address)]));
         Ok(address)
     }
 }
@@ -55,17 +78,25 @@ async fn relay(mut client: TcpStream, (host, port): (usize, u16), rules: watch::
     let caller = caller(ports, &rules.borrow().processes).ok_or_else(|| anyhow!("whoever has connected is gone"))?;
     client.set_nodelay(true).and(server.set_nodelay(true))?;
     let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
-    tokio::try_join!(
-        pass(from_client, to_server, (caller, host), rules.clone()),
-        pass(from_server, to_client, (host, caller), rules)
-    )
-    .map(drop)
+    let calls = pass(from_client, to_server, (caller, host), false, rules.clone());
+    let answers = pass(from_server, to_client, (host, caller), true, rules.clone());
+    tokio::select! {
+        biased;
+        broken = until_broken((caller, host), rules) => broken,
+        passed = futures::future::try_join(calls, answers) => passed.map(drop),
+    }
+}
+
+async fn until_broken(way: (usize, usize), mut rules: watch::Receiver<Rules>) -> anyhow::Result<()> {
+    rules.wait_for(|rules| rules.broken.contains(&way)).await?;
+    Ok(())
 }
 
 async fn pass(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     way: (usize, usize),
+    answers: bool,
     mut rules: watch::Receiver<Rules>,
 ) -> anyhow::Result<()> {
     let mut buffer = vec![0; 16 << 10];
@@ -77,6 +108,10 @@ async fn pass(
         }
         if let Some(kilobits) = rate {
             tokio::time::sleep(Duration::from_millis(8 * length as u64) / kilobits).await;
+        }
+        let delay = rules.borrow().delayed.get(&way.0).copied();
+        if let Some(delay) = delay.filter(|delay| answers && !delay.is_zero()) {
+            tokio::time::sleep(delay).await;
         }
         to.write_all(&buffer[..length]).await?;
     }

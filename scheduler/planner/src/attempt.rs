@@ -188,8 +188,8 @@ impl Attempt {
                     suspects.add(&read.url);
                 }
                 return Error::unavailable(format!(
-                    "table {}: partition {} cannot be served now: executor {} does not answer; try again",
-                    read.table, read.partition, read.url
+                    "table {}: partition {} cannot be served now: executor {} does not answer: {}",
+                    read.table, read.partition, read.url, failure.error.message
                 ))
                 .into();
             }

@@ -1,15 +1,16 @@
 //! The session that a statement is planned and run in.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::Result,
     functions::{aggregates, analyzer_rules, functions},
     partition::functions,
     plan::{
+        calls::NodeName,
         channels::Channels,
         pace::EndOfTask,
         running::{RunningQueries, RunningQuery},
-        session::{WorkerParts, apply_safe_defaults, extend, options_header, runtime_with_s3, s3_header},
+        session::{WorkerParts, apply_safe_defaults, extend, options_header, plan_key, runtime_with_s3, s3_header},
     },
     spec::source::S3Options,
     workarounds,
@@ -59,6 +60,7 @@ pub struct Sessions {
     running: RunningQueries,
     loads: RunningLoads,
     channels: Channels,
+    name: Option<Arc<NodeName>>,
 }
 
 impl Sessions {
@@ -93,7 +95,20 @@ impl Sessions {
             running: parts.running.clone(),
             loads: RunningLoads::default(),
             channels: parts.channels.clone(),
+            name: None,
         })
+    }
+
+    /// The same, with what errors call this scheduler.
+    #[must_use]
+    pub fn named(self, name: String) -> Self {
+        Self { name: Some(Arc::new(NodeName(name))), ..self }
+    }
+
+    /// The executors that its sessions avoid.
+    #[must_use]
+    pub fn suspects(&self) -> &Suspects {
+        &self.suspects
     }
 
     /// The loads that its sessions list in `system.loads`.
@@ -123,6 +138,7 @@ impl Sessions {
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_files)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_snapshot)
+            .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_stable)
             .with_distributed_route_tasks_handler(handlers::route_tasks)
             .with_distributed_children_isolator_unions(false)?
             // Not for `EXPLAIN ANALYZE` alone: only so does the call that sets a task up last until the statement ends,
@@ -165,8 +181,11 @@ impl Sessions {
         staged: Arc<StagedWrites>,
     ) -> Result<(SessionState, RunningQuery)> {
         let running = self.running.begin();
-        let mut urls: Vec<Url> = state.live_executors().filter_map(|e| Url::parse(&e.url).ok()).collect();
-        urls.sort();
+        let preference = self.suspects.preference(!options.any_replica);
+        let urls = workers(state, &BTreeSet::new());
+        let healthy = Some(workers(state, &preference.avoid)).filter(|healthy| !healthy.is_empty());
+        // With stages of one task the library does not distribute a plan, so that it runs here.
+        let runs_here = urls.is_empty() && state.live_executors().next().is_some();
         let streams =
             self.streams.unwrap_or_else(|| state.live_executors().map(|e| e.streams as usize).min().unwrap_or(2));
         // The engine plans no exchange at all for a single stream, which would gather every aggregate and build every
@@ -187,13 +206,17 @@ impl Sessions {
             partitioners: self.partitioners.clone(),
             gather: options.gather,
             bounds: options.bounds,
-            preference: self.suspects.preference(!options.any_replica),
+            preference,
             staged,
         }));
-        config.set_distributed_max_tasks_per_stage(urls.len().max(2))?;
+        config.set_distributed_max_tasks_per_stage(if runs_here { 1 } else { urls.len().max(2) })?;
         config.set_distributed_compression(compression(&urls))?;
-        config.set_distributed_worker_resolver(Workers(urls));
+        config.set_distributed_worker_resolver(Workers(healthy.unwrap_or(urls)));
         let mut header = options_header(config.options())?;
+        if let Some(name) = &self.name {
+            config.set_extension(Arc::clone(name));
+            name.write_to(&mut header);
+        }
         running.name_in(&mut header);
         config.set_distributed_passthrough_headers(header)?;
         config.set_extension(Arc::new(EndOfTask(running.end())));
@@ -202,6 +225,15 @@ impl Sessions {
         session.execution_props_mut().mark_start_execution(options);
         Ok((session, running))
     }
+}
+
+/// The executors that can run this scheduler's plans, in slot order.
+fn workers(state: &ClusterState, avoid: &BTreeSet<String>) -> Vec<Url> {
+    let key = plan_key();
+    let fit = state.live_executors().filter(|e| e.plan_key == key && !avoid.contains(&e.url));
+    let mut urls: Vec<Url> = fit.filter_map(|e| Url::parse(&e.url).ok()).collect();
+    urls.sort();
+    urls
 }
 
 /// Shuffled rows are compressed where they cross a network. Between processes of one machine that costs more than it
@@ -222,6 +254,7 @@ pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Optio
     let config = session.config_mut();
     let mut header = options_header(config.options())?;
     header.extend(s3_header(options)?);
+    NodeName(NodeName::of(config)).write_to(&mut header);
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
     Ok(session)
@@ -236,6 +269,7 @@ pub fn with_statistics(session: &SessionState, running: &RunningQuery) -> Result
     let config = session.config_mut();
     config.options_mut().explain.show_statistics = true;
     let mut header = options_header(config.options())?;
+    NodeName(NodeName::of(config)).write_to(&mut header);
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
     Ok(session)

@@ -303,6 +303,32 @@ async fn one_piece_gathers_right_above_the_scans() {
     plan(&state, lagging, options).await.unwrap();
 }
 
+/// The cluster, with these executors on another plan key.
+fn with_other_key(executors: &[&str]) -> Arc<ClusterState> {
+    let mut state = cluster().as_ref().clone();
+    for executor in state.executors.values_mut().filter(|e| executors.contains(&e.id.0.as_str())) {
+        executor.plan_key = "other".into();
+    }
+    Arc::new(state)
+}
+
+#[tokio::test]
+async fn an_executor_with_another_plan_key_gets_stable_scans_and_no_task() {
+    let sql = "select a.v, count(*) from a join b on a.k = b.k where a.v > 5 group by a.v";
+    for options in [PlanOptions::default(), PlanOptions { gather: true, ..PlanOptions::default() }] {
+        let text = plan(&with_other_key(&["e2"]), sql, options).await.unwrap();
+        let lines = |node: &str| text.lines().filter(|line| line.contains(node)).collect::<Vec<_>>().join("\n");
+        let (stable, local) = (lines("StableScanExec"), lines("CayenneScanExec"));
+        assert!(stable.contains("127.0.0.2") && !stable.contains("127.0.0.1"), "{text}");
+        assert!(local.contains("127.0.0.1") && !local.contains("127.0.0.2"), "{text}");
+        assert!(stable.contains("v > Int64(5)") && text.contains("FilterExec"), "{text}");
+
+        let text = plan(&with_other_key(&["e1", "e2"]), sql, options).await.unwrap();
+        assert!(text.contains("StableScanExec: table=a, partitions=8"), "{text}");
+        assert!(!text.contains("Network") && !text.contains("CayenneScanExec"), "{text}");
+    }
+}
+
 #[tokio::test]
 async fn a_partition_without_owner_is_an_error_that_names_it() {
     let mut state = cluster().as_ref().clone();

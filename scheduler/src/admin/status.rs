@@ -13,6 +13,8 @@ use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
+use crate::context::QueryEngine;
+
 /// Longest time to wait for another scheduler's answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -56,6 +58,18 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
         answer["problem"] = problem.into();
     }
     answer
+}
+
+/// [`cluster_status`], with a `problem` at each executor that is up and that this scheduler avoids.
+pub(super) async fn with_problems(engine: &QueryEngine) -> Value {
+    let mut status = cluster_status(engine.node()).await;
+    let problems = engine.suspects().problems();
+    for executor in status["executors"].as_array_mut().into_iter().flatten().filter(|e| e["state"] == "up") {
+        if let Some(problem) = executor["url"].as_str().and_then(|url| problems.get(url)) {
+            executor["problem"] = problem.as_str().into();
+        }
+    }
+    status
 }
 
 async fn probe(url: &str) -> Option<ancho_proto::v1::ProbeReply> {

@@ -288,7 +288,8 @@ impl Writer {
     ) -> Result<BTreeMap<PartitionId, SentRows>> {
         let fitting = Fitting::new(&target.table, &rows.schema(), &target.schema)?;
         let assigner = Arc::new(RaftAssigner::new(self.node.clone()));
-        let mut router = RowRouter::try_new(Arc::clone(target), assigner, self.channels.clone())?;
+        let router = RowRouter::try_new(Arc::clone(target), assigner, self.channels.clone())?;
+        let mut router = router.called_by(scheduler_name(&self.node));
         let routed = async {
             while let Some(batch) = rows.try_next().await? {
                 router.push(&fitting.fit(&batch)?).await?;
@@ -443,6 +444,11 @@ impl Writer {
         nothing.settle();
         self.commit(target, &BTreeMap::new(), Vec::new(), commit, &mut nothing).await
     }
+}
+
+/// What transport errors call this scheduler.
+pub(crate) fn scheduler_name(node: &RaftNode) -> String {
+    format!("scheduler {}", node.node_id())
 }
 
 /// The request behind a write, and the rows that it is told.

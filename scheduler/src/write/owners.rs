@@ -13,7 +13,7 @@ use ancho_proto::v1::{
 };
 use futures::future::{join_all, try_join_all};
 
-use super::Writer;
+use super::{Writer, scheduler_name};
 
 /// Largest answer of an executor: statistics of many partitions with long bounds.
 const MAX_REPLY: usize = 64 << 20;
@@ -45,7 +45,7 @@ impl Writer {
                 schema_version: target.schema_version,
             };
             let mut client = self.client(&url)?;
-            let reply = client.seal(request).await.map_err(|e| said_by(&url, e.into()))?;
+            let reply = client.seal(request).await.map_err(|status| self.failed(&url, status))?;
             staged_parts(&executor, reply.into_inner(), sent)
         });
         Ok(try_join_all(calls).await?.into_iter().flatten().collect())
@@ -76,7 +76,7 @@ impl Writer {
         }
         let calls = by_owner.into_iter().map(|(url, partitions)| async move {
             let request = RebaseRequest { write_id: target.write_id.to_string(), partitions };
-            let reply = self.client(&url)?.rebase(request).await.map_err(|e| said_by(&url, e.into()))?;
+            let reply = self.client(&url)?.rebase(request).await.map_err(|status| self.failed(&url, status))?;
             Ok::<_, Error>(reply.into_inner().partitions)
         });
         for rebased in try_join_all(calls).await?.into_iter().flatten() {
@@ -121,6 +121,11 @@ impl Writer {
             // An owner that is gone drops the write when it starts again.
             let _ = client.discard(DiscardRequest { write_id: write_id.to_string() }).await;
         }
+    }
+
+    /// What a call to an executor ended with.
+    pub(super) fn failed(&self, url: &str, status: tonic::Status) -> Error {
+        Error::of_transport(&scheduler_name(&self.node), url, &status).unwrap_or_else(|| said_by(url, status.into()))
     }
 
     pub(crate) fn client(&self, url: &str) -> Result<ExecutorClient<tonic::transport::Channel>> {

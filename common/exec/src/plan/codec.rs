@@ -31,6 +31,7 @@ use super::{
     pace::{Pace, PacedExec},
     scan::{CayenneScanExec, Slot, VariantParts},
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
+    stable_scan::StableScanExec,
     write::{PartitionWriteExec, WriteTarget},
 };
 use crate::{
@@ -49,10 +50,11 @@ const ORDER_BARRIER: u8 = 8;
 const FULL_BARRIER: u8 = 9;
 const POLLED: u8 = 11;
 const FILES: u8 = 12;
+const STABLE_SCAN: u8 = 13;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 12] = [
+pub(super) const TAGS: [(&str, u8); 13] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -65,10 +67,11 @@ pub(super) const TAGS: [(&str, u8); 12] = [
     ("sealed", SEALED),
     ("polled", POLLED),
     ("files", FILES),
+    ("stable scan", STABLE_SCAN),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
-/// [`PacedExec`] and scans of [`WholeCsvSource`].
+/// [`StableScanExec`], [`PacedExec`] and scans of [`WholeCsvSource`].
 #[derive(Debug, Default, Clone)]
 pub struct AnchoCodec {
     host: Option<Arc<dyn ScanHost>>,
@@ -319,6 +322,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SCAN, rest)) => self.decode_scan(rest, context, converter),
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
             Some((&FILES, rest)) => Ok(Arc::new(FileScanExec::decode(rest)?)),
+            Some((&STABLE_SCAN, rest)) => Ok(Arc::new(StableScanExec::decode(rest)?)),
             Some((&SEALED, rest)) => crate::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
@@ -347,6 +351,9 @@ impl PhysicalExtensionCodec for AnchoCodec {
         } else if let Some(scan) = node.downcast_ref::<FileScanExec>() {
             out.push(FILES);
             out.extend(scan.encode()?);
+        } else if let Some(scan) = node.downcast_ref::<StableScanExec>() {
+            out.push(STABLE_SCAN);
+            out.extend(scan.encode());
         } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
             out.push(WRITE);
             out.extend(encode_write(write));

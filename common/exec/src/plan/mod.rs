@@ -2,6 +2,7 @@
 //!
 //! * [`scan`] – the leaf of every query: partitions pinned to their owners
 //! * [`snapshot_scan`] – the leaf of what reads a snapshot in an object store
+//! * [`stable_scan`] – the leaf of what executors with another plan key read
 //! * [`write`] – routes rows to the owners of their partitions
 //! * [`changes`] – what the rows that a write is given stand for
 //! * [`row_ids`] – hidden columns that name stored rows
@@ -13,9 +14,11 @@
 //! * [`host`] – what an executor offers to the leaf
 //! * [`router`] – the sending side of a write
 //! * [`channels`] – connections between processes
+//! * [`calls`] – calls to workers: errors that name both ends, and tasks that are kept alive
 //! * [`reports`] – every task reports what it took
 //! * [`running`] – queries whose stages run in this process
 //! * [`session`] – what every session has in common, on schedulers and executors
+pub mod calls;
 pub mod changes;
 pub mod channels;
 pub mod codec;
@@ -24,6 +27,7 @@ pub mod csv;
 mod deep_plans;
 pub mod file_scan;
 pub mod host;
+mod keep_alive;
 pub mod pace;
 pub mod pacing;
 pub mod reports;
@@ -32,6 +36,7 @@ pub mod running;
 pub mod scan;
 pub mod session;
 pub mod snapshot_scan;
+pub mod stable_scan;
 pub mod write;
 
 pub use ancho_core::row_ids;

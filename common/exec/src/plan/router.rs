@@ -101,6 +101,8 @@ pub struct RowRouter {
     partitioner: Partitioner,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
+    /// What errors call this node.
+    caller: String,
     sender_id: String,
     routes: HashMap<PartitionKey, Route>,
     /// Routes of the partitions that rows were read from.
@@ -125,6 +127,7 @@ impl RowRouter {
             partitioner,
             assigner,
             channels,
+            caller: "this node".to_owned(),
             sender_id: uuid::Uuid::now_v7().to_string(),
             routes,
             sources,
@@ -135,6 +138,12 @@ impl RowRouter {
             connections: HashMap::new(),
             target,
         })
+    }
+
+    /// The same, with the name of this node for transport errors.
+    #[must_use]
+    pub fn called_by(self, caller: String) -> Self {
+        Self { caller, ..self }
     }
 
     /// The same, which holds back no more rows than this pool has room for.
@@ -322,9 +331,10 @@ impl RowRouter {
         };
         let first = StageRequest { body: Some(Body::Header(header)) };
         sender.send(first).await.map_err(|_| Error::internal("a new channel is closed"))?;
+        let (caller, url) = (self.caller.clone(), route.url.clone());
         let call = tokio::spawn(async move {
-            let reply = client.stage(ReceiverStream::new(receiver)).await?;
-            Ok(reply.into_inner())
+            let reply = client.stage(ReceiverStream::new(receiver)).await;
+            Ok(reply.map_err(|status| Error::of_call(&caller, &url, status))?.into_inner())
         });
         Ok(Connection { sender, call, rows: 0 })
     }

@@ -27,6 +27,7 @@ use datafusion_distributed::{DistributedExt, Worker, WorkerQueryContext};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::{
+    calls::{NodeName, WorkerCalls},
     channels::Channels,
     codec::AnchoCodec,
     host::{HostExtension, ScanHost},
@@ -38,6 +39,9 @@ use crate::functions::{aggregates, configure};
 
 /// Header that carries changed options, as a JSON object.
 pub const OPTIONS_HEADER: &str = "x-ancho-options";
+
+/// Header that carries the plan key of the scheduler.
+const PLAN_KEY_HEADER: &str = "x-ancho-plan-key";
 
 /// Largest options header; HTTP/2 peers refuse larger header blocks.
 const MAX_OPTIONS_BYTES: usize = 8 * 1024;
@@ -66,7 +70,7 @@ pub fn apply_safe_defaults(config: &mut SessionConfig) {
     configure(options);
 }
 
-/// Options that differ from the defaults, as the header for a query's tasks.
+/// The headers for a query's tasks: the options that differ from the defaults, and the plan key.
 ///
 /// # Errors
 /// They are too many for a header.
@@ -87,7 +91,21 @@ pub fn options_header(options: &ConfigOptions) -> Result<HeaderMap> {
     let value = HeaderValue::from_str(&text)
         .map_err(|_| Error::invalid("a session option has a value that is not printable ASCII"))?;
     headers.insert(HeaderName::from_static(OPTIONS_HEADER), value);
+    let key = HeaderValue::from_str(&plan_key()).map_err(|e| Error::internal(format!("the plan key: {e}")))?;
+    headers.insert(HeaderName::from_static(PLAN_KEY_HEADER), key);
     Ok(headers)
+}
+
+/// Refuses a plan of another key: this process may have restarted with another release since it was planned.
+fn check_plan_key(headers: &HeaderMap) -> Result<()> {
+    let own = plan_key();
+    let sender = match headers.get(PLAN_KEY_HEADER) {
+        Some(key) if key.as_bytes() != own.as_bytes() => key.to_str().unwrap_or("another release"),
+        // Its schedulers send options, but no key.
+        None if headers.contains_key(OPTIONS_HEADER) => "release 0.1.0",
+        _ => return Ok(()),
+    };
+    Err(Error::unavailable(format!("a plan of {sender} reached a node that runs {own}; try again")))
 }
 
 /// Header that carries how a dataset's buckets are reached. Secrets in it are references to variables wherever the
@@ -157,11 +175,15 @@ pub fn worker(parts: WorkerParts) -> Worker {
 }
 
 fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<SessionStateBuilder> {
+    check_plan_key(&context.headers)?;
     let mut builder = context.builder;
     let config = builder.config().get_or_insert_default();
     apply_safe_defaults(config);
     apply_options(config, &context.headers)?;
     extend(config, parts)?;
+    if let Some(name) = NodeName::read_from(&context.headers) {
+        config.set_extension(Arc::new(name));
+    }
     if let Some(value) = context.headers.get(S3_HEADER) {
         let options: S3Options = serde_json::from_slice(value.as_bytes())
             .map_err(|e| Error::internal(format!("the S3 options of a query cannot be read: {e}")))?;
@@ -192,7 +214,7 @@ pub fn extend(config: &mut SessionConfig, parts: &WorkerParts) -> Result<()> {
     config.set_extension(Arc::new(AssignerExtension(Arc::clone(&parts.assigner))));
     config.set_extension(Arc::new(parts.channels.clone()));
     config.set_distributed_user_codec(codec);
-    config.set_distributed_channel_resolver(parts.channels.clone());
+    config.set_distributed_channel_resolver(WorkerCalls(parts.channels.clone()));
     Ok(())
 }
 
@@ -205,6 +227,8 @@ mod tests {
     use super::*;
     use crate::plan::codec;
 
+    const PLAN_VERSION: u32 = Release::BUILT.plan_version;
+
     /// What the versions were, each with a hash of [`surface`]. A new one gets a new line; those before stay.
     const VERSIONS: &[(u32, u64)] = &[
         (1, 11_120_757_863_808_566_995),
@@ -214,6 +238,7 @@ mod tests {
         (5, 10_125_203_670_131_357_825),
         (6, 8_369_720_279_943_010_628),
         (7, 10_577_378_721_300_562_984),
+        (8, 0),
     ];
 
     /// What is ours in a plan, as text.
@@ -259,11 +284,23 @@ mod tests {
         assert_eq!(
             VERSIONS.last(),
             Some(&(PLAN_VERSION, hash)),
-            "nodes, functions or states of aggregates are others than version {PLAN_VERSION} had: raise PLAN_VERSION and \
+            "nodes, functions or states of aggregates are others than version {PLAN_VERSION} had: raise `plan_version` and \
              add a line to VERSIONS\n{text}"
         );
         assert!(VERSIONS.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 != pair[1].1), "{VERSIONS:?}");
         assert!(plan_key().contains(&format!(".{PLAN_VERSION}/")), "{}", plan_key());
+    }
+
+    #[test]
+    fn a_plan_of_another_key_is_refused_so_that_it_is_planned_again() {
+        let mut headers = options_header(&ConfigOptions::default()).unwrap();
+        check_plan_key(&headers).unwrap();
+        headers.insert(PLAN_KEY_HEADER, HeaderValue::from_static("ancho-9"));
+        let error = check_plan_key(&headers).unwrap_err();
+        assert_eq!(error.kind, ancho_core::error::ErrorKind::Unavailable);
+        assert!(error.message.contains("ancho-9") && error.message.contains(&plan_key()), "{error}");
+        headers.remove(PLAN_KEY_HEADER);
+        assert!(check_plan_key(&headers).is_err());
     }
 
     #[test]

@@ -31,6 +31,7 @@ use datafusion::{
 use futures::TryStreamExt;
 
 use super::{
+    calls::NodeName,
     changes::{KeyRule, WriteForm},
     channels::Channels,
     router::{AssignerExtension, RowRouter, SentRows},
@@ -165,11 +166,12 @@ impl ExecutionPlan for PartitionWriteExec {
             DataFusionError::from(Error::internal("a write runs in a session that cannot place rows"))
         })?;
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
-        let pool = Arc::clone(context.memory_pool());
+        let (caller, pool) = (NodeName::of(config), Arc::clone(context.memory_pool()));
         let rows = self.input.execute(stream, context)?;
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let target = Arc::clone(&self.target);
-        let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?.charged_to(&pool);
+        let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?;
+        let router = router.called_by(caller).charged_to(&pool);
         let sending = Sending { rows, router, target, baseline, reported: HashMap::new() };
         let reports = futures::stream::try_unfold(Some(sending), |sending: Option<Sending>| async move {
             match sending {

@@ -25,6 +25,18 @@ pub fn readers<'a>(
     table: &Table,
     preference: &ReadPreference,
 ) -> BTreeMap<PartitionId, &'a Executor> {
+    readers_for(state, table, preference, None)
+}
+
+/// As [`readers`], preferring executors that have `plan_key`, unless primaries are asked for.
+#[must_use]
+pub fn readers_for<'a>(
+    state: &'a ClusterState,
+    table: &Table,
+    preference: &ReadPreference,
+    plan_key: Option<&str>,
+) -> BTreeMap<PartitionId, &'a Executor> {
+    let plan_key = plan_key.filter(|_| !preference.primaries);
     // Further replicas have no partner in the table with the fewest.
     let shared = Shape::tables_like(state, &table.partition_spec).map(Table::replicas).min().unwrap_or(usize::MAX);
     let shared = if preference.primaries { 1 } else { shared };
@@ -34,7 +46,9 @@ pub fn readers<'a>(
         let choices = partition.owners.len().min(shared);
         let rank = |&(place, e): &(usize, &Executor)| {
             let busy = given.get(&e.id).copied().unwrap_or_default();
-            (preference.avoid.contains(&e.url), place >= shared, busy, place.wrapping_add(preference.turn) % choices)
+            let other_release = plan_key.is_some_and(|key| e.plan_key != key);
+            let turn = place.wrapping_add(preference.turn) % choices;
+            (preference.avoid.contains(&e.url), other_release, place >= shared, busy, turn)
         };
         let owners = partition.owners.iter().enumerate();
         let serving = owners.filter_map(|(place, id)| Some((place, state.serving(id, partition)?)));

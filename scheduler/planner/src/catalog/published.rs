@@ -1,7 +1,10 @@
 //! A snapshot in an object store as a table that can be scanned.
 use std::{future::ready, pin::Pin, sync::Arc};
 
-use ancho_common::plan::snapshot_scan::{SnapshotScanExec, SnapshotSource};
+use ancho_common::plan::{
+    snapshot_scan::{SnapshotScanExec, SnapshotSource},
+    stable_scan::StableScanExec,
+};
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     catalog::Session,
@@ -10,6 +13,8 @@ use datafusion::{
     logical_expr::Expr,
     physical_plan::ExecutionPlan,
 };
+
+use crate::distribute::topology::Topology;
 
 /// All rows of one snapshot.
 #[derive(Debug)]
@@ -30,6 +35,18 @@ impl PublishedTable {
         let mut source = SnapshotSource::clone(&self.source);
         source.parts.retain(|part| part.partition == partition);
         Self::new(source)
+    }
+
+    fn plan_scan(&self, session: &dyn Session, projection: Option<&Vec<usize>>) -> Result<Arc<dyn ExecutionPlan>> {
+        let streams = session.config().target_partitions();
+        if let Some(topology) = session.config().get_extension::<Topology>() {
+            // Only executors can read a snapshot.
+            let others = topology.of_other_releases();
+            if !others.is_empty() && others.len() == topology.state.live_executors().count() {
+                return Ok(Arc::new(StableScanExec::of_snapshot(&self.source, projection, &others, streams)?));
+            }
+        }
+        Ok(Arc::new(SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams)?))
     }
 }
 
@@ -57,8 +74,6 @@ impl TableProvider for PublishedTable {
         'life3: 'async_trait,
         Self: 'async_trait,
     {
-        let streams = session.config().target_partitions();
-        let scan = SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams);
-        Box::pin(ready(scan.map(|scan| Arc::new(scan) as Arc<dyn ExecutionPlan>)))
+        Box::pin(ready(self.plan_scan(session, projection)))
     }
 }

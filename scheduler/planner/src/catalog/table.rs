@@ -5,7 +5,8 @@ use ancho_common::{
     partition::{PartitionKey, key},
     plan::{
         row_ids,
-        scan::{BucketLayout, CayenneScanExec, ScanSource, estimated_width},
+        scan::{BucketLayout, CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
+        stable_scan::StableScanExec,
     },
 };
 use ancho_control::state::{ColumnSummary, Partition, Table, lookup::still_loading};
@@ -17,7 +18,7 @@ use datafusion::{
     datasource::{TableProvider, TableType},
     error::{DataFusionError, Result},
     logical_expr::{Expr, TableProviderFilterPushDown},
-    physical_plan::ExecutionPlan,
+    physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
 use crate::distribute::{gather::GatherExec, topology::Topology};
@@ -73,10 +74,6 @@ impl AnchoTable {
             hash_version: self.table.partition_spec.hash_version,
             column,
         });
-        let mut estimates = self.estimates(&kept);
-        if !topology.bounds {
-            estimates.column_statistics.fill(ColumnStatistics::new_unknown());
-        }
         Ok(ScanSource {
             table_id: self.table.id,
             table: self.table.name.to_string(),
@@ -84,8 +81,32 @@ impl AnchoTable {
             partitions,
             total_partitions: all.len(),
             layout,
-            statistics: estimates,
+            statistics: self.planned_estimates(topology, &kept),
         })
+    }
+
+    fn planned_estimates(&self, topology: &Topology, partitions: &[&Partition]) -> Statistics {
+        let mut estimates = self.estimates(partitions);
+        if !topology.bounds {
+            estimates.column_statistics.fill(ColumnStatistics::new_unknown());
+        }
+        estimates
+    }
+
+    /// Takes the partitions on executors with another plan key out of `source`, if there are any.
+    fn split_off_other_releases(&self, topology: &Topology, source: &mut ScanSource) -> Option<ScanSource> {
+        let others = topology.of_other_releases();
+        let (taken, kept): (Vec<_>, Vec<_>) = source.partitions.drain(..).partition(|p| others.contains(&p.owner));
+        source.partitions = kept;
+        if taken.is_empty() {
+            return None;
+        }
+        let estimates = |placed: &[PlacedPartition]| {
+            let partitions = placed.iter().filter_map(|p| self.table.partitions.get(&p.scan.partition));
+            self.planned_estimates(topology, &partitions.collect::<Vec<_>>())
+        };
+        source.statistics = estimates(&source.partitions);
+        Some(ScanSource { statistics: estimates(&taken), partitions: taken, ..source.clone() })
     }
 }
 
@@ -184,11 +205,19 @@ impl AnchoTable {
         if self.table.load.is_some() {
             return Err(still_loading(&self.table).into());
         }
-        let source = self.source(&topology, filters)?;
+        let mut source = self.source(&topology, filters)?;
         // A limit counts rows after the filter, which only holds for a scan without one.
         let limit = limit.filter(|_| filters.is_empty());
-        let scan = CayenneScanExec::try_new(Arc::new(source), projection.cloned(), limit, topology.streams)?;
-        let scan: Arc<dyn ExecutionPlan> = Arc::new(scan);
+        let mut scans: Vec<Arc<dyn ExecutionPlan>> = Vec::new();
+        if let Some(others) = self.split_off_other_releases(&topology, &mut source) {
+            scans.push(Arc::new(StableScanExec::of_table(&others, projection, filters, limit, topology.streams)?));
+        }
+        if scans.is_empty() || !source.partitions.is_empty() {
+            let scan = CayenneScanExec::try_new(Arc::new(source), projection.cloned(), limit, topology.streams)?;
+            scans.push(Arc::new(scan));
+        }
+        // The union of one scan is that scan.
+        let scan = UnionExec::try_new(scans)?;
         Ok(if topology.gather { Arc::new(GatherExec::new(scan)) } else { scan })
     }
 }

@@ -14,6 +14,7 @@ use ancho_common::{
         file_scan::FileScanExec,
         scan::{CayenneScanExec, ScanSource},
         snapshot_scan::SnapshotScanExec,
+        stable_scan::StableScanExec,
     },
 };
 use arrow::datatypes::DataType;
@@ -79,6 +80,9 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
         if let Some(files) = leaf.original().downcast_ref::<FileScanExec>() {
             return check_files(files, leaf.variants(), tasks);
         }
+        if let Some(stable) = leaf.original().downcast_ref::<StableScanExec>() {
+            return check_stable(stable, leaf.variants(), tasks);
+        }
         return match leaf.original().downcast_ref::<CayenneScanExec>() {
             Some(scan) => check_leaf(leaf, scan, tasks),
             None => Ok(()),
@@ -86,6 +90,9 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
     }
     if let Some(files) = node.downcast_ref::<FileScanExec>() {
         return check_files(files, std::slice::from_ref(node), tasks);
+    }
+    if let Some(stable) = node.downcast_ref::<StableScanExec>() {
+        return check_stable(stable, std::slice::from_ref(node), tasks);
     }
     if let Some(snapshot) = node.downcast_ref::<SnapshotScanExec>() {
         let table = &snapshot.source().table;
@@ -162,6 +169,15 @@ fn check_files(scan: &FileScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: 
         return Ok(());
     }
     Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().from)))
+}
+
+/// A stable scan may run anywhere, too.
+fn check_stable(scan: &StableScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
+    let read = variants.iter().filter_map(|v| v.downcast_ref::<StableScanExec>()).map(StableScanExec::parts);
+    if variants.len() == tasks.unwrap_or(1) && read.sum::<usize>() == scan.parts() {
+        return Ok(());
+    }
+    Err(unsafe_plan(&format!("table {} would not be read exactly once", scan.table())))
 }
 
 fn unsafe_plan(why: &str) -> PlanError {

@@ -3,7 +3,10 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::Error,
-    plan::{csv::WholeCsvSource, file_scan::FileScanExec, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec},
+    plan::{
+        csv::WholeCsvSource, file_scan::FileScanExec, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec,
+        stable_scan::StableScanExec,
+    },
 };
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -21,7 +24,7 @@ use url::Url;
 use crate::refusal::{PlanError, Replan};
 
 /// A scan wants one task for each slot; a snapshot one for each partition, and two at least, since the coordinator reads none.
-/// Files want tasks by their size.
+/// A stable scan wants the same. Files want tasks by their size.
 #[must_use]
 pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<DesiredTaskCountEventResponse>> {
     if let Some(files) = event.plan.downcast_ref::<FileScanExec>() {
@@ -29,6 +32,9 @@ pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<Des
     }
     if let Some(snapshot) = event.plan.downcast_ref::<SnapshotScanExec>() {
         return Some(Ok(DesiredTaskCountEventResponse::desired(snapshot.source().parts.len().max(2))));
+    }
+    if let Some(stable) = event.plan.downcast_ref::<StableScanExec>() {
+        return Some(Ok(DesiredTaskCountEventResponse::desired(stable.parts().max(2))));
     }
     let scan = event.plan.downcast_ref::<CayenneScanExec>()?;
     Some(slots_of(scan).map(|slots| DesiredTaskCountEventResponse::desired(slots.len())))
@@ -101,6 +107,15 @@ pub fn scale_up_snapshot(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<Scale
     let scan = event.plan.downcast_ref::<SnapshotScanExec>()?;
     let variants = scan.spread(event.task_count).into_iter();
     let variants = variants.map(|parts| Arc::new(scan.variant_of(parts)) as Arc<dyn ExecutionPlan>);
+    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
+    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
+}
+
+/// Partitions on executors with another plan key go to the tasks whole.
+#[must_use]
+pub fn scale_up_stable(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
+    let scan = event.plan.downcast_ref::<StableScanExec>()?;
+    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
     let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
     Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
 }

@@ -6,6 +6,7 @@ mod demand;
 pub mod gather;
 pub mod guard;
 pub mod handlers;
+mod health;
 pub mod partitioners;
 pub mod slots;
 pub mod suspects;

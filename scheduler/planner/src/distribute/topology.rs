@@ -2,7 +2,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::Result,
     ids::{PartitionId, WriteId},
     plan::{
         channels::Channels,
@@ -12,7 +12,7 @@ use ancho_common::{
     },
 };
 use ancho_control::{
-    placement::readers::{ReadPreference, readers},
+    placement::readers::{ReadPreference, readers_for},
     sessions::unserved,
     state::{ClusterState, Executor, Partition, Table},
 };
@@ -51,13 +51,13 @@ impl Topology {
     /// `Unavailable`, naming table and partition, where no owner can serve it now.
     pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
         let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
-        let readers = chooses.then(|| readers(&self.state, table, &self.preference));
+        let readers = chooses.then(|| readers_for(&self.state, table, &self.preference, Some(&plan_key())));
         let place = |partition: &&Partition| {
             let owner = match &readers {
                 Some(readers) if !self.staged.contains_key(&partition.id) => readers.get(&partition.id).copied(),
                 _ => self.state.serving_primary(partition),
             };
-            self.place_at(table, partition, owner.ok_or_else(|| unserved(&self.state, table, partition))?)
+            owner.map(|owner| self.place_at(partition, owner)).ok_or_else(|| unserved(&self.state, table, partition))
         };
         // An empty partition needs no owner: it has no rows to read.
         let placed: Result<_> =
@@ -65,22 +65,20 @@ impl Topology {
         placed.inspect_err(|_| demand(&self.channels, &self.state, partitions))
     }
 
-    fn place_at(&self, table: &Table, partition: &Partition, owner: &Executor) -> Result<PlacedPartition> {
-        if owner.plan_key != plan_key() {
-            return Err(Error::unavailable(format!(
-                "table {}: executor {} runs {}, this scheduler runs {}; bring both to one release",
-                table.name,
-                owner.url,
-                owner.plan_key,
-                plan_key()
-            )));
-        }
+    /// The executors that are up and have another plan key. They must get no plan.
+    #[must_use]
+    pub fn of_other_releases(&self) -> Vec<Slot> {
+        let key = plan_key();
+        self.state.live_executors().filter(|executor| executor.plan_key != key).map(slot).collect()
+    }
+
+    fn place_at(&self, partition: &Partition, owner: &Executor) -> PlacedPartition {
         let write_id = partition.commits.iter().rev().find(|c| c.version == partition.version).map(|c| c.write_id);
         let bucket = match partition.key.0.as_slice() {
             [Some(text)] => text.parse().ok(),
             _ => None,
         };
-        Ok(PlacedPartition {
+        PlacedPartition {
             scan: ScanPartition {
                 partition: partition.id,
                 epoch: partition.epoch,
@@ -88,8 +86,12 @@ impl Topology {
                 write_id,
                 staged: self.staged.get(&partition.id).copied(),
             },
-            owner: Slot { executor: owner.id.0.clone(), url: owner.url.clone() },
+            owner: slot(owner),
             bucket,
-        })
+        }
     }
+}
+
+fn slot(executor: &Executor) -> Slot {
+    Slot { executor: executor.id.0.clone(), url: executor.url.clone() }
 }

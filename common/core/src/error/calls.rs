@@ -1,0 +1,71 @@
+//! Transport errors between nodes, which name both ends.
+//!
+//! Between tasks only an error's text travels. So the ends stand at its very start, which no value or identifier reaches.
+use std::{error::Error as StdError, iter::successors};
+
+use tonic::Status;
+
+use super::{Error, ErrorKind, texts::status};
+
+const START: &str = "the call from ";
+const TO: &str = " to ";
+const FAILED: &str = " failed (";
+
+impl Error {
+    /// What a call from `caller` to `url` ended with: a transport error, or the callee's answer.
+    #[must_use]
+    pub fn of_call(caller: &str, url: &str, ended: Status) -> Self {
+        Self::of_transport(caller, url, &ended).unwrap_or_else(|| ended.into())
+    }
+
+    /// The error for a call whose connection failed; `None` if the status is the callee's answer.
+    #[must_use]
+    pub fn of_transport(caller: &str, url: &str, ended: &Status) -> Option<Self> {
+        let message = ended.message();
+        let lost =
+            status::is_connection_lost(ended) || status::of(ended.code(), message).kind == ErrorKind::Unavailable;
+        if !lost || Self::from_marked(message).is_some() {
+            return None;
+        }
+        let root = successors(StdError::source(ended), |cause| (*cause).source()).last().map(ToString::to_string);
+        let cause = root.filter(|root| root != message).map(|root| format!(": {root}")).unwrap_or_default();
+        Some(Self::unavailable(format!("{START}{caller}{TO}{url}{FAILED}{message}{cause}); try again")))
+    }
+
+    /// The caller and the callee, if this is the error of [`of_transport`](Self::of_transport).
+    #[must_use]
+    pub fn failed_call(&self) -> Option<(&str, &str)> {
+        let rest = self.message.strip_prefix(START).filter(|_| self.kind == ErrorKind::Unavailable)?;
+        rest.split_once(FAILED)?.0.split_once(TO)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{io, sync::Arc};
+
+    use datafusion::error::DataFusionError;
+
+    use super::*;
+
+    #[test]
+    fn a_transport_error_keeps_both_ends_across_processes() {
+        let mut refused = Status::unavailable("tcp connect error");
+        refused.set_source(Arc::new(io::Error::other("connection refused")));
+        let error = Error::of_call("scheduler 1", "http://b:1", refused);
+        assert_eq!(
+            error.message,
+            "the call from scheduler 1 to http://b:1 failed (tcp connect error: connection refused); try again"
+        );
+        let remote = Error::from(DataFusionError::External(error.to_string().into()));
+        assert_eq!(remote.failed_call(), Some(("scheduler 1", "http://b:1")));
+        assert_eq!(Error::invalid(error.message).failed_call(), None);
+    }
+
+    #[test]
+    fn an_answer_is_no_transport_error() {
+        for answer in [Error::unavailable("the lease has expired"), Error::stale_route("moved"), Error::invalid("no")] {
+            assert_eq!(Error::of_call("scheduler 1", "http://b:1", answer.clone().into()), answer);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Calls to the workers of a query. Their transport errors name both ends, and their tasks are kept alive.
+use std::sync::Arc;
+
+use ancho_core::error::Error;
+use arrow::record_batch::RecordBatch;
+use async_trait::async_trait;
+use datafusion::{
+    error::{DataFusionError, Result},
+    execution::TaskContext,
+    physical_plan::metrics::ExecutionPlanMetricsSet,
+    prelude::SessionConfig,
+};
+use datafusion_distributed::{
+    ChannelResolver, CoordinatorToWorkerMsg, ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse,
+    SetPlanRequest, WorkerChannel, WorkerToCoordinatorMsg,
+};
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use http::{HeaderMap, HeaderValue};
+use url::Url;
+
+use super::{channels::Channels, keep_alive};
+
+/// Header that tells a task the name of the node it runs on.
+const NODE_HEADER: &str = "x-ancho-node";
+
+/// In a session: what errors call this node. An executor's name is its URL.
+#[derive(Debug, Clone)]
+pub struct NodeName(pub String);
+
+impl NodeName {
+    /// The name in a session.
+    #[must_use]
+    pub fn of(config: &SessionConfig) -> String {
+        config.get_extension::<Self>().map_or_else(|| "this node".to_owned(), |name| name.0.clone())
+    }
+
+    /// Puts it into the headers of a task.
+    pub fn write_to(&self, headers: &mut HeaderMap) {
+        if let Ok(name) = HeaderValue::from_str(&self.0) {
+            headers.insert(NODE_HEADER, name);
+        }
+    }
+
+    pub(super) fn read_from(headers: &HeaderMap) -> Option<Self> {
+        Some(Self(headers.get(NODE_HEADER)?.to_str().ok()?.to_owned()))
+    }
+}
+
+/// Connects to workers; see the module.
+pub(super) struct WorkerCalls(pub(super) Channels);
+
+#[async_trait]
+impl ChannelResolver for WorkerCalls {
+    async fn get_worker_client_for_url(&self, url: &Url) -> Result<Box<dyn WorkerChannel>> {
+        let inner = self.0.get_worker_client_for_url(url).await?;
+        Ok(Box::new(Callee { inner, url: url.as_str().trim_end_matches('/').to_owned(), channels: self.0.clone() }))
+    }
+}
+
+struct Callee {
+    inner: Box<dyn WorkerChannel>,
+    url: String,
+    channels: Channels,
+}
+
+impl Callee {
+    /// Puts both ends into a transport error, and passes the worker's own errors on.
+    fn naming(&self, context: &TaskContext) -> impl Fn(DataFusionError) -> DataFusionError + Clone + Send + use<> {
+        let (caller, url) = (NodeName::of(context.session_config()), self.url.clone());
+        move |error: DataFusionError| {
+            let status = match &error {
+                DataFusionError::External(source) => source.downcast_ref::<tonic::Status>(),
+                _ => None,
+            };
+            let named = status.and_then(|status| Error::of_transport(&caller, &url, status));
+            named.map_or(error, DataFusionError::from)
+        }
+    }
+}
+
+#[async_trait]
+impl WorkerChannel for Callee {
+    async fn coordinator_channel(
+        &mut self,
+        mut headers: HeaderMap,
+        request: SetPlanRequest,
+        to_worker: BoxStream<'static, CoordinatorToWorkerMsg>,
+        metrics: ExecutionPlanMetricsSet,
+        context: &Arc<TaskContext>,
+    ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
+        NodeName(self.url.clone()).write_to(&mut headers);
+        let named = self.naming(context);
+        let tasks = keep_alive::tasks(&request)?;
+        let messages = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
+        let messages = messages.map_err(named.clone())?.map_err(named);
+        // The library reads these messages until the query ends.
+        let renewing = keep_alive::run(tasks, self.channels.clone(), Arc::clone(context), keep_alive::INTERVAL);
+        Ok(messages.take_until(renewing).boxed())
+    }
+
+    async fn execute_task(
+        &mut self,
+        headers: HeaderMap,
+        request: ExecuteTaskRequest,
+        metrics: ExecutionPlanMetricsSet,
+        context: &Arc<TaskContext>,
+    ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
+        let named = self.naming(context);
+        let streams = self.inner.execute_task(headers, request, metrics, context).await.map_err(named.clone())?;
+        Ok(streams.into_iter().map(|rows| rows.map_err(named.clone()).boxed()).collect())
+    }
+
+    async fn get_worker_info(&mut self, request: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {
+        self.inner.get_worker_info(request).await
+    }
+}

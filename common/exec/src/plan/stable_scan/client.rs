@@ -1,0 +1,111 @@
+//! The reader's side of one stable scan call. Replies are pulled as rows are wanted; dropping the stream ends the call.
+use ancho_core::{
+    error::{Error, Result},
+    ipc,
+};
+use ancho_proto::v1::{StableScanReply, StableScanRequest, stable_scan_client::StableScanClient};
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::SchemaRef,
+};
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use tonic::{Code, Status, Streaming};
+
+use super::wire::MAX_MESSAGE;
+use crate::plan::{channels::Channels, session::plan_key};
+
+/// Who calls whom, and for which columns.
+pub(super) struct Call {
+    pub(super) caller: String,
+    pub(super) url: String,
+    pub(super) schema: SchemaRef,
+}
+
+impl Call {
+    /// All rows of the request, or an error.
+    pub(super) async fn open(
+        self,
+        channels: Channels,
+        request: StableScanRequest,
+    ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        let table = request.table.clone();
+        let mut client = StableScanClient::new(channels.for_results(&self.url)?).max_decoding_message_size(MAX_MESSAGE);
+        let replies = client.scan(request).await.map_err(|status| self.refused(&table, status))?.into_inner();
+        Ok(stream::try_unfold(Reading { call: self, replies, rows: 0 }, Reading::next_batch).boxed())
+    }
+
+    fn refused(&self, table: &str, status: Status) -> Error {
+        // Ancho's own errors carry their kind; this one is the server's answer to an unknown service.
+        if status.code() == Code::Unimplemented && !status.metadata().contains_key("x-ancho-code") {
+            return Error::unavailable(format!(
+                "table {table}: executor {} runs a release that cannot serve {} ({}); upgrade the executor",
+                self.url,
+                self.caller,
+                plan_key()
+            ));
+        }
+        Error::of_call(&self.caller, &self.url, status)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<RecordBatch> {
+        let typed = ipc::read_batch(bytes).and_then(|batch| {
+            let options =
+                RecordBatchOptions::new().with_row_count(Some(batch.num_rows())).with_match_field_names(false);
+            RecordBatch::try_new_with_options(self.schema.clone(), batch.columns().to_vec(), &options)
+        });
+        typed.map_err(|e| Error::internal(format!("the rows from executor {} cannot be read: {e}", self.url)))
+    }
+}
+
+struct Reading {
+    call: Call,
+    replies: Streaming<StableScanReply>,
+    rows: u64,
+}
+
+impl Reading {
+    async fn next_batch(mut self) -> Result<Option<(RecordBatch, Self)>> {
+        let reply = self.replies.message().await;
+        let Call { caller, url, .. } = &self.call;
+        let Some(reply) = reply.map_err(|status| Error::of_call(caller, url, status))? else {
+            return Err(Error::of_call(caller, url, Status::unavailable("the scan ended before its last row")));
+        };
+        match reply.total_rows {
+            Some(total) if total == self.rows => Ok(None),
+            Some(total) => Err(Error::internal(format!("executor {url} sent {total} rows, and {} arrived", self.rows))),
+            None => {
+                let batch = self.call.decode(&reply.ipc)?;
+                self.rows += batch.num_rows() as u64;
+                Ok(Some((batch, self)))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ancho_core::{error::ErrorKind, rpc};
+    use arrow::datatypes::Schema;
+    use datafusion_distributed::Worker;
+    use tokio::net::TcpListener;
+    use tonic::transport::server::TcpIncoming;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_executor_without_the_service_is_unavailable_by_name() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let server = rpc::server().add_service(Worker::default().into_worker_server());
+        tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+        let call = Call { caller: "scheduler 1".into(), url: url.clone(), schema: Arc::new(Schema::empty()) };
+        let error = call.open(Channels::default(), StableScanRequest::default()).await.err().unwrap();
+        assert_eq!(error.kind, ErrorKind::Unavailable);
+        assert!(error.message.contains(&url) && error.message.ends_with("upgrade the executor"), "{error}");
+    }
+}

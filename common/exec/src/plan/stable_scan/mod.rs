@@ -1,0 +1,316 @@
+//! The leaf that reads from executors with another plan key. They get no plan, only the requests of `stable_scan.proto`.
+//!
+//! The node runs in any process of the scheduler's plan key, the scheduler included. It is planned with all parts to
+//! read and cut into one variant per task. It absorbs no filter: those that it sends only save work.
+mod client;
+pub mod filter;
+pub mod wire;
+
+use std::{
+    collections::BTreeSet,
+    fmt::{self, Formatter},
+    sync::Arc,
+};
+
+use ancho_core::{error::Error, schema};
+use ancho_proto::v1;
+use arrow::datatypes::SchemaRef;
+use datafusion::{
+    common::{Statistics, stats::Precision, tree_node::TreeNodeRecursion},
+    error::{DataFusionError, Result},
+    execution::{SendableRecordBatchStream, TaskContext},
+    logical_expr::Expr,
+    physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
+    physical_plan::{
+        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
+        execution_plan::{Boundedness, EmissionType},
+        metrics::{ExecutionPlanMetricsSet, MetricsSet},
+        statistics::StatisticsArgs,
+        stream::RecordBatchStreamAdapter,
+    },
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use prost::Message;
+
+use self::client::Call;
+use super::{
+    calls::NodeName,
+    channels::Channels,
+    scan::{ScanSource, Slot, estimated_width},
+    snapshot_scan::SnapshotSource,
+};
+use crate::figures::{Figures, counted};
+
+/// Most partitions in one request.
+const MAX_PARTITIONS: usize = 1024;
+
+/// See the module.
+#[derive(Debug, Clone)]
+pub struct StableScanExec {
+    /// What all requests have in common.
+    template: Arc<v1::StableScanRequest>,
+    /// Those of one executor are adjacent.
+    parts: Vec<v1::StableScanPart>,
+    /// The filters that are sent, for `EXPLAIN`.
+    filters: Vec<String>,
+    statistics: Arc<Statistics>,
+    properties: Arc<PlanProperties>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl StableScanExec {
+    /// A scan of all partitions of `source`. The plan above must apply `filters` and `limit`.
+    ///
+    /// # Errors
+    /// The projection names a column that does not exist.
+    pub fn of_table(
+        source: &ScanSource,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        limit: Option<usize>,
+        streams: usize,
+    ) -> Result<Self> {
+        let (filters, shown): (Vec<_>, Vec<_>) =
+            filters.iter().filter_map(|f| Some((filter::encode(f, &source.schema)?, f.to_string()))).unzip();
+        let template = v1::StableScanRequest {
+            filters,
+            limit: limit.map(|rows| rows as u64),
+            ..template(&source.table, &source.schema, projection)
+        };
+        let parts = source.partitions.iter().map(|placed| v1::StableScanPart {
+            partition: Some(wire::encode_partition(&placed.scan)),
+            ..part_at(&placed.owner)
+        });
+        let mut scan = Self::try_new(template, parts.collect(), streams)?;
+        let mut statistics = source.statistics.clone().project(projection);
+        let width = scan.schema().fields().iter().map(|f| estimated_width(f.data_type())).sum();
+        statistics.total_byte_size = statistics.num_rows.multiply(&Precision::Inexact(width));
+        scan.statistics = Arc::new(statistics);
+        scan.filters = shown;
+        Ok(scan)
+    }
+
+    /// A scan of a snapshot, whose partitions `executors` read in turn.
+    ///
+    /// # Errors
+    /// There is no executor, or the projection names a column that does not exist.
+    pub fn of_snapshot(
+        source: &SnapshotSource,
+        projection: Option<&Vec<usize>>,
+        executors: &[Slot],
+        streams: usize,
+    ) -> Result<Self> {
+        if executors.is_empty() {
+            return Err(Error::unavailable("no executor is up; start one or wait for one to come back").into());
+        }
+        let parts = source.parts.iter().zip(executors.iter().cycle()).map(|(part, executor)| v1::StableScanPart {
+            snapshot: Some(wire::encode_snapshot(source, part)),
+            ..part_at(executor)
+        });
+        Self::try_new(template(&source.table, &source.schema, projection), parts.collect(), streams)
+    }
+
+    fn try_new(template: v1::StableScanRequest, mut parts: Vec<v1::StableScanPart>, streams: usize) -> Result<Self> {
+        parts.sort_by(|a, b| a.url.cmp(&b.url));
+        let (table, projection) = wire::columns(&template)?;
+        let schema = Arc::new(table.project(&projection)?);
+        Ok(Self {
+            template: Arc::new(template),
+            parts,
+            filters: Vec::new(),
+            statistics: Arc::new(Statistics::new_unknown(&schema)),
+            properties: Arc::new(PlanProperties::new(
+                EquivalenceProperties::new(schema),
+                // With one stream the library would plan no stage around it.
+                Partitioning::UnknownPartitioning(streams.max(2)),
+                EmissionType::Incremental,
+                Boundedness::Bounded,
+            )),
+            metrics: ExecutionPlanMetricsSet::new(),
+        })
+    }
+
+    /// The table's name.
+    #[must_use]
+    pub fn table(&self) -> &str {
+        &self.template.table
+    }
+
+    /// How many partitions it reads.
+    #[must_use]
+    pub fn parts(&self) -> usize {
+        self.parts.len()
+    }
+
+    /// One scan for each task; together they read each partition once.
+    #[must_use]
+    pub fn variants(&self, tasks: usize) -> Vec<Self> {
+        let variant = |task| Self {
+            parts: self.parts.iter().skip(task).step_by(tasks).cloned().collect(),
+            metrics: ExecutionPlanMetricsSet::new(),
+            ..self.clone()
+        };
+        (0..tasks).map(variant).collect()
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let template = Some(self.template.as_ref().clone());
+        v1::StableScanNode { template, parts: self.parts.clone(), streams: self.streams() as u64 }.encode_to_vec()
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self> {
+        let node = v1::StableScanNode::decode(bytes)
+            .map_err(|e| Error::internal(format!("a plan node cannot be decoded: {e}")))?;
+        Self::try_new(node.template.unwrap_or_default(), node.parts, wire::to_usize(node.streams)?)
+    }
+
+    fn streams(&self) -> usize {
+        self.properties.output_partitioning().partition_count()
+    }
+
+    /// The requests of one stream, each with its executor's URL.
+    fn requests(&self, stream: usize) -> Vec<(String, v1::StableScanRequest)> {
+        let mut requests: Vec<(String, v1::StableScanRequest)> = Vec::new();
+        for part in self.parts.iter().skip(stream).step_by(self.streams()) {
+            if let Some(partition) = &part.partition
+                && let Some((url, request)) = requests.last_mut()
+                && *url == part.url
+                && request.partitions.len() < MAX_PARTITIONS
+            {
+                request.partitions.push(partition.clone());
+                continue;
+            }
+            let request = v1::StableScanRequest {
+                executor_id: part.executor_id.clone(),
+                partitions: part.partition.iter().cloned().collect(),
+                snapshot: part.snapshot.clone(),
+                ..self.template.as_ref().clone()
+            };
+            requests.push((part.url.clone(), request));
+        }
+        requests
+    }
+}
+
+fn template(table: &str, columns: &SchemaRef, projection: Option<&Vec<usize>>) -> v1::StableScanRequest {
+    let projection = projection.cloned().unwrap_or_else(|| (0..columns.fields().len()).collect());
+    v1::StableScanRequest {
+        table: table.to_owned(),
+        schema: schema::to_ipc(columns).into(),
+        projection: projection.into_iter().map(|column| column as u64).collect(),
+        ..Default::default()
+    }
+}
+
+fn part_at(executor: &Slot) -> v1::StableScanPart {
+    v1::StableScanPart { executor_id: executor.executor.clone(), url: executor.url.clone(), ..Default::default() }
+}
+
+impl DisplayAs for StableScanExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
+        let owners: BTreeSet<&str> = self.parts.iter().map(|part| part.url.as_str()).collect();
+        let schema = self.schema();
+        let columns: Vec<&str> = schema.fields().iter().map(|field| field.name().as_str()).collect();
+        write!(f, "StableScanExec: table={}, partitions={}", self.table(), self.parts.len())?;
+        write!(f, ", owners=[{}], projection=[{}]", Vec::from_iter(owners).join(", "), columns.join(", "))?;
+        if !self.filters.is_empty() {
+            write!(f, ", filters=[{}]", self.filters.join(", "))?;
+        }
+        if let Some(limit) = self.template.limit {
+            write!(f, ", limit={limit}")?;
+        }
+        Ok(())
+    }
+}
+
+impl ExecutionPlan for StableScanExec {
+    fn name(&self) -> &'static str {
+        "StableScanExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
+        Vec::new()
+    }
+
+    fn apply_expressions(
+        &self,
+        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
+        Ok(self)
+    }
+
+    fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let config = context.session_config();
+        let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
+        let (caller, schema) = (NodeName::of(config), self.schema());
+        let rows = stream::iter(self.requests(stream))
+            .then(move |(url, request)| {
+                Call { caller: caller.clone(), url, schema: Arc::clone(&schema) }.open(channels.clone(), request)
+            })
+            .try_flatten()
+            .map_err(DataFusionError::from);
+        let rows = Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows));
+        Ok(counted(rows, Figures::of_source(&self.metrics, stream)))
+    }
+
+    fn metrics(&self) -> Option<MetricsSet> {
+        Some(self.metrics.clone_inner())
+    }
+
+    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], args: &StatisticsArgs) -> Result<Arc<Statistics>> {
+        Ok(match args.partition() {
+            Some(_) => Arc::new(Statistics::new_unknown(&self.schema())),
+            None => Arc::clone(&self.statistics),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_core::ids::{PartitionId, TableId};
+    use arrow::datatypes::{DataType, Field, Schema};
+
+    use super::*;
+    use crate::plan::{host::ScanPartition, scan::PlacedPartition};
+
+    #[test]
+    fn tasks_and_streams_ask_for_each_partition_once_at_its_owner() {
+        let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, true)]));
+        let placed = |id: u64| PlacedPartition {
+            scan: ScanPartition { partition: PartitionId(id), epoch: 1, version: 1, write_id: None, staged: None },
+            owner: Slot { executor: format!("e{}", id % 3), url: format!("http://e{}", id % 3) },
+            bucket: None,
+        };
+        let source = ScanSource {
+            table_id: TableId(1),
+            table: "t".into(),
+            statistics: Statistics::new_unknown(&schema),
+            schema,
+            partitions: (0..20).map(placed).collect(),
+            total_partitions: 20,
+            layout: None,
+        };
+        let scan = StableScanExec::of_table(&source, None, &[], None, 2).unwrap();
+        for tasks in [1, 2, 3, 25] {
+            let mut asked = Vec::new();
+            for variant in scan.variants(tasks) {
+                let sent = StableScanExec::decode(&variant.encode()).unwrap();
+                for (url, request) in (0..2).flat_map(|stream| sent.requests(stream)) {
+                    assert_eq!(url, format!("http://{}", request.executor_id));
+                    assert!(request.partitions.iter().all(|p| url == format!("http://e{}", p.partition_id % 3)));
+                    asked.extend(request.partitions.iter().map(|p| p.partition_id));
+                }
+            }
+            asked.sort_unstable();
+            assert_eq!(asked, Vec::from_iter(0..20_u64), "{tasks} tasks");
+        }
+    }
+}
