@@ -23,11 +23,14 @@ use datafusion::{
     logical_expr::{
         DdlStatement, LogicalPlan,
         sqlparser::ast::{
-            CreateTable, CreateTableOptions, Expr as SqlExpr, SqlOption, Statement as Sql, WrappedCollection,
+            CreateTable, CreateTableOptions, Expr as SqlExpr, SqlOption, Statement as Sql, Value, ValueWithSpan,
+            WrappedCollection,
         },
     },
     sql::parser::Statement as DfStatement,
 };
+
+use super::arrow_types;
 
 /// A `CREATE TABLE` as the cluster understands it.
 #[derive(Debug)]
@@ -58,6 +61,7 @@ pub async fn create_request(
         return Err(Error::invalid(format!("table option {option}: {problem}")));
     }
     let has_query = create.query.is_some();
+    let arrow_types = arrow_types::take(&mut create)?;
     let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
     parameters_in_values::rewrite(&mut statement, parameters);
     let plan = files::plan(session, statement).await?;
@@ -69,7 +73,7 @@ pub async fn create_request(
     }
     let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
     let input = result_types::resolve(input, session)?;
-    let declared = input.schema().as_arrow().clone();
+    let declared = arrow_types::put_back(input.schema().as_arrow(), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
     {
         let text = format!("column {name} is there more than once; name the columns that the table is to have");
@@ -132,7 +136,11 @@ pub(super) fn options(list: Vec<SqlOption>) -> Result<BTreeMap<String, String>> 
             return Err(Error::unsupported(format!("table option {option} is not offered; write key = value")));
         };
         let key = key.value.to_lowercase();
-        if params.insert(key.clone(), value.to_string().trim_matches('\'').trim().to_owned()).is_some() {
+        let text = match &value {
+            SqlExpr::Value(ValueWithSpan { value: Value::SingleQuotedString(text), .. }) => text.clone(),
+            other => other.to_string().trim_matches('\'').to_owned(),
+        };
+        if params.insert(key.clone(), text.trim().to_owned()).is_some() {
             return Err(Error::invalid(format!("table option {key} is given twice; give it once")));
         }
     }

@@ -60,7 +60,9 @@ pub(super) async fn logical(
     parameters: Option<&RecordBatch>,
 ) -> Result<Option<LogicalPlan>> {
     Ok(Some(match statement {
-        Statement::Query(statement) => attempt.logical(statement.clone(), parameters).await?,
+        Statement::Query(statement) => {
+            attempt.logical(super::show_create::resolved(statement, state)?, parameters).await?
+        }
         Statement::Insert(statement) => {
             let (table, input, kind) = inserted(state, attempt.logical(statement.clone(), parameters).await?)?;
             planned(state, &table, result_types::resolve(input, attempt.session())?, kind)?

@@ -2,6 +2,7 @@
 //!
 //! [`statement`] parses and classifies it. `query`, `update` and `prepare` dispatch to the module of its kind.
 pub mod alter;
+mod arrow_types;
 pub mod copy;
 pub mod ddl;
 pub mod dml;
@@ -9,6 +10,7 @@ pub(crate) mod explain;
 pub(crate) mod ingest;
 mod prepare;
 mod query;
+mod show_create;
 pub mod snapshot_sql;
 pub mod statement;
 mod update;

@@ -36,6 +36,7 @@ impl QueryEngine {
         let none: SchemaRef = Arc::new(Schema::empty());
         let (schema, parameters) = match &statement {
             Statement::Query(statement) => {
+                let statement = &super::show_create::resolved(statement, &state)?;
                 let unbound = attempt.logical(statement.clone(), None).await?;
                 let wanted = parameter_schema(&unbound)?;
                 let plan =

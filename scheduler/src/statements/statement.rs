@@ -140,6 +140,7 @@ impl Statement {
             Sql::Query(query) => Self::classify_query(query),
             query @ (Sql::ShowTables { .. }
             | Sql::ShowColumns { .. }
+            | Sql::ShowCreate { obj_type: ast::ShowCreateObject::Table, .. }
             | Sql::ShowVariable { .. }
             | Sql::ShowFunctions { .. }
             | Sql::ExplainTable { .. }) => Ok(Self::Query(DfStatement::Statement(Box::new(query)))),
@@ -299,7 +300,7 @@ fn instead_of(statement: &Sql) -> &'static str {
         Sql::Use(_) => "write schema.table where a table is not in the schema public",
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
-        Sql::ShowCreate { .. } => "DESCRIBE shows a table's columns, and system.tables how it is partitioned",
+        Sql::ShowCreate { .. } => "SHOW CREATE TABLE is",
         Sql::Analyze { .. } => "statistics are kept by every write",
         _ => OFFERED,
     }
@@ -325,6 +326,7 @@ mod tests {
             ("with a as (select 1) select * from a", StatementKind::Query),
             ("values (1)", StatementKind::Query),
             ("show tables", StatementKind::Query),
+            ("show create table t", StatementKind::Query),
             ("describe t", StatementKind::Query),
             ("show schemas", StatementKind::Query),
             ("table t order by a limit 1", StatementKind::Query),
@@ -375,7 +377,7 @@ mod tests {
             ("use other", "schema.table"),
             ("create view v as select 1", "WITH"),
             ("drop view v", "WITH"),
-            ("show create table t", "DESCRIBE"),
+            ("show create view v", "SHOW CREATE TABLE"),
             ("create index i on t (a)", "no names"),
             ("insert into t values (1) on conflict do nothing", "MERGE"),
             ("insert into t values (1) returning a", "RETURNING"),

@@ -1,0 +1,137 @@
+//! `SHOW CREATE TABLE`: the statement that creates the same table again.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    durability::{DURABILITY, Durability},
+    error::{Error, Result},
+    table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
+};
+use ancho_control::state::{ClusterState, Table, lookup::existing};
+use ancho_planner::catalog::object_name;
+use ancho_sql::{parse::parse_query, passes::of_query};
+use arrow::datatypes::{DataType, Field, TimeUnit};
+use datafusion::{
+    logical_expr::sqlparser::{ast::Statement as Sql, keywords::ALL_KEYWORDS},
+    sql::parser::Statement as DfStatement,
+};
+
+/// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
+pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
+    let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
+    let Sql::ShowCreate { obj_name, .. } = sql.as_ref() else { return Ok(statement.clone()) };
+    let table = existing(state, &object_name(obj_name)?)?;
+    let text = literal(&definition(&table, state.snapshots.location.is_some()));
+    let query = parse_query(&format!("SELECT {text} AS create_statement"));
+    of_query(query.map_err(|e| Error::unsupported(format!("table {} cannot be shown: {}", table.name, e.message)))?)
+}
+
+fn definition(table: &Table, has_store: bool) -> String {
+    let mut lines: Vec<String> = table.schema.0.fields().iter().map(|field| column(field)).collect();
+    if !table.primary_key.is_empty() {
+        lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
+    }
+    let mut text = format!("CREATE TABLE {} (\n  {}\n)", identifier(&table.name.table), lines.join(",\n  "));
+    let options: Vec<String> =
+        options(table, has_store).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
+    if !options.is_empty() {
+        text += &format!("\nWITH ({})", options.join(", "));
+    }
+    if !table.partition_spec.expressions.is_empty() {
+        text += &format!("\nPARTITION BY ({})", table.partition_spec.expressions.join(", "));
+    }
+    let cluster_by = TableOptions::parse(&table.params).cluster_by;
+    if !cluster_by.is_empty() {
+        text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
+    }
+    match &table.dataset {
+        None => text,
+        Some(dataset) => format!(
+            "-- A dataset from {} with refresh_mode {}. This creates a table like it, without the source.\n{text}",
+            dataset.from.escape_debug(),
+            dataset.refresh_mode
+        ),
+    }
+}
+
+/// Credentials among them are references to the environment, since the cluster state holds no secret.
+fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
+    let mut options = table.params.clone();
+    options.remove(CLUSTER_BY);
+    if table.dataset.is_some() {
+        let of_datasets = |name: &str| {
+            is_of_snapshots(name)
+                || [IN_MEMORY, MEMORY_LIMIT].contains(&name)
+                || name.ends_with("unsupported_type_action")
+        };
+        options.retain(|name, _| !of_datasets(name));
+    }
+    // Stated where a new table would get another.
+    if table.durability() == Durability::Local && (has_store || table.replicas() > 1) {
+        options.insert(DURABILITY.to_owned(), Durability::Local.as_str().to_owned());
+    }
+    options
+}
+
+fn column(field: &Field) -> String {
+    let data_type = field.data_type();
+    let sql = sql_type(data_type).unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
+    format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
+}
+
+/// The SQL type that is stored as exactly this Arrow type.
+fn sql_type(data_type: &DataType) -> Option<String> {
+    let nested = |field: &Field| sql_type(field.data_type()).filter(|_| field.is_nullable());
+    let name = match data_type {
+        DataType::Boolean => "BOOLEAN",
+        DataType::Int8 => "TINYINT",
+        DataType::Int16 => "SMALLINT",
+        DataType::Int32 => "INT",
+        DataType::Int64 => "BIGINT",
+        DataType::UInt8 => "TINYINT UNSIGNED",
+        DataType::UInt16 => "SMALLINT UNSIGNED",
+        DataType::UInt32 => "INT UNSIGNED",
+        DataType::UInt64 => "BIGINT UNSIGNED",
+        DataType::Float32 => "REAL",
+        DataType::Float64 => "DOUBLE",
+        DataType::Utf8View => "VARCHAR",
+        DataType::Binary => "BYTEA",
+        DataType::Date32 => "DATE",
+        DataType::Time64(TimeUnit::Nanosecond) => "TIME",
+        DataType::Decimal128(precision, scale) | DataType::Decimal256(precision @ 39.., scale) => {
+            return Some(format!("DECIMAL({precision}, {scale})"));
+        }
+        DataType::Timestamp(unit, zone) if zone.as_deref().is_none_or(|zone| zone == "+00:00") => {
+            let digits = match unit {
+                TimeUnit::Second => 0,
+                TimeUnit::Millisecond => 3,
+                TimeUnit::Microsecond => 6,
+                TimeUnit::Nanosecond => 9,
+            };
+            return Some(format!("TIMESTAMP({digits}){}", if zone.is_some() { " WITH TIME ZONE" } else { "" }));
+        }
+        DataType::List(item) => return Some(format!("{}[]", nested(item)?)),
+        DataType::Struct(fields) => {
+            let fields = fields.iter().map(|field| Some(format!("{} {}", identifier(field.name()), nested(field)?)));
+            let fields = fields.collect::<Option<Vec<_>>>()?.join(", ");
+            // After `>>` the parser would take `[]` for a part of the inner type.
+            return Some(format!("STRUCT<{fields}{}>", if fields.ends_with('>') { " " } else { "" }));
+        }
+        _ => return None,
+    };
+    Some(name.to_owned())
+}
+
+fn identifier(name: &str) -> String {
+    let plain = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+        && !ALL_KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(name));
+    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+}
+
+fn identifiers(names: &[String]) -> String {
+    names.iter().map(|name| identifier(name)).collect::<Vec<_>>().join(", ")
+}
+
+fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}
