@@ -10,6 +10,7 @@
 //! * [`tenure`] – what the schedulers said of a partition, and what follows: the rules, without disk and clock
 //! * `open` – what is on disk at start
 //! * `reconcile` – disk brought in line with a set of assignments
+//! * `seen` – the newest cluster state that it has acted on; `rejoin`: what it does after a restore
 //! * `restore` – partitions whose rows are not on this disk
 //! * `publish` – staged writes become versions, strictly one after the other
 //! * `scan` – plans over pinned versions
@@ -29,9 +30,11 @@ mod follow;
 mod open;
 mod publish;
 mod reconcile;
+mod rejoin;
 mod restore;
 mod row_names;
 mod scan;
+mod seen;
 mod serve;
 mod slot;
 mod sweep;
@@ -58,6 +61,7 @@ use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+pub(crate) use self::seen::{SeenFile, Told};
 use self::slot::Slot;
 pub use self::{
     assignment::{Assignment, Assignments, Duty, Wanted},
@@ -172,6 +176,7 @@ pub struct PartitionHost {
     slots: RwLock<BTreeMap<PartitionId, Arc<Slot>>>,
     /// Index of the last set of assignments that was applied; `None` before the first.
     applied: Mutex<Option<u64>>,
+    seen: Arc<SeenFile>,
     reconciling: tokio::sync::Mutex<()>,
     /// When a partition that can be replaced was last seen damaged.
     damaged_at: Mutex<Option<Instant>>,

@@ -56,6 +56,13 @@ pub(super) async fn recover(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     let (table, partition) = state.find_partition(id).ok_or_else(|| {
         Error::not_found(format!("partition {id} does not exist; SELECT * FROM system.partitions lists them"))
     })?;
+    if let Some(waiting) = partition.owners.iter().find_map(|owner| state.waiting().get(owner)) {
+        return Err(Error::conflict(format!(
+            "partition {id} is not lost: executor {} has seen a cluster state that these schedulers do not have; run \
+             `ancho cluster restore`",
+            waiting.url
+        )));
+    }
     if !wanted.accept_loss {
         return Err(Error::invalid(format!(
             "partition {id} of table {} has {} rows that would be given up for good; say accept_loss if that is meant",

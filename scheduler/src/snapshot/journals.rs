@@ -1,14 +1,19 @@
 //! What no journal names any more goes from the object store: former checkpoints and the writes before the newest one, uploads
 //! that were never committed, partitions of tables that were dropped. The leader sees to it, and to the snapshots of such tables.
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use ancho_common::{
     error::Result,
+    ids::PartitionId,
     snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{Checkpoint, ClusterState, Command, JournalEntry},
+    state::{Checkpoint, ClusterState, Command, Journal, JournalEntry},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -40,6 +45,10 @@ pub async fn run(node: RaftNode) {
             continue;
         }
         super::metrics::left_behind(state.snapshots.dropped.len());
+        if let Err(error) = node.check_before_cleanup().await {
+            tracing::warn!(%error, "nothing is removed from the object store for now");
+            continue;
+        }
         for (table, dropped) in &state.snapshots.dropped {
             let purged = async {
                 let store = dropped.location.open()?;
@@ -54,7 +63,13 @@ pub async fn run(node: RaftNode) {
             }
         }
         for location in &locations {
-            match async { clean(&location.open()?, &*node.linearizable().await?, GRACE).await }.await {
+            let cleaned = async {
+                let state = node.linearizable().await?;
+                // An older catalog would name objects that this state does not.
+                node.save_catalog().await?;
+                clean(&location.open()?, &state, GRACE).await
+            };
+            match cleaned.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
                 Err(error) => tracing::warn!(%location, %error, "what no journal names stays for now"),
             }
@@ -101,6 +116,42 @@ async fn named(state: &ClusterState) -> Result<BTreeSet<String>> {
         }
     }
     Ok(named)
+}
+
+/// Those of these partitions whose journals lack an object that a restore needs, each with the reason.
+pub(crate) async fn incomplete(
+    state: &ClusterState,
+    partitions: &BTreeSet<PartitionId>,
+) -> Result<BTreeMap<PartitionId, String>> {
+    let mut checks = Vec::new();
+    for partition in state.tables.values().flat_map(|table| table.partitions.values()) {
+        if let Some(journal) = partition.journal.clone().filter(|_| partitions.contains(&partition.id)) {
+            checks.push(first_missing(names::journal(&state.cluster_id, partition.id), partition.id, journal));
+        }
+    }
+    let found: Vec<_> = stream::iter(checks).buffer_unordered(AT_ONCE).try_collect().await?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+async fn first_missing(
+    folder: String,
+    id: PartitionId,
+    journal: Arc<Journal>,
+) -> Result<Option<(PartitionId, String)>> {
+    let store = journal.location.open()?;
+    let there = Inventory::of(&store, &folder).await?;
+    for manifest in manifests(&journal.checkpoint, &journal.entries) {
+        let missing = match unless_damaged(files_of(&store, manifest).await)? {
+            Some(files) => {
+                files.iter().map(|file| names::file(&folder, file.id)).find(|key| !there.0.contains_key(key))
+            }
+            None => Some(manifest.key.clone()),
+        };
+        if let Some(key) = missing {
+            return Ok(Some((id, format!("{key} of its journal is missing or corrupt"))));
+        }
+    }
+    Ok(None)
 }
 
 fn manifests<'a>(checkpoint: &'a Checkpoint, entries: &'a [JournalEntry]) -> Vec<&'a StoredObject> {

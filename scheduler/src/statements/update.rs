@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    durability::Durability,
     error::{Error, Result},
     plan::changes::WriteForm,
 };
@@ -57,6 +58,10 @@ impl QueryEngine {
             if let (Statement::AlterTable(_), Some(table)) = (&statement, written.table) {
                 // The first time its options may have been set, and the upload that they ask for have failed.
                 Box::pin(self.begin_journals(table)).await?;
+            }
+            // The first time its commit may not have reached the catalog in the object store.
+            if state.tables.values().any(|table| table.durability() == Durability::ObjectStore) {
+                Box::pin(self.node().save_catalog()).await?;
             }
             return Ok(written.rows);
         }

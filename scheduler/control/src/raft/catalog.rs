@@ -38,7 +38,7 @@ pub(super) struct Archive {
     /// The store that was last found to hold no newer catalog.
     checked: Mutex<Option<(Scope, SnapshotStore)>>,
     writer: tokio::sync::Mutex<(Option<Scope>, Writer)>,
-    /// The store did not answer the last time, so statements that can do without it do not wait.
+    /// The store did not answer the last time, so statements that can do without it do not wait for an upload.
     failing: AtomicBool,
 }
 
@@ -150,8 +150,11 @@ impl RaftNode {
 
     /// Saves the revision that a command made.
     pub(super) async fn after_proposal(&self, need: Need, revision: u64) -> Result<()> {
+        // Only the leader finds out in the background when the store is back.
+        let is_down = self.leadership().borrow().is_leader && self.inner.archive.failing.load(Ordering::Relaxed);
         let saved = match need {
             Need::None => Ok(()),
+            Need::BestEffort if is_down => Ok(()),
             Need::BestEffort => self.best_effort(self.save_revision(revision)).await,
             Need::Required => self.save_revision(revision).await,
         };
@@ -166,17 +169,11 @@ impl RaftNode {
 
     /// Fails only for a stale state.
     async fn best_effort(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
-        let failing = &self.inner.archive.failing;
-        let leads = self.leadership().borrow().is_leader;
-        // Only the leader finds out in the background when the store is back.
-        if leads && failing.load(Ordering::Relaxed) {
-            return Ok(());
-        }
         let outcome = timeout(PATIENCE, work).await;
         match outcome.unwrap_or_else(|_| Err(Error::unavailable(format!("no answer within {PATIENCE:?}")))) {
             Err(error) if !is_stale(&error) => {
                 tracing::warn!(%error, "a change is acknowledged before the catalog in the object store has it");
-                failing.store(true, Ordering::Relaxed);
+                self.inner.archive.failing.store(true, Ordering::Relaxed);
                 Ok(())
             }
             outcome => outcome,

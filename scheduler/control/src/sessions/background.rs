@@ -81,7 +81,9 @@ pub(super) async fn place(inner: &Inner) {
         let live = states.borrow().live_executors().count();
         if let Some(term) = led {
             let state = Arc::clone(&states.borrow_and_update());
-            let (given_up, next) = absence.look(&state, Instant::now());
+            let (mut given_up, next) = absence.look(&state, Instant::now());
+            // Their disks may have newer rows than the journals that this state knows.
+            given_up.retain(|executor| !state.waiting().contains_key(executor));
             look_again = next;
             let policy = PlacementPolicy { given_up, ..inner.options.placement.clone() };
             if let Some(command) = next_placement(&state, &policy)

@@ -28,6 +28,7 @@ pub mod claims;
 pub mod ledger;
 pub mod loads;
 pub mod moving;
+mod recovery;
 mod session;
 mod stored;
 pub mod wait;
@@ -117,6 +118,8 @@ struct Inner {
     copies: Mutex<Copies>,
     /// They said something new.
     copied: Notify,
+    /// The term whose timeline this process has begun.
+    timeline: tokio::sync::Mutex<Option<u64>>,
     /// Ends all sessions when this scheduler stops.
     stop: CancellationToken,
 }
@@ -127,7 +130,8 @@ impl SessionManager {
     pub fn new(raft: RaftNode, options: SessionOptions, stop: CancellationToken) -> Self {
         let ledger = Mutex::new(Ledger::new(options.ttl + options.margin, sweep_interval(options.ttl)));
         let (copies, copied) = (Mutex::default(), Notify::new());
-        Self { inner: Arc::new(Inner { raft, options, ledger, copies, copied, stop }) }
+        let timeline = tokio::sync::Mutex::new(None);
+        Self { inner: Arc::new(Inner { raft, options, ledger, copies, copied, timeline, stop }) }
     }
 
     /// Works off the background duties until the manager's token is cancelled.
@@ -135,6 +139,8 @@ impl SessionManager {
         let inner = &self.inner;
         let duties = async {
             tokio::join!(
+                recovery::begin_timelines(inner),
+                inner.raft.keep_catalog(),
                 background::mark_down(inner),
                 background::place(inner),
                 background::move_partitions(inner),
@@ -164,6 +170,7 @@ impl Inner {
 
     /// Writes what this scheduler decides as the leader of a term. A later leader must not carry it out: by then it may be wrong.
     async fn propose(&self, term: u64, command: Command) -> Result<(), ancho_core::error::Error> {
+        self.begin_timeline(term).await?;
         // The leader fills in the time when it writes the entry.
         let request = Request { id: RequestId::new(), now_ms: 0, command };
         self.raft.propose_in_term(term, request).await?.outcome?;

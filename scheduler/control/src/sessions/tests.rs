@@ -153,7 +153,7 @@ impl Client {
         loop {
             match self.next().await {
                 Some(Down::Assignments(assignments)) => return assignments,
-                Some(Down::Ack(_)) => {}
+                Some(Down::Ack(_) | Down::Lineage(_)) => {}
                 other => panic!("{other:?}"),
             }
         }
@@ -176,7 +176,7 @@ impl Client {
         loop {
             match self.next().await {
                 Some(Down::Ack(ack)) if ack.sequence == self.sequence => return,
-                Some(Down::Ack(_) | Down::Assignments(_)) => {}
+                Some(Down::Ack(_) | Down::Assignments(_) | Down::Lineage(_)) => {}
                 other => panic!("{other:?}"),
             }
         }
@@ -186,7 +186,7 @@ impl Client {
     async fn last_words(&mut self) -> Option<Down> {
         loop {
             match self.next().await {
-                Some(Down::Ack(_) | Down::Assignments(_)) => {}
+                Some(Down::Ack(_) | Down::Assignments(_) | Down::Lineage(_)) => {}
                 other => return other,
             }
         }
@@ -225,8 +225,14 @@ async fn an_executor_registers_and_is_told_what_to_hold_over_the_network() {
     up.send(SessionUp { body: Some(Up::Hello(hello("a", "1"))) }).await.unwrap();
     let mut down = client.session(ReceiverStream::new(receiver)).await.unwrap().into_inner();
     let mut next = async || -> Down {
-        let message: SessionDown = timeout(Duration::from_secs(20), down.message()).await.unwrap().unwrap().unwrap();
-        message.body.unwrap()
+        loop {
+            let message: SessionDown =
+                timeout(Duration::from_secs(20), down.message()).await.unwrap().unwrap().unwrap();
+            match message.body.unwrap() {
+                Down::Lineage(_) => {}
+                other => return other,
+            }
+        }
     };
     let Down::Welcome(welcome) = next().await else { panic!() };
     assert_eq!(welcome.cluster_id, leader.raft.state().cluster_id);
@@ -334,6 +340,11 @@ async fn who_does_not_belong_here_is_refused_with_the_reason() {
         Some(Down::Refused(reason)) => reason,
         other => panic!("{other:?}"),
     };
+    // While the cluster is blank, the executor may be a survivor of one that is to be restored here.
+    let survivor = Hello { cluster_id: "other".into(), ..hello("a", "1") };
+    let waits = leader.open(survivor).down.next().await.unwrap().unwrap_err();
+    assert!(waits.message().contains("ancho cluster restore") && leader.raft.state().waiting().len() == 1, "{waits}");
+    leader.create("t", 1).await;
     let reason = refused(Hello { cluster_id: "other".into(), ..hello("a", "1") }).await;
     assert!(reason.contains("cluster other") && reason.contains(&mine), "{reason}");
     assert!(refused(Hello { url: String::new(), ..hello("a", "1") }).await.contains("no url"));

@@ -86,6 +86,9 @@ pub fn unserved(state: &ClusterState, table: &Table, partition: &Partition) -> E
     let described = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)
         .map_or_else(|_| partition.key.display(), |partitioner| partitioner.describe(&partition.key));
     let place = format!("table {}: partition {} ({described})", table.name, partition.id);
+    if let Some(waiting) = partition.owners.iter().find_map(|owner| state.waiting().get(owner)) {
+        return super::recovery::ahead(&waiting.url).context(&place);
+    }
     let (damaged, why) = hindrance(state, partition);
     let trouble = state.troubles.get(&table.name.to_string());
     if (damaged || trouble.is_some()) && table.is_reloadable() {
@@ -129,6 +132,7 @@ pub fn hindrance(state: &ClusterState, partition: &Partition) -> (bool, String) 
             (Some(e), Some(hindrance)) => format!("executor {} cannot serve it: {}", e.url, hindrance.message),
             (Some(e), None) if state.serving(id, partition).is_some() => format!("executor {} has a replica", e.url),
             (Some(e), None) if e.liveness == Liveness::Up => format!("executor {} is still loading it", e.url),
+            (Some(e), None) if state.waiting().contains_key(id) => super::recovery::ahead(&e.url).message,
             (Some(e), None) => format!("executor {} is down", e.url),
             (None, _) => format!("executor {id} is gone"),
         });

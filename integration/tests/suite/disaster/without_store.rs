@@ -1,0 +1,50 @@
+//! Without an object store, the executors' disks are all that knows what came after a backup.
+use ancho_integration::{run, turns};
+use anyhow::ensure;
+
+use super::{back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice};
+
+#[test]
+fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_ids() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut cluster = cluster_of(1, 1).start().await?;
+        let client = cluster.client(0)?;
+        create(&client, "a", "").await?;
+        insert(&client, "a", 1, 100).await?;
+        back_up(&mut cluster).await?;
+        let client = cluster.client(0)?;
+        insert(&client, "a", 101, 150).await?;
+        create(&client, "c", "").await?;
+        insert(&client, "c", 1, 100).await?;
+        cluster.kill_executor(0)?;
+        let dir = cluster.executor_dir(0).to_owned();
+        let before = entries(&dir.join("partitions"))?;
+
+        lose_schedulers(&mut cluster, true).await?;
+        let client = cluster.client(0)?;
+        // It gets the table and partition IDs of `c`.
+        create(&client, "d", "").await?;
+        for _ in 0..60 {
+            client.update("DROP TABLE IF EXISTS nothing").await?;
+        }
+        cluster.start_executor(0)?;
+        wait_for_advice(&client).await?;
+        ensure!(cluster.log("executor-1")?.contains("nothing is served or deleted"));
+        let given_up = client.action("ancho.recover", r#"{"partition": 1, "accept_loss": true}"#).await;
+        ensure!(given_up.as_ref().is_err_and(|f| f.error.message.contains("is not lost")), "{given_up:?}");
+
+        let (restored, report) = restore(&cluster, "").await?;
+        ensure!(!restored && report.contains("of table c") && report.contains("--accept-loss"), "{report}");
+        ensure!(before.len() == 8 && entries(&dir.join("partitions"))? == before);
+        let (restored, report) = restore(&cluster, "--accept-loss").await?;
+        ensure!(restored, "{report}");
+        insert(&client, "a", 151, 160).await?;
+        check_rows(&client, "a", 160).await?;
+        insert(&client, "d", 1, 5).await?;
+        check_rows(&client, "d", 5).await?;
+        let kept = entries(&dir.join("aside"))?;
+        ensure!(kept.len() == 4, "the partitions of c are kept: {kept:?}");
+        cluster.stop().await
+    });
+}

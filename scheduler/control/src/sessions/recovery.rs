@@ -1,0 +1,117 @@
+//! The leader's side of detecting a state that went back in time: it begins a timeline, tells executors the history,
+//! and keeps those out that have seen a newer state until `ancho cluster restore` has run.
+use std::time::Duration;
+
+use ancho_core::{
+    error::{Error, Result},
+    ids::{ExecutorId, RequestId},
+    recovery::Lineage,
+    release::ClusterVersion,
+};
+use ancho_proto::v1::{Hello, session_down::Body as Down};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::{Inner, claims::Claims, wait::wait_until};
+use crate::state::{ClusterState, Command, Request, Waiting};
+
+/// How often a leader without a timeline tries to begin one.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// How long a new cluster may take to reach cluster version 2.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Inner {
+    /// Begins the timeline of a term, once per process: a leader that restarts may resume its term on an older log.
+    pub(super) async fn begin_timeline(&self, term: u64) -> Result<()> {
+        let mut begun = self.timeline.lock().await;
+        if *begun != Some(term) && self.raft.state().cluster_version() >= ClusterVersion::V2 {
+            let command = Command::BeginTimeline { id: Uuid::new_v4() };
+            self.raft.propose_in_term(term, Request { id: RequestId::new(), now_ms: 0, command }).await?.outcome?;
+            *begun = Some(term);
+        }
+        Ok(())
+    }
+}
+
+/// Begins a timeline as soon as this scheduler leads.
+pub(super) async fn begin_timelines(inner: &Inner) {
+    let (mut leadership, mut states) = (inner.raft.leadership(), inner.raft.watch());
+    loop {
+        if let Some(term) = inner.term_led()
+            && let Err(error) = inner.begin_timeline(term).await
+        {
+            tracing::debug!(%error, "a timeline could not be begun yet");
+        }
+        tokio::select! {
+            Ok(()) = leadership.changed() => {}
+            // The cluster version may only now have been applied.
+            Ok(()) = states.changed() => {}
+            () = tokio::time::sleep(RETRY_PAUSE) => {}
+        }
+    }
+}
+
+/// Keeps out an executor that waits for a restore. One of another cluster waits too while this one is blank, since it
+/// may have survived the cluster that is to be restored here.
+pub(super) async fn check_admission(inner: &Inner, state: &ClusterState, hello: &Hello) -> Result<()> {
+    let id = ExecutorId(hello.executor_id.clone());
+    let own = state.is_own_cluster(&hello.cluster_id);
+    if !own && state.is_blank() {
+        // A new cluster has its ID a moment before it has its version.
+        let versioned = |state: &ClusterState| state.cluster_version() >= ClusterVersion::V2;
+        if wait_until(inner.raft.watch(), versioned, Instant::now() + VERSION_TIMEOUT).await.is_err() {
+            return Ok(());
+        }
+    }
+    let waits = match own {
+        true => state.waiting().get(&id).is_some_and(|waiting| state.is_own_cluster(&waiting.cluster_id)),
+        false => state.is_blank(),
+    };
+    if !waits {
+        return Ok(());
+    }
+    let waiting = Waiting { url: hello.url.clone(), cluster_id: hello.cluster_id.clone() };
+    if let Some(term) = inner.term_led().filter(|_| state.waiting().get(&id) != Some(&waiting)) {
+        let adopted_from = state.lineage(&id).adopted_from;
+        inner.propose(term, Command::AwaitRestore { executor: id, waiting, adopted_from }).await?;
+    }
+    Err(match own {
+        true => ahead(&hello.url),
+        false => Error::unavailable(format!(
+            "executor {} belongs to cluster {}, this scheduler to the empty cluster {}; run `ancho cluster restore` if \
+             that cluster was lost, or point the executor at one of its schedulers",
+            hello.url, hello.cluster_id, state.cluster_id
+        )),
+    })
+}
+
+/// Records that an executor has refused its assignments, and returns the error that ends its session.
+pub(super) async fn note_stale(inner: &Inner, term: u64, claims: &Claims, told: &Lineage) -> Error {
+    let state = inner.raft.state();
+    let command = match state.cluster_version() >= ClusterVersion::V2 {
+        true => {
+            let waiting = Waiting { url: claims.hello.url.clone(), cluster_id: claims.hello.cluster_id.clone() };
+            Command::AwaitRestore { executor: claims.id.clone(), waiting, adopted_from: told.adopted_from }
+        }
+        false => claims.farewell(false),
+    };
+    inner.propose(term, command).await.err().unwrap_or_else(|| ahead(&claims.hello.url))
+}
+
+/// The message with the state's history, unless the executor was `told` the same before.
+pub(super) fn lineage_update(state: &ClusterState, executor: &ExecutorId, told: &mut Lineage) -> Option<Down> {
+    let lineage = state.lineage(executor);
+    (lineage != *told).then(|| {
+        *told = lineage;
+        // A history has no part that JSON cannot hold.
+        Down::Lineage(serde_json::to_string(told).unwrap_or_default())
+    })
+}
+
+/// What users are told about an executor that waits for a restore.
+pub(super) fn ahead(url: &str) -> Error {
+    Error::unavailable(format!(
+        "executor {url} has seen a cluster state that these schedulers do not have, and keeps its data untouched; run \
+         `ancho cluster restore`"
+    ))
+}

@@ -1,0 +1,181 @@
+//! The part of the cluster state that is kept in the object store, and the difference between two of its revisions.
+//!
+//! It holds no secret, because the cluster state holds only references to the environment.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use ancho_core::{
+    ids::{ExecutorId, PartitionId, TableId},
+    recovery::History,
+    release::ClusterVersion,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    cluster::{Awaited, ClusterState, Executor, Liveness, Table},
+    snapshots::Snapshots,
+};
+
+/// All tables at one revision, so it has every write either whole or not at all.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Catalog {
+    pub(super) revision: u64,
+    pub(super) cluster: Cluster,
+    pub(super) tables: BTreeMap<TableId, Arc<Table>>,
+}
+
+/// Everything but the tables. Writes do not change it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Cluster {
+    pub(super) id: String,
+    pub(super) aliases: BTreeSet<String>,
+    pub(super) version: ClusterVersion,
+    pub(super) history: History,
+    pub(super) next_table: u64,
+    pub(super) next_partition: u64,
+    /// All are down here.
+    pub(super) executors: BTreeMap<ExecutorId, Executor>,
+    pub(super) snapshots: Snapshots,
+    pub(super) awaited: BTreeMap<String, Awaited>,
+}
+
+/// What leads from one catalog to a later one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct CatalogChange {
+    revision: u64,
+    cluster: Option<Cluster>,
+    /// The tables that changed, each with only the partitions that did.
+    tables: Vec<Table>,
+    dropped_tables: Vec<TableId>,
+    dropped_partitions: Vec<(TableId, PartitionId)>,
+}
+
+impl CatalogChange {
+    /// Whether only the revision differs.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.cluster.is_none() && self.tables.is_empty() && self.dropped_tables.is_empty()
+    }
+}
+
+impl Catalog {
+    /// The catalog of a state.
+    #[must_use]
+    pub fn of(state: &ClusterState) -> Self {
+        let down = |executor: &Executor| Executor {
+            liveness: Liveness::Down,
+            loaded: BTreeMap::new(),
+            hindered: BTreeMap::new(),
+            stopped: false,
+            ..executor.clone()
+        };
+        let cluster = Cluster {
+            id: state.cluster_id.clone(),
+            aliases: state.recovery.aliases.clone(),
+            version: state.cluster_version(),
+            history: state.history().clone(),
+            next_table: state.next_table,
+            next_partition: state.next_partition,
+            executors: state.executors.iter().map(|(id, executor)| (id.clone(), down(executor))).collect(),
+            snapshots: state.snapshots.clone(),
+            awaited: state.awaited.clone(),
+        };
+        Self { revision: state.revision, cluster, tables: state.tables.clone() }
+    }
+
+    /// The revision of the state that it was taken from.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The executors of that state.
+    pub fn executors(&self) -> impl Iterator<Item = &Executor> {
+        self.cluster.executors.values()
+    }
+
+    /// What leads from `former` to this one.
+    #[must_use]
+    pub fn since(&self, former: &Self) -> CatalogChange {
+        let mut change = CatalogChange {
+            revision: self.revision,
+            cluster: (self.cluster != former.cluster).then(|| self.cluster.clone()),
+            tables: Vec::new(),
+            dropped_tables: former.tables.keys().filter(|id| !self.tables.contains_key(id)).copied().collect(),
+            dropped_partitions: Vec::new(),
+        };
+        for (id, table) in &self.tables {
+            let old = former.tables.get(id);
+            if old.is_some_and(|old| Arc::ptr_eq(old, table) || old == table) {
+                continue;
+            }
+            let mut changed = Table::clone(table);
+            if let Some(old) = old {
+                changed.partitions.retain(|id, partition| old.partitions.get(id) != Some(&*partition));
+                let dropped = old.partitions.keys().filter(|partition| !table.partitions.contains_key(partition));
+                change.dropped_partitions.extend(dropped.map(|partition| (*id, *partition)));
+            }
+            change.tables.push(changed);
+        }
+        change
+    }
+
+    /// Moves on to the later catalog.
+    pub fn advance(&mut self, change: CatalogChange) {
+        self.revision = change.revision;
+        if let Some(cluster) = change.cluster {
+            self.cluster = cluster;
+        }
+        self.tables.retain(|id, _| !change.dropped_tables.contains(id));
+        for mut table in change.tables {
+            if let Some(old) = self.tables.remove(&table.id) {
+                let mut partitions = Arc::unwrap_or_clone(old).partitions;
+                partitions.retain(|id, _| !change.dropped_partitions.contains(&(table.id, *id)));
+                partitions.append(&mut table.partitions);
+                table.partitions = partitions;
+            }
+            self.tables.insert(table.id, Arc::new(table));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_core::ids::WriteId;
+
+    use super::*;
+    use crate::state::{
+        Command, TableName,
+        testing::{self, id, new_table, write},
+    };
+
+    #[test]
+    fn changes_hold_only_what_changed_and_add_up_to_the_catalog() {
+        let mut cluster = testing::Cluster::with_executors(&["a"]);
+        let mut stored = Catalog::default();
+        let mut save = |state: &ClusterState| {
+            let change = Catalog::of(state).since(&stored);
+            stored.advance(serde_json::from_str(&serde_json::to_string(&change).unwrap()).unwrap());
+            assert_eq!(stored, Catalog::of(state));
+            change
+        };
+        let table = cluster.create(new_table("t", 4, &["a"]));
+        cluster.create(new_table("u", 1, &["a"]));
+        assert_eq!(save(&cluster.0).tables.len(), 2);
+        cluster.load_all();
+        assert!(save(&cluster.0).is_empty());
+
+        cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 2, 5)]));
+        let change = save(&cluster.0);
+        assert_eq!((change.cluster.is_none(), change.tables.len(), change.tables[0].partitions.len()), (true, 1, 1));
+
+        cluster.ok(Command::ExecutorDown { executor: id("a"), incarnation: "1".into() });
+        let partition = cluster.partition(table, 2).id;
+        cluster.ok(Command::AcceptLoss { partition, epoch: 1, owners: vec![], substitute: None });
+        cluster.ok(Command::DropTable { name: TableName::public("u"), if_exists: false });
+        let change = save(&cluster.0);
+        assert_eq!((change.dropped_tables.len(), change.dropped_partitions), (1, vec![(table, partition)]));
+    }
+}

@@ -1,0 +1,243 @@
+//! `ancho cluster restore`: rebuilds the cluster state from the catalog in the object store and the executors' disks.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use ancho_common::{
+    clock::now_ms,
+    error::{Error, Result},
+    ids::PartitionId,
+    recovery::Inventory,
+    release::ClusterVersion,
+    rpc,
+    snapshot::{SnapshotLocation, SnapshotStore},
+};
+use ancho_control::{
+    archive::{self, Name},
+    raft::{MAX_MESSAGE_BYTES, submit::propose},
+    state::{Catalog, ClusterState, Command, Restore, RestoreReport},
+};
+use ancho_proto::v1::{InventoryRequest, recovery_client::RecoveryClient};
+use futures::future::join_all;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::read;
+use crate::{context::QueryEngine, snapshot::journals};
+
+/// How long an executor may take to list its partitions.
+const INVENTORY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Most bytes of the catalog and the inventories, which travel in one Raft entry.
+const MAX_RESTORE_BYTES: usize = MAX_MESSAGE_BYTES / 2;
+/// The folder below `runtime.state.location` that the cluster writes to.
+const STATE_FOLDER: &str = "snapshots";
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Wanted {
+    /// `runtime.state.location` of the cluster; by default the one that the state has.
+    #[serde(default)]
+    from: Option<String>,
+    /// `runtime.state.params`.
+    #[serde(default)]
+    params: BTreeMap<String, String>,
+    /// Which cluster, if the store has the catalogs of several.
+    #[serde(default)]
+    cluster: Option<String>,
+    #[serde(default)]
+    dry_run: bool,
+    #[serde(default)]
+    accept_loss: bool,
+}
+
+/// Restores the cluster, or only reports what that would do: for a dry run, and while losses are not accepted.
+pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+    let wanted: Wanted = read("restore", body)?;
+    let node = engine.node();
+    let state = node.linearizable().await?;
+    state.require(ClusterVersion::V2, "`ancho cluster restore`")?;
+    let found = find_catalog(&state, &wanted).await?;
+    // Read again, so that it includes whatever this cluster had saved by the time of the listing.
+    let state = node.linearizable().await?;
+    let catalog = match &found {
+        Some((store, name)) if !name.is_known_to(&state) => Some(archive::read(store, name).await?),
+        _ => None,
+    };
+    let revision = catalog.as_ref().map(Catalog::revision);
+    let (inventories, unreached) = take_inventories(&state, catalog.as_ref()).await;
+    let surveyed: Vec<String> = inventories.iter().map(|inventory| inventory.url.clone()).collect();
+    let restore = Restore { timeline: Uuid::new_v4(), catalog, trusts_journals: found.is_some(), inventories };
+    check_size(&restore)?;
+
+    let mut restored = ClusterState::clone(&*node.linearizable().await?);
+    let mut report = restored.restore(restore.clone(), now_ms())?;
+    check_journals(&restored, &mut report).await;
+    let applied = !wanted.dry_run && (wanted.accept_loss || report.losses.is_empty());
+    if applied {
+        propose(node, Command::Restore(Box::new(restore))).await?;
+        tracing::warn!(cluster = restored.cluster_id, catalog = ?revision, ?report, "the cluster was restored");
+        protect(engine, &restored, &mut report).await;
+    }
+    Ok(json!({
+        "applied": applied, "cluster_id": restored.cluster_id, "catalog_revision": revision,
+        "executors": surveyed, "unreached": unreached, "tables": tables(&restored, &report),
+        "missing": missing(&restored, &report), "losses": report.losses, "notes": report.notes,
+    }))
+}
+
+/// The newest catalog of the cluster that is to be restored; `None` if this one keeps none.
+async fn find_catalog(state: &ClusterState, wanted: &Wanted) -> Result<Option<(SnapshotStore, Name)>> {
+    let locations = match &wanted.from {
+        Some(url) => {
+            let location = SnapshotLocation::parse(url, &wanted.params).map_err(Error::invalid)?;
+            // The second is where the older spec section `snapshots` puts it.
+            vec![location.below(STATE_FOLDER), location]
+        }
+        None if !wanted.params.is_empty() => return Err(Error::invalid("--param needs --from")),
+        None => state.snapshots.location.iter().cloned().collect(),
+    };
+    for location in &locations {
+        let store = location.open()?;
+        let clusters = archive::clusters(&store).await?;
+        if let Some(cluster) = choose_cluster(state, wanted.cluster.as_deref(), &clusters)?
+            && let Some(name) = archive::newest(&store, cluster).await?
+        {
+            return Ok(Some((store, name)));
+        }
+    }
+    let is_lost = state.is_blank() && !state.is_behind_an_executor();
+    match locations.last() {
+        Some(location) if is_lost || wanted.from.is_some() || wanted.cluster.is_some() => {
+            let of = wanted.cluster.as_ref().map(|cluster| format!(" of cluster {cluster}")).unwrap_or_default();
+            Err(Error::not_found(format!(
+                "{location} has no catalog{of}; give the cluster's runtime.state.location with --from"
+            )))
+        }
+        None if is_lost || wanted.cluster.is_some() => Err(Error::invalid(
+            "this cluster has no object store to restore from; give the lost cluster's runtime.state.location with --from",
+        )),
+        _ => Ok(None),
+    }
+}
+
+/// A cluster that was in use restores itself. A blank one becomes the only cluster that the store knows.
+fn choose_cluster<'a>(
+    state: &'a ClusterState,
+    named: Option<&'a str>,
+    clusters: &'a BTreeSet<String>,
+) -> Result<Option<&'a str>> {
+    if named.is_some() {
+        return Ok(named);
+    }
+    if !state.is_blank() || clusters.contains(&state.cluster_id) {
+        return Ok(Some(&state.cluster_id));
+    }
+    let ids: Vec<&str> = clusters.iter().map(String::as_str).collect();
+    if ids.len() > 1 {
+        return Err(Error::invalid(format!(
+            "the store has the catalogs of several clusters; choose one with --cluster: {}",
+            ids.join(", ")
+        )));
+    }
+    Ok(ids.first().copied())
+}
+
+/// Asks every executor whose address is known. Returns the answers, and the errors by address.
+async fn take_inventories(
+    state: &ClusterState,
+    catalog: Option<&Catalog>,
+) -> (Vec<Inventory>, BTreeMap<String, String>) {
+    let mut urls: BTreeSet<String> = state.executors.values().map(|executor| executor.url.clone()).collect();
+    urls.extend(state.waiting().values().map(|waiting| waiting.url.clone()));
+    if let Some(catalog) = catalog {
+        urls.extend(catalog.executors().map(|executor| executor.url.clone()));
+    }
+    let (mut inventories, mut unreached) = (BTreeMap::new(), BTreeMap::new());
+    for (url, answer) in join_all(urls.into_iter().map(ask)).await {
+        match answer {
+            Ok(inventory) => {
+                inventories.insert(inventory.executor.clone(), Inventory { url, ..inventory });
+            }
+            Err(error) => {
+                unreached.insert(url, error.message);
+            }
+        }
+    }
+    (inventories.into_values().collect(), unreached)
+}
+
+async fn ask(url: String) -> (String, Result<Inventory>) {
+    let call = async {
+        let channel = rpc::endpoint(&url)?.connect_lazy();
+        let mut client = RecoveryClient::new(channel).max_decoding_message_size(MAX_RESTORE_BYTES);
+        let reply = client.inventory(InventoryRequest {}).await.map_err(Error::from)?.into_inner();
+        serde_json::from_slice::<Inventory>(&reply.inventory)
+            .map_err(|e| Error::unsupported(format!("its inventory cannot be read by this release: {e}")))
+    };
+    let late = |_| Err(Error::unavailable(format!("it did not answer within {INVENTORY_TIMEOUT:?}")));
+    let answer = tokio::time::timeout(INVENTORY_TIMEOUT, call).await.unwrap_or_else(late);
+    (url, answer)
+}
+
+fn check_size(restore: &Restore) -> Result<()> {
+    let bytes = serde_json::to_vec(restore).map_err(|e| Error::internal(e.to_string()))?.len();
+    if bytes > MAX_RESTORE_BYTES {
+        return Err(Error::unsupported(format!(
+            "the catalog and the executors' inventories have {} MiB, and a restore takes at most {} MiB; stop the \
+             executors, restore the catalog alone, then start them and restore again",
+            bytes >> 20,
+            MAX_RESTORE_BYTES >> 20
+        )));
+    }
+    Ok(())
+}
+
+/// Partitions that are to come from their journals are missing if objects of these are.
+async fn check_journals(state: &ClusterState, report: &mut RestoreReport) {
+    match journals::incomplete(state, &report.from_store).await {
+        Ok(incomplete) => {
+            report.from_store.retain(|id| !incomplete.contains_key(id));
+            report.missing.extend(incomplete);
+        }
+        Err(error) => report.notes.push(format!("the journals could not be checked: {}", error.message)),
+    }
+}
+
+/// Brings the restored catalog, and the adopted rows of `object_store` tables, into the store.
+async fn protect(engine: &QueryEngine, restored: &ClusterState, report: &mut RestoreReport) {
+    if let Err(error) = engine.node().save_catalog().await {
+        report.notes.push(format!("the restored catalog is not in the object store yet: {}", error.message));
+    }
+    for table in restored.tables.values() {
+        let adopted = table.partitions.keys().any(|id| report.adopted.contains(id));
+        if adopted && let Err(error) = Box::pin(engine.begin_journals(table.id)).await {
+            report.notes.push(format!("table {}: {}", table.name, error.message));
+        }
+    }
+}
+
+fn tables(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
+    let listed = state.listed().map(|table| {
+        let count = |of: &BTreeSet<PartitionId>| table.partitions.keys().filter(|id| of.contains(*id)).count();
+        let lost = table.partitions.values().filter(|partition| report.missing.contains_key(&partition.id));
+        json!({
+            "table": table.name.to_string(), "partitions": table.partitions.len(), "rows": table.rows(),
+            "adopted": count(&report.adopted), "from_store": count(&report.from_store),
+            "missing_rows": lost.map(|partition| partition.rows).sum::<u64>(),
+        })
+    });
+    listed.collect()
+}
+
+fn missing(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
+    let listed = report.missing.iter().filter_map(|(id, why)| {
+        let (table, partition) = state.find_partition(*id)?;
+        Some(json!({
+            "table": table.name.to_string(), "partition": id, "key": partition.key.display(), "rows": partition.rows,
+            "why": why, "reloads": table.is_reloadable(),
+        }))
+    });
+    listed.collect()
+}
