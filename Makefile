@@ -7,6 +7,8 @@
 #   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: an hour on 2 cores, cold)
+#   make install  it, with systemd units and shell completions                      (PREFIX=/usr/local)
+#   make dist     the same as an archive
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
 #   make docs     rewrite the generated parts of the manual
@@ -131,3 +133,5 @@ lint-python: setup
 
 lint-rust: setup
 	.ci/clippy --profile $(TEST_PROFILE)
+
+include deploy/package.mk

@@ -8,6 +8,7 @@
 //! * [`tpch`] – TPC-H data as files and as tables of a cluster, with progress bars
 //! * [`values`] – texts of options: sizes, durations, lists of peers
 //! * `names` – which table a name on the command line means
+//! * `version` – what a binary works with
 //! * `progress` – progress bars of loads
 //! * [`output`] – tables, numbers and errors for people
 //!
@@ -24,6 +25,7 @@ mod progress;
 pub mod shell;
 pub mod tpch;
 pub mod values;
+mod version;
 
 use std::process::ExitCode;
 

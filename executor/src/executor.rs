@@ -23,15 +23,16 @@ use crate::{
     copy::TransferService,
     disk::{DiskSpace, network_file_system},
     error::{Error, Result},
-    host::{Assignments, HostOptions, PartitionHost, PartitionInfo},
+    host::{HostOptions, PartitionHost, PartitionInfo, Told},
     identity::DataDir,
     ingest::Ingest,
     measure, metrics_server,
     options::ExecutorOptions,
+    recovery::RecoveryService,
     resources::Resources,
     server,
     session::{DiskGauge, Lease, Session, SessionLinks, SessionStatus},
-    worker::query_worker,
+    worker::{cluster_worker, stable_scan::StableScanService},
 };
 
 /// Superseded versions and unassigned partitions are looked for this often.
@@ -134,8 +135,10 @@ impl Executor {
         let disk = Arc::new(DiskGauge::default());
         let links = SessionLinks {
             lease,
+            cluster: Arc::clone(host.cluster()),
             loaded: host.loaded(),
             hindered: host.hindered(),
+            seen: Arc::clone(host.seen()),
             copies: host.copies().clone(),
             assignments,
             status,
@@ -169,7 +172,8 @@ impl Executor {
             zone = options.zone.as_deref().unwrap_or(""),
             "executor started"
         );
-        let routes = routes(&running, &options, &resources)?;
+        let routes = routes(&running, &resources)?;
+        let routes = routes.add_service(RecoveryService::server(Arc::clone(&running.host), &data_dir));
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
         let lost = Arc::clone(&data_dir).lost();
         let upkeep = [
@@ -190,14 +194,17 @@ impl Executor {
 }
 
 /// Everything the server offers.
-fn routes(running: &Running, options: &ExecutorOptions, resources: &Resources) -> Result<Routes> {
+fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let host = Arc::clone(&running.host) as Arc<dyn ScanHost>;
     let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
-    let worker = query_worker(host, options.scheduler_urls.clone(), resources.of_queries()?);
-    let tasks = OnCompute::new(worker.into_worker_server(), Compute::start().map_err(stopped)?);
+    let (runtime, compute) = (resources.of_queries()?, Compute::start().map_err(stopped)?);
+    let scans = OnCompute::new(StableScanService::server(Arc::clone(&host), Arc::clone(&runtime)), compute.clone());
+    let scans = scans.tracked_by(running.task_calls.clone());
+    let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime);
+    let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(running.ingest.clone().into_server());
-    Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks))
+    Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 
 fn hello(options: &ExecutorOptions, data_dir: &DataDir, incarnation: &str, url: &str) -> proto::Hello {
@@ -255,11 +262,11 @@ fn warn_of_disk(data_dir: &DataDir) {
 }
 
 /// Applies each new set of assignments; one that was overtaken while another was applied is skipped.
-async fn reconcile_loop(host: Arc<PartitionHost>, mut assignments: watch::Receiver<Option<Arc<proto::Assignments>>>) {
+async fn reconcile_loop(host: Arc<PartitionHost>, mut assignments: watch::Receiver<Option<Arc<Told>>>) {
     while assignments.changed().await.is_ok() {
         let newest = assignments.borrow_and_update().clone();
         if let Some(message) = newest {
-            host.reconcile(Assignments::from_proto(&message)).await;
+            host.apply(&message).await;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The right to serve: held from the moment the last acknowledged beat was *sent*, for one TTL of this machine's
 //! monotonic clock. The leader counts from when it *received* that beat, so the executor always stops first.
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::{Duration, Instant},
 };
 
@@ -13,13 +13,14 @@ pub struct Lease {
     base: Instant,
     // Nanoseconds after `base`; 0 says that no session was ever held.
     until: AtomicU64,
+    keeps_reading: AtomicBool,
 }
 
 impl Default for Lease {
     fn default() -> Self {
         // An hour back: `Instant`s taken just before this one must not fall before the base.
         let now = Instant::now();
-        Self { base: now.checked_sub(Duration::from_secs(3600)).unwrap_or(now), until: AtomicU64::new(0) }
+        Self { base: now.checked_sub(Duration::from_secs(3600)).unwrap_or(now), until: AtomicU64::new(0), keeps_reading: AtomicBool::new(false) }
     }
 }
 
@@ -44,6 +45,17 @@ impl Lease {
     /// Ends it at once (the process is stopping, or was refused).
     pub fn end(&self) {
         self.until.store(0, Ordering::Release);
+    }
+
+    /// Lets scans go on after a lease that is held now is given up, so that running queries can end. A scan names a
+    /// committed version, whose rows are the same whoever owns the partition by then.
+    pub(crate) fn keep_reading(&self) {
+        self.keeps_reading.store(self.is_held(), Ordering::Release);
+    }
+
+    /// As [`check`](Self::check), for a scan.
+    pub(crate) fn check_read(&self, executor_id: &str) -> Result<()> {
+        if self.keeps_reading.load(Ordering::Acquire) { Ok(()) } else { self.check(executor_id) }
     }
 
     /// Refuses when the session has lapsed.
@@ -72,6 +84,17 @@ impl Lease {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_scans_outlast_a_lease_that_is_handed_over() {
+        let lease = Lease::default();
+        lease.keep_reading();
+        assert!(lease.check_read("x").is_err(), "it was never held");
+        lease.renew(Instant::now(), Duration::from_secs(60));
+        lease.keep_reading();
+        lease.end();
+        assert!(lease.check_read("x").is_ok() && lease.check("x").is_err());
+    }
 
     #[test]
     fn a_lease_counts_from_the_sending_and_never_shrinks() {

@@ -29,10 +29,10 @@
 //! | local resources | [`identity`] | the data directory: who this is, which cluster it belongs to, one process at a time |
 //! | | `disk`, `server`, `failpoint` | disk space, the gRPC listener, fault injection |
 //! | base | `storage` | translates between Ancho and Cayenne |
-//! | | [`error`], [`options`], `ids`, `lease`, `metric` | shared types and metric names |
+//! | | [`error`], [`options`], `cluster`, `ids`, `lease`, `metric` | shared types and metric names |
 //!
 //! Nothing here knows of Raft: a set of assignments, each partition with epoch, version and latest commits, is all that
-//! an executor learns of the cluster.
+//! an executor learns of the cluster, apart from its version and the addresses of its schedulers.
 pub mod copy;
 pub mod error;
 pub mod executor;
@@ -43,6 +43,7 @@ pub mod options;
 pub mod session;
 pub mod worker;
 
+mod cluster;
 mod disk;
 #[cfg(debug_assertions)]
 mod failpoint;
@@ -52,6 +53,7 @@ mod lease;
 mod measure;
 mod metric;
 mod metrics_server;
+mod recovery;
 mod resources;
 mod server;
 mod snapshots;

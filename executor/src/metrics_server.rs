@@ -22,6 +22,7 @@ use crate::{
 pub(crate) async fn start(
     address: SocketAddr,
     host: Arc<OnceLock<Weak<PartitionHost>>>,
+    draining: CancellationToken,
     stop: CancellationToken,
 ) -> Result<SocketAddr> {
     let recorder = recorder::install().map_err(|e| Error::Options(e.message))?;
@@ -38,10 +39,13 @@ pub(crate) async fn start(
     }));
     let text = move || async move { ([(CONTENT_TYPE, "text/plain; version=0.0.4")], recorder.render()) };
     let ready = move || async move {
-        let reasons = host
+        let mut reasons = host
             .get()
             .and_then(Weak::upgrade)
             .map_or_else(|| vec!["partitions are not open".to_owned()], |host| host.unreadiness());
+        if draining.is_cancelled() {
+            reasons = vec!["the executor is stopping".to_owned()];
+        }
         let status = if reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         (status, Json(serde_json::json!({ "ready": reasons.is_empty(), "reasons": reasons })))
     };

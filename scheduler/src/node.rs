@@ -5,6 +5,7 @@ use ancho_common::{
     compute::{Compute, OnCompute},
     error::{Error, Result},
     limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
+    machine::spill_limit,
     object_stores::ObjectStores,
     plan::{
         channels::Channels,
@@ -152,9 +153,22 @@ impl Scheduler {
         options: SchedulerOptions,
         planning_timeout: Duration,
     ) -> Result<SchedulerHandle> {
+        Self::start_or_join(options, planning_timeout, None).await
+    }
+
+    /// As [`Self::start_with_planning_timeout`]. With `join`, a scheduler that is no member forms no group: it waits
+    /// until the cluster of the scheduler at that URL adds it.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_or_join(
+        options: SchedulerOptions,
+        planning_timeout: Duration,
+        join: Option<String>,
+    ) -> Result<SchedulerHandle> {
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
-        let node = RaftNode::start(raft_options(&options, &internal_url)).await?;
+        let node = RaftNode::start_or_join(raft_options(&options, &internal_url), join).await?;
         node.set_stamper(Arc::new(placement::stamp));
         let stop = CancellationToken::new();
 
@@ -163,6 +177,7 @@ impl Scheduler {
         let memory = options.memory_bytes.unwrap_or(DEFAULT_MEMORY);
         set_process_memory(memory);
         let runtime = RuntimeEnvBuilder::new()
+            .with_max_temp_directory_size(spill_limit(&std::env::temp_dir()))
             .with_memory_pool(Arc::new(FairSpillPool::new(memory)))
             .with_object_store_registry(Arc::new(ObjectStores::default()))
             .build_arc()?;
@@ -198,7 +213,7 @@ impl Scheduler {
             }),
             tokio::spawn(async move { manager.run().await }),
         ];
-        if options.peers.len() <= 1 {
+        if node.is_alone() {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
@@ -210,6 +225,10 @@ impl Scheduler {
             options.local_files.clone().into(),
             options.placement.tolerance,
         ));
+        let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
+        tasks.push(tokio::spawn(async move {
+            probing.await;
+        }));
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);

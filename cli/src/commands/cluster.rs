@@ -1,4 +1,10 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
+mod schedulers;
+
+mod upgrade;
+
+mod restore;
+
 use std::{
     io::{self, Write},
     path::PathBuf,
@@ -9,7 +15,7 @@ use clap::Subcommand;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
-    cluster_status::ClusterStatus,
+    cluster_status::{ClusterStatus, ExecutorProblems},
     connection::{Connection, Target},
     local::ClusterFile,
     output::{align_right, escaped, grouped, size, table},
@@ -28,6 +34,15 @@ pub enum ClusterCommand {
     Remove(ExecutorArgs),
     /// Move partitions until all executors have the same share
     Rebalance(RebalanceArgs),
+    /// Rebuild the cluster from the object store and the executors' disks, after its schedulers were lost or put back from a backup
+    Restore(restore::Args),
+    /// Show or raise the cluster version
+    #[command(subcommand)]
+    Upgrade(upgrade::UpgradeCommand),
+    /// Add a scheduler that was started with --join, replace a wiped one, or give one its new address
+    AddScheduler(schedulers::AddArgs),
+    /// Remove a scheduler from the group; it then stops
+    RemoveScheduler(schedulers::RemoveArgs),
 }
 
 /// Which executor.
@@ -99,6 +114,10 @@ pub async fn run(command: ClusterCommand) -> anyhow::Result<()> {
             let Removed { executor } = act(&args, "ancho.remove_executor").await?;
             say(&format!("executor {executor} is forgotten"))
         }
+        ClusterCommand::AddScheduler(args) => schedulers::add(args).await,
+        ClusterCommand::RemoveScheduler(args) => schedulers::remove(args).await,
+        ClusterCommand::Upgrade(command) => upgrade::run(command).await,
+        ClusterCommand::Restore(args) => restore::run(args).await,
         ClusterCommand::Rebalance(args) => rebalance(args).await,
     }
 }
@@ -168,15 +187,19 @@ async fn rebalance(args: RebalanceArgs) -> anyhow::Result<()> {
 async fn status(args: StatusArgs) -> anyhow::Result<()> {
     let mut connection = Connection::open(&args.target.url).await?;
     let mut out = io::stdout().lock();
+    let reply = connection.act("ancho.cluster_status", Vec::new()).await?;
     if args.json {
-        let reply = connection.act("ancho.cluster_status", Vec::new()).await?;
         // Written anew, so that newer servers' keys stay in and the text is easy to read.
         let value: serde_json::Value = serde_json::from_slice(&reply).context("read the cluster's answer")?;
         writeln!(out, "{}", serde_json::to_string_pretty(&value)?)?;
         return Ok(());
     }
-    let status = connection.cluster_status_as_known().await?;
-    print(&status, &mut out)
+    print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &mut out)?;
+    let problems: ExecutorProblems = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+    for line in problems.lines() {
+        writeln!(out, "{line}")?;
+    }
+    Ok(())
 }
 
 fn print(status: &ClusterStatus, out: &mut dyn Write) -> anyhow::Result<()> {

@@ -119,6 +119,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             anyhow::bail!("the executor ended by itself; its log says why");
         }
     }
-    handle.shutdown().await;
+    server::unless_signalled(async {
+        handle.drain().await;
+        handle.shutdown().await;
+    })
+    .await?;
     Ok(())
 }

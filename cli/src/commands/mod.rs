@@ -2,6 +2,7 @@
 pub mod apply;
 pub mod bench;
 pub mod cluster;
+pub mod completions;
 pub mod demo;
 pub mod down;
 pub mod executor;
@@ -13,6 +14,8 @@ mod server;
 pub mod snapshot;
 pub mod sql;
 pub mod up;
+pub mod upgrade;
+mod version;
 
 use clap::Subcommand;
 
@@ -29,6 +32,10 @@ pub enum Command {
     Up(up::Args),
     /// Stop the cluster that `ancho up` started
     Down(down::Args),
+    /// Restart the cluster that `ancho up` started on another binary, one node at a time
+    Upgrade(upgrade::Args),
+    /// Print the release, plan key and supported cluster versions of this binary as JSON
+    Version,
     /// Run SQL: interactively, from the command line, a file or a pipe
     Sql(sql::Args),
     /// Load files from this machine into a table
@@ -49,6 +56,8 @@ pub enum Command {
     /// Measure a cluster
     #[command(subcommand)]
     Bench(bench::BenchCommand),
+    /// Print the completion script for a shell
+    Completions(completions::Args),
 }
 
 impl Command {
@@ -73,6 +82,8 @@ impl Command {
             Self::Demo(args) => demo::run(args).await,
             Self::Up(args) => up::run(args).await,
             Self::Down(args) => down::run(args).await,
+            Self::Upgrade(args) => upgrade::run(args).await,
+            Self::Version => version::run(),
             Self::Sql(args) => sql::run(args).await,
             Self::Import(args) => import::run(args).await,
             Self::Apply(args) => apply::run(args).await,
@@ -80,6 +91,7 @@ impl Command {
             Self::Cluster(command) => cluster::run(command).await,
             Self::Partition(command) => partition::run(command).await,
             Self::Snapshot(command) => snapshot::run(command).await,
+            Self::Completions(args) => completions::run(&args),
             Self::Bench(command) => bench::run(command).await,
         }
     }

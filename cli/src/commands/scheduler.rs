@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_common::machine::DefaultMemory;
 use ancho_scheduler::{Scheduler, SchedulerOptions, placement::PlacementPolicy};
 
 use super::server;
@@ -77,7 +78,7 @@ pub struct Args {
     /// Streams per task of a plan; by default what the executors offer
     #[arg(long, value_name = "N")]
     streams: Option<usize>,
-    /// Memory for the parts of queries that run here, as 2GiB (the default)
+    /// Memory for the parts of queries that run here, as 2GiB; by default a quarter of what the machine or its cgroup has
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<usize>,
     /// Leave the terminal's session (set by `ancho up`)
@@ -117,7 +118,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             tracing::info!("{}; stopping", error.message);
         }
     }
-    handle.shutdown().await;
+    server::unless_signalled(async {
+        handle.drain().await;
+        handle.shutdown().await;
+    })
+    .await?;
     Ok(())
 }
 
@@ -158,7 +163,7 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         local_files: args.local_files,
         transaction_idle: args.transaction_idle,
         streams: args.streams,
-        memory_bytes: args.memory,
+        memory_bytes: args.memory.or_else(|| usize::try_from(DefaultMemory::alone().scheduler).ok()),
     })
 }
 

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_common::machine::DefaultMemory;
 use anyhow::{Context, bail, ensure};
 
 use super::{
@@ -242,6 +243,9 @@ fn arguments(
     cluster: &ClusterFile,
 ) -> BTreeMap<String, Vec<String>> {
     let data_dir = |name: &str| dir.join(name).display().to_string();
+    let memory = DefaultMemory::shared_by(cluster.schedulers.len(), cluster.executors.len());
+    let memory_flag =
+        |flags: &[String], bytes: u64| flags.iter().all(|flag| flag != "--memory").then(|| format!("--memory={bytes}"));
     let mut all = BTreeMap::new();
     for s in &cluster.schedulers {
         let mut line: Vec<String> = vec!["scheduler".into()];
@@ -258,6 +262,7 @@ fn arguments(
         ] {
             line.extend([option.to_owned(), value]);
         }
+        line.extend(memory_flag(scheduler_flags, memory.scheduler));
         line.extend_from_slice(scheduler_flags);
         all.insert(s.name.clone(), line);
     }
@@ -275,6 +280,7 @@ fn arguments(
         if let Some(streams) = options.streams {
             line.extend(["--streams".to_owned(), streams.to_string()]);
         }
+        line.extend(memory_flag(executor_flags, memory.executor));
         line.extend_from_slice(executor_flags);
         all.insert(e.name.clone(), line);
     }

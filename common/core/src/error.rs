@@ -5,6 +5,7 @@
 //! The kind travels where no value or identifier can reach: in the metadata of a gRPC status, and as the type inside
 //! [`DataFusionError::External`]. Between the tasks of a query only the string of that variant is kept, so an error displays
 //! as `ancho[code]: …`, or with a finer [`Condition`] as `ancho[code/sqlstate]: …`. This mark counts only at the very start.
+mod calls;
 mod condition;
 mod engine;
 mod panics;
@@ -286,8 +287,7 @@ impl From<Error> for tonic::Status {
 impl From<tonic::Status> for Error {
     fn from(status: tonic::Status) -> Self {
         let fallback = match status.code() {
-            Code::InvalidArgument | Code::FailedPrecondition => ErrorKind::Invalid,
-            Code::OutOfRange => ErrorKind::OutOfRange,
+            Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => ErrorKind::Invalid,
             Code::NotFound => ErrorKind::NotFound,
             Code::AlreadyExists => ErrorKind::AlreadyExists,
             Code::Unimplemented => ErrorKind::Unsupported,
@@ -302,7 +302,10 @@ impl From<tonic::Status> for Error {
         if texts::status::is_connection_lost(&status) {
             return Self::unavailable(format!("connection lost: {}", status.message()));
         }
-        let error = Self::from_marked(status.message()).unwrap_or_else(|| Self::new(fallback, status.message()));
+        // Without a mark, `OutOfRange` is how tonic refuses a message that is too large.
+        let condition = (status.code() == Code::OutOfRange).then_some(Condition::LimitExceeded);
+        let unmarked = || Self { condition, ..Self::new(fallback, status.message()) };
+        let error = Self::from_marked(status.message()).unwrap_or_else(unmarked);
         let header = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
         match header("x-ancho-code").and_then(ErrorKind::from_code) {
             Some(kind) => {

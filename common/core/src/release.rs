@@ -1,4 +1,7 @@
 //! What this build can speak: the cluster versions that it supports, and the version of its plans.
+mod gate;
+mod tag;
+
 use std::{fmt, sync::OnceLock};
 
 use serde::{Deserialize, Serialize};

@@ -50,6 +50,7 @@ impl PartitionHost {
         let here = match &store {
             Store::Open(partition) => Some(partition.version()),
             Store::Missing | Store::Damaged(_) => None,
+            Store::Unsupported(_) => return Ok(()),
         };
         if needed == 0 {
             return Ok(());

@@ -169,6 +169,7 @@ pub struct PartitionHost {
     aside: PathBuf,
     options: HostOptions,
     lease: Arc<Lease>,
+    cluster: Arc<crate::cluster::KnownCluster>,
     copies: Copies,
     snapshots: Arc<Snapshots>,
     /// `None` once it has ended.
@@ -192,6 +193,11 @@ impl PartitionHost {
     #[must_use]
     pub fn id(&self) -> &ExecutorId {
         &self.executor_id
+    }
+
+    /// What the session has learned of the cluster.
+    pub(crate) fn cluster(&self) -> &Arc<crate::cluster::KnownCluster> {
+        &self.cluster
     }
 
     /// The right to serve.

@@ -81,6 +81,7 @@ impl PartitionHost {
             compaction: RwLock::new(Some(Arc::new(compaction))),
             slots: RwLock::new(slots),
             applied: Mutex::new(None),
+            seen: Arc::new(super::SeenFile::open(data_dir.path())?),
             damaged_at: Mutex::new(None),
             damage_reported: tokio::sync::Notify::new(),
             reconciling: tokio::sync::Mutex::new(()),

@@ -159,6 +159,7 @@ impl PartitionHost {
         slot.set_store(opened);
         match slot.store() {
             Store::Open(partition) => Ok(partition),
+            Store::Unsupported(error) => Err(error),
             Store::Missing | Store::Damaged(_) if slot.may_start_empty() => self.create(slot, assignment).await,
             Store::Missing => Err(self.bring_back(slot, assignment)),
             Store::Damaged(reason) => {

@@ -30,7 +30,7 @@ impl ScanHost for PartitionHost {
     }
 
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>> {
-        self.check_lease()?;
+        self.lease.check_read(&self.executor_id.0)?;
         if request.streams == 0 {
             return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
         }

@@ -29,7 +29,7 @@ impl PartitionHost {
     /// under that epoch or not at that version; `Conflict` when what the transaction has staged is gone.
     pub async fn pin(&self, wanted: &ScanPartition) -> Result<PinnedVersion> {
         let ScanPartition { partition, epoch, version, write_id: write, staged } = *wanted;
-        self.check_lease()?;
+        self.lease.check_read(&self.executor_id.0)?;
         let slot = self.slot(partition).ok_or_else(|| self.unknown(partition))?;
         self.check_epoch(&slot, epoch)?;
         if let Err(hindrance) = slot.fit_partition() {

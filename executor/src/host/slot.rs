@@ -37,6 +37,8 @@ pub(super) enum Store {
     Open(Partition),
     /// A partition that cannot be opened, and why. It stays on disk for repair.
     Damaged(String),
+    /// A partition in the format of another release. It may be intact, so nothing replaces or removes it.
+    Unsupported(Error),
 }
 
 /// One partition, shared by everything that works on it.
@@ -162,6 +164,7 @@ impl Slot {
             (Store::Damaged(reason), None) => {
                 Err(state.told(Error::corrupt(format!("partition id {}: {reason}", self.id))))
             }
+            (Store::Unsupported(error), None) => Err(error.clone()),
             (Store::Missing, None) => Err(Error::unavailable(format!("partition id {} is being created", self.id))),
         }
     }

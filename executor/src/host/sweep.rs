@@ -65,7 +65,7 @@ impl PartitionHost {
         let _one = self.reconciling.lock().await;
         let _work = slot.work.lock().await;
         let overdue = slot.unassigned_since().is_some_and(|since| since.elapsed() >= self.options.unassigned_grace);
-        if !overdue {
+        if matches!(slot.store(), Store::Unsupported(_)) || !overdue {
             return;
         }
         let (dir, options) = (slot.dir.clone(), self.options.partitions.clone());

@@ -17,6 +17,7 @@
 //! that fault.
 mod columns;
 mod decode;
+mod drain;
 mod encoders;
 mod feed;
 mod open_write;
@@ -56,6 +57,7 @@ pub struct Ingest {
     host: Arc<PartitionHost>,
     incarnation: Arc<str>,
     registry: Arc<Registry>,
+    awaited: Arc<drain::Awaited>,
     encoders: Arc<Encoders>,
     /// No write has more files encoded at once.
     streams: usize,
@@ -68,7 +70,7 @@ impl Ingest {
     #[must_use]
     pub fn new(host: Arc<PartitionHost>, incarnation: &str, memory_bytes: u64) -> Self {
         let encoders = Encoders::new(memory_bytes, host.memory_pool());
-        Self { host, incarnation: incarnation.into(), registry: Arc::default(), encoders, streams: 1 }
+        Self { host, incarnation: incarnation.into(), registry: Arc::default(), awaited: Arc::default(), encoders, streams: 1 }
     }
 
     /// The same for an executor whose tasks have so many streams, not one.

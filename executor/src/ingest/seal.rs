@@ -33,6 +33,7 @@ impl Ingest {
         // A write that no sender came for has no rows, so no rule matters.
         let scope = WriteScope { table: TableId(request.table_id), schema_version: request.schema_version, overwrite };
         let write = self.registry.open(id, scope, KeyRule::LastArrival)?;
+        self.awaited.follow(id, &request.partitions);
         match self.seal_parts(&write, &request.partitions).await {
             Ok(partitions) => Ok(proto::SealReply { incarnation: self.incarnation.to_string(), partitions }),
             Err(error) => {

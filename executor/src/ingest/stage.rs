@@ -120,6 +120,7 @@ impl Ingest {
             if count == 0 {
                 continue;
             }
+            self.host.cluster().check_storable(&rows)?;
             let (taken, received) = if batch.deletes {
                 (route.feed.delete(rows).await, Received { rows: 0, deletes: count })
             } else {

@@ -37,6 +37,7 @@ pub(super) enum Ended {
     Stopping,
     NotLeader(String),
     Lost(String),
+    Stale,
     Refused(Error),
 }
 
@@ -55,6 +56,7 @@ impl fmt::Display for Ended {
             Self::Stopping => f.write_str("the executor is stopping"),
             Self::NotLeader(leader) if leader.is_empty() => f.write_str("not the leader, and no leader is known there"),
             Self::NotLeader(leader) => write!(f, "not the leader, which is {leader}"),
+            Self::Stale => f.write_str(super::stale::REASON),
             Self::Lost(reason) => f.write_str(reason),
             Self::Refused(error) => error.fmt(f),
         }
@@ -94,7 +96,12 @@ impl Session {
         };
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => {}
-            ended = self.exchange(&mut inbound, &mut beats, ttl) => return ended,
+            ended = self.exchange(&mut inbound, &mut beats, ttl) => {
+                if matches!(ended, Ended::Stale) {
+                    self.report_stale(&mut inbound, &beats.outbound).await;
+                }
+                return ended;
+            }
         }
         self.take_leave(inbound, beats).await;
         Ended::Stopping
@@ -215,9 +222,9 @@ impl Session {
                     partitions = assignments.partitions.len(),
                     "assignments received"
                 );
-                self.links.assignments.send_replace(Some(Arc::new(assignments)));
-                None
+                self.hand_on(assignments)
             }
+            Some(Down::Lineage(json)) => self.take_lineage(&json),
             Some(Down::NotLeader(other)) => Some(Ended::NotLeader(other.leader_url)),
             Some(Down::Refused(reason)) => Some(Ended::Refused(Error::Refused(reason))),
             // A second welcome or a message of a newer release changes nothing here.

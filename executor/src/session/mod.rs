@@ -11,6 +11,7 @@
 //!      └── lost, silent, not the leader ◄─────────┘
 //! ```
 mod connection;
+mod stale;
 mod unacknowledged;
 mod urls;
 
@@ -32,7 +33,7 @@ use crate::{
     cluster::KnownCluster,
     error::{Error, Result},
     fetch::Copies,
-    host::{HinderedPartition, LoadedPartition},
+    host::{HinderedPartition, LoadedPartition, SeenFile, Told},
     identity::DataDir,
 };
 
@@ -50,7 +51,9 @@ pub(crate) struct SessionLinks {
     /// What is being copied from other executors.
     pub(crate) copies: Copies,
     /// The newest assignments. Each message is the whole set, so only the last one matters.
-    pub(crate) assignments: watch::Sender<Option<Arc<proto::Assignments>>>,
+    pub(crate) assignments: watch::Sender<Option<Arc<Told>>>,
+    /// The newest cluster state that the host has acted on.
+    pub(crate) seen: Arc<SeenFile>,
     /// How the session stands, for people and tests.
     pub(crate) status: watch::Sender<SessionStatus>,
     /// Sizes that ride on beats.
@@ -89,6 +92,8 @@ pub(crate) struct Session {
     data_dir: Arc<DataDir>,
     hello: proto::Hello,
     urls: SchedulerUrls,
+    /// What the leader said last of the history of its state.
+    lineage: ancho_common::recovery::Lineage,
     links: SessionLinks,
     stop: watch::Receiver<bool>,
 }
@@ -114,7 +119,7 @@ impl Session {
         let dir = data_dir.path().to_owned();
         hello.version = Release::current().cluster_versions.tag(&hello.version);
         links.cluster.set_schedulers(scheduler_urls.clone());
-        let session = Self { data_dir, hello, urls: SchedulerUrls::new(scheduler_urls), links, stop };
+        let session = Self { data_dir, hello, urls: SchedulerUrls::new(scheduler_urls), lineage: Default::default(), links, stop };
         std::thread::Builder::new()
             .name("ancho-session".into())
             .spawn(move || {
@@ -139,7 +144,7 @@ impl Session {
                     return Err(ended.into_error());
                 }
                 Ended::NotLeader(leader) if self.urls.redirect(leader) => Duration::ZERO,
-                Ended::NotLeader(_) | Ended::Lost(_) => self.urls.pause(rand::random()),
+                Ended::NotLeader(_) | Ended::Lost(_) | Ended::Stale => self.urls.pause(rand::random()),
             };
             let reason = format!("{url}: {ended}");
             if self.links.status.borrow().scheduler.is_some() {
@@ -172,6 +177,7 @@ impl Session {
         self.hello.cluster_id.clone_from(&welcome.cluster_id);
         self.learn_schedulers(url, &welcome.scheduler_urls);
         self.urls.welcomed();
+        self.lineage = Default::default();
         let ttl = Duration::from_millis(welcome.ttl_millis);
         self.links.lease.renew(sent, ttl);
         self.report(Some(url.to_owned()), None);

@@ -124,6 +124,8 @@ impl Job {
             });
         };
         match (OnFailure::of(&snapshot.on_failure), error.kind) {
+            // A snapshot of a newer release is not lost: nothing may be loaded in its place.
+            (_, ErrorKind::Unsupported) => error.context(place),
             (OnFailure::Warn, _) | (OnFailure::Fallback, ErrorKind::Corrupt) => {
                 Error::corrupt(format!("{place} is lost: no snapshot of it can be used: {}", error.message))
             }

@@ -20,19 +20,28 @@ use async_trait::async_trait;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion_distributed::Worker;
 
+use crate::cluster::KnownCluster;
+
 /// The query worker of an executor: `host` holds its partitions, `scheduler_urls` place rows of new partitions, and
 /// queries share the memory of `runtime`.
 #[must_use]
 pub fn query_worker(host: Arc<dyn ScanHost>, scheduler_urls: Vec<String>, runtime: Arc<RuntimeEnv>) -> Worker {
+    let cluster = KnownCluster::default();
+    cluster.set_schedulers(scheduler_urls);
+    cluster_worker(host, Arc::new(cluster), runtime)
+}
+
+/// As [`query_worker`], with the schedulers that the session learns of.
+pub(crate) fn cluster_worker(host: Arc<dyn ScanHost>, cluster: Arc<KnownCluster>, runtime: Arc<RuntimeEnv>) -> Worker {
     let channels = Channels::default();
-    let assigner = Arc::new(SchedulerAssigner { urls: scheduler_urls, channels: channels.clone() });
+    let assigner = Arc::new(SchedulerAssigner { cluster, channels: channels.clone() });
     worker(WorkerParts { host: Some(host), assigner, channels, runtime, running: RunningQueries::default() })
 }
 
 /// Asks the schedulers for partitions; any of them forwards to the leader.
 #[derive(Debug)]
 struct SchedulerAssigner {
-    urls: Vec<String>,
+    cluster: Arc<KnownCluster>,
     channels: Channels,
 }
 
@@ -45,7 +54,7 @@ impl PartitionAssigner for SchedulerAssigner {
             .collect::<Result<Vec<_>>>()?;
         let request = EnsurePartitionsRequest { table_id: table.0, keys };
         let mut last = Error::unavailable("no scheduler is known");
-        for url in &self.urls {
+        for url in &self.cluster.schedulers() {
             let mut client = SchedulerClient::new(self.channels.get(url)?);
             match client.ensure_partitions(request.clone()).await {
                 Ok(reply) => return reply.into_inner().routes.iter().map(Route::from_proto).collect(),

@@ -16,24 +16,34 @@
 //! * `fuzz` – mutated input for the parsers and decoders
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
+//! * `disaster` – schedulers that are lost or put back from a backup; `SHOW CREATE TABLE`
 //! * `without_majority` – what a scheduler that reaches no majority shows
+//! * `membership` – schedulers that are added, removed, replaced and moved
+//! * `mixed_releases` – statements while executors have another plan key than the scheduler
+//! * `slow_executors` – executors that are up, but slow or half reachable
 //! * `mistakes` – what users get for statements that are wrong
 //! * `error_kinds` – values and names that read like errors
 //! * `released` – what the release e145004 stored, opened by today's binary
+//! * `golden` – wire and stored formats, against the files of their versions
+//! * `cluster_version` – nodes that are too old, and data that is too new
 //! * `replacing` – tables replaced, by datasets and by statements, and what is left when that fails
 //! * `slt_format`, `corpus_format` – the readers of the corpus
 //! * `history` – the checker of transaction histories
+//! * `rolling` – rolling upgrades, graceful stops and `ancho upgrade`
 //! * `scaling` – executors that join and leave while statements run
+//! * `shipping` – the archive, the Compose file and the Helm chart
 //! * `manual` – the examples of the README and the guides
 //! * `reference_pages` – the generated tables of the manual
 //! * `tidy` – rules for the source tree, and its dependency rules
 mod abandoned;
 mod cases;
 mod changes;
+mod cluster_version;
 mod copying;
 mod corpus_format;
 mod crash_matrix;
 mod differential;
+mod disaster;
 mod engine;
 mod error_kinds;
 mod executor_kill;
@@ -43,17 +53,23 @@ mod files;
 mod flight_sql_adbc;
 mod fuzz;
 mod generated;
+mod golden;
 mod history;
 mod leader_kill;
 mod limits;
 mod loading;
 mod manual;
+mod membership;
 mod mistakes;
+mod mixed_releases;
 mod python;
 mod reference_pages;
 mod released;
 mod replacing;
+mod rolling;
 mod scaling;
+mod slow_executors;
+mod shipping;
 mod slt_format;
 mod snapshots;
 mod tidy;

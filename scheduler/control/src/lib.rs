@@ -4,6 +4,7 @@
 //! * [`placement`] – which executor should hold which partition, as a pure function of the state
 //! * [`raft`] – the replicated log
 //! * [`sessions`] – executors' leases, heartbeats and assignments
+pub mod archive;
 pub mod placement;
 pub mod raft;
 pub mod sessions;

@@ -2,8 +2,11 @@
 pub mod datasets;
 pub mod members;
 pub mod recover;
+mod restore;
+mod schedulers;
 pub mod snapshots;
 pub mod status;
+mod upgrade;
 pub mod verify;
 
 use ancho_common::error::{Error, Result};
@@ -24,15 +27,20 @@ impl QueryEngine {
                 let text = std::str::from_utf8(&body).map_err(|_| Error::invalid("the spec is not UTF-8 text"))?;
                 Box::pin(Applier::new(self).apply(text)).await?
             }
-            "ancho.cluster_status" => status::cluster_status(self.node()).await,
+            "ancho.cluster_status" => status::with_problems(self).await,
             "ancho.datasets" => datasets::list(&*self.node().linearizable().await?),
             "ancho.refresh" => Box::pin(datasets::refresh(self, &body)).await?,
             "ancho.verify" => Box::pin(verify::verify(self, &body)).await?,
             "ancho.snapshots" => Box::pin(snapshots::snapshots(self, &body)).await?,
+            "ancho.upgrade_status" => Box::pin(upgrade::status(self.node())).await?,
+            "ancho.upgrade_finalize" => Box::pin(upgrade::finalize(self.node())).await?,
             "ancho.drain" => members::drain(self, &body, true).await?,
             "ancho.undrain" => members::drain(self, &body, false).await?,
             "ancho.remove_executor" => members::remove(self, &body).await?,
+            "ancho.add_scheduler" => Box::pin(schedulers::add(self.node(), &body)).await?,
+            "ancho.remove_scheduler" => Box::pin(schedulers::remove(self.node(), &body)).await?,
             "ancho.rebalance" => members::rebalance(self, &body).await?,
+            "ancho.restore_cluster" => Box::pin(restore::restore(self, &body)).await?,
             "ancho.recover" => self::recover::recover(self, &body).await?,
             other => {
                 return Err(Error::not_found(format!(

@@ -121,14 +121,17 @@ impl<'a> Applier<'a> {
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }
-        let spec = &protected(&*self.engine.node().linearizable().await?, spec)?;
+        let state = self.engine.node().linearizable().await?;
+        let stated = &protected(&state, spec)?;
+        let spec = &DatasetSpec { source: stated.source.stored_at(state.cluster_version()), ..stated.clone() };
+        state.require(spec.source.since(), "a dataset with this file format, store or option")?;
         // One that appends or follows changes goes on to what its source has beyond the snapshot.
         if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends() && !spec.follows_changes())
         {
             return Ok(done);
         }
         let name = TableName::public(&spec.name);
-        let source = &Box::pin(Source::open(self.engine, spec)).await?;
+        let source = &Box::pin(Source::open(self.engine, stated)).await?;
         let state = self.engine.node().linearizable().await?;
         let former = state.table(&name);
         let schema = source.columns(spec, former)?;

@@ -25,7 +25,7 @@ use super::{contents::head_of, inventory::Inventory};
 pub async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Duration) -> Result<(usize, u64)> {
     // The list first: what is listed and written after it is young.
     let found = Inventory::of(store, folder).await?;
-    let head = Head::decode(&store.read(&names::head(folder)).await?)?;
+    let head = Head::decode_complete(&store.read(&names::head(folder)).await?)?;
     let mut named = BTreeSet::from([names::head(folder)]);
     let mut gone = Vec::new();
     for entry in &head.snapshots {

@@ -43,7 +43,7 @@ impl QueryEngine {
             let announced = announced.filter(|planned| planned.holds_on(&state));
             let plan = match announced {
                 Some(planned) => planned.plan.clone(),
-                None => attempt.logical(statement.clone(), parameters).await?,
+                None => attempt.logical(super::show_create::resolved(statement, &state)?, parameters).await?,
             };
             if let Some(batch) = local_answer(&attempt, &plan).await? {
                 return Ok(single(batch));

@@ -15,7 +15,7 @@ use ancho_control::{
 use ancho_proto::v1::{self as proto, JournalRequest, ReplicateRequest};
 use futures::future::{try_join, try_join_all};
 
-use super::{Writer, owners::said_by};
+use super::Writer;
 
 impl Writer {
     /// Brings sealed parts everywhere that they must be, side by side, and notes in them where they are.
@@ -75,7 +75,7 @@ impl Writer {
             };
             let mut client = self.client(&follower.url)?;
             calls.push(async move {
-                let reply = client.replicate(request).await.map_err(|e| said_by(&follower.url, e.into()))?;
+                let reply = client.replicate(request).await.map_err(|e| self.failed(&follower.url, e))?;
                 Ok::<_, Error>((follower.id.clone(), reply.into_inner().incarnation))
             });
         }
@@ -99,7 +99,7 @@ impl Writer {
             folder: names::journal(&state.cluster_id, partition.id),
             least_version: if partition.journal_at(location).is_some() { 0 } else { partition.version },
         };
-        let reply = self.client(&primary.url)?.journal(request).await.map_err(|e| said_by(&primary.url, e.into()))?;
+        let reply = self.client(&primary.url)?.journal(request).await.map_err(|e| self.failed(&primary.url, e))?;
         let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
         let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };
         Ok(Some(Uploaded { location: location.clone(), checkpoint, write: object(write)? }))

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_common::machine::DefaultMemory;
 use ancho_executor::{Executor, ExecutorHandle, ExecutorOptions};
 use ancho_scheduler::{Scheduler, SchedulerHandle, SchedulerOptions};
 use anyhow::{Context, bail};
@@ -31,6 +32,7 @@ impl EmbeddedCluster {
         let mut options = SchedulerOptions::new(dir.join("scheduler"));
         options.flight = at(port(50051));
         options.internal = at(0);
+        options.memory_bytes = usize::try_from(DefaultMemory::shared_by(1, executors).scheduler).ok();
         options.http = Some(at(port(8090)));
         options.metrics = well_known.then(|| at(port(9090)));
         let scheduler = Scheduler::start(options).await.context("start the scheduler")?;
@@ -46,7 +48,8 @@ impl EmbeddedCluster {
     async fn add_executors(&mut self, dir: &Path, executors: usize) -> anyhow::Result<()> {
         let scheduler_url = format!("http://{}", self.scheduler.internal_addr());
         for number in 1..=executors {
-            let options = ExecutorOptions::new(dir.join(format!("executor-{number}")), vec![scheduler_url.clone()]);
+            let mut options = ExecutorOptions::new(dir.join(format!("executor-{number}")), vec![scheduler_url.clone()]);
+            options.memory_bytes = DefaultMemory::shared_by(1, executors).executor;
             let executor = Executor::start(options).await.with_context(|| format!("start executor {number}"))?;
             self.executors.push(executor);
         }

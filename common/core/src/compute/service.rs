@@ -9,7 +9,10 @@ use std::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body::{Body as HttpBody, Frame};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::{TaskTracker, task_tracker::TaskTrackerToken},
+};
 use tonic::{Status, body::Body, codegen::Service, server::NamedService};
 
 use super::Compute;
@@ -30,12 +33,19 @@ pub fn end_of_call() -> Option<CancellationToken> {
 pub struct OnCompute<S> {
     inner: S,
     compute: Compute,
+    calls: Option<TaskTracker>,
 }
 
 impl<S> OnCompute<S> {
     /// The service, there.
     pub fn new(inner: S, compute: Compute) -> Self {
-        Self { inner, compute }
+        Self { inner, compute, calls: None }
+    }
+
+    /// The same, with each call counted in `calls` until it is over.
+    #[must_use]
+    pub fn tracked_by(self, calls: TaskTracker) -> Self {
+        Self { calls: Some(calls), ..self }
     }
 }
 
@@ -62,7 +72,7 @@ where
         let other = self.inner.clone();
         let mut ready = mem::replace(&mut self.inner, other);
         let over = CancellationToken::new();
-        let guard = over.clone().drop_guard();
+        let guard = (over.clone().drop_guard(), self.calls.as_ref().map(TaskTracker::token));
         let work = self.compute.run(CALL.scope(over, async move {
             let Ok(response) = ready.call(request).await;
             Ok(response)
@@ -79,7 +89,7 @@ where
 /// The answer to a call, which is over when this is dropped.
 struct Answer {
     body: Body,
-    _guard: DropGuard,
+    _guard: (DropGuard, Option<TaskTrackerToken>),
 }
 
 impl HttpBody for Answer {

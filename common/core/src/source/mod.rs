@@ -10,6 +10,7 @@ mod s3;
 pub mod secret;
 #[cfg(test)]
 mod tests;
+mod version;
 
 use serde::{Deserialize, Serialize};
 use serde_norway::{Mapping, Value};

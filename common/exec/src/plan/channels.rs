@@ -45,6 +45,11 @@ impl Channels {
     pub fn get(&self, url: &str) -> Result<Channel> {
         self.calls.get(url)
     }
+
+    /// The channel that the tasks of queries use, for other calls whose results may stay unread.
+    pub(super) fn for_results(&self, url: &str) -> Result<Channel> {
+        self.tasks.get(url)
+    }
 }
 
 impl Pool {

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicI64, Ordering::SeqCst},
     },
     time::Duration,
@@ -72,7 +72,7 @@ fn after(steps: i64) -> String {
 }
 
 /// The load on one table.
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     shared: Arc<Shared>,
     tasks: JoinSet<anyhow::Result<()>>,
 }
@@ -85,11 +85,14 @@ struct Shared {
     /// Steps of each writer.
     acknowledged: [AtomicI64; WRITERS as usize],
     over: AtomicBool,
+    /// Tolerated errors that a scheduler answered with, as opposed to broken connections.
+    server_errors: Mutex<Vec<String>>,
+    longest_stall: Mutex<Duration>,
 }
 
 impl Ledger {
     /// Makes the table and begins; `key` is `PRIMARY KEY` or empty.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         clients: &[Client],
         table: &str,
         key: &str,
@@ -103,7 +106,7 @@ impl Ledger {
         clients[0].update(&create).await?;
         let (table, clients) = (table.to_owned(), clients.to_vec());
         let shared =
-            Arc::new(Shared { table, clients, may_fail, acknowledged: Default::default(), over: false.into() });
+            Arc::new(Shared { table, clients, may_fail, acknowledged: Default::default(), over: false.into(), server_errors: Mutex::default(), longest_stall: Mutex::default() });
         let mut tasks = JoinSet::new();
         for writer in 0..WRITERS {
             tasks.spawn(Arc::clone(&shared).write(writer));
@@ -113,7 +116,7 @@ impl Ledger {
     }
 
     /// Waits until each writer has made so many steps more.
-    pub(super) async fn advance(&mut self, steps: i64) -> anyhow::Result<()> {
+    pub(crate) async fn advance(&mut self, steps: i64) -> anyhow::Result<()> {
         let (before, begun) = (self.shared.steps(), Instant::now());
         while self.shared.steps().iter().zip(before).any(|(now, before)| *now < before + steps) {
             if let Some(ended) = self.tasks.try_join_next() {
@@ -125,8 +128,18 @@ impl Ledger {
         Ok(())
     }
 
+    /// The errors that schedulers have answered with.
+    pub(crate) fn server_errors(&self) -> Vec<String> {
+        self.shared.server_errors.lock().unwrap().clone()
+    }
+
+    /// The longest time from the first try of a statement to its success.
+    pub(crate) fn longest_stall(&self) -> Duration {
+        *self.shared.longest_stall.lock().unwrap()
+    }
+
     /// Ends the load; the table holds every acknowledged write once, whichever replica is asked.
-    pub(super) async fn check(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn check(&mut self) -> anyhow::Result<()> {
         self.shared.over.store(true, SeqCst);
         while let Some(ended) = timeout(PATIENCE, self.tasks.join_next()).await.context("the load does not end")? {
             ended??;
@@ -147,21 +160,35 @@ impl Shared {
         self.clients[turn % self.clients.len()].clone()
     }
 
+    fn succeeded(&self, first_try: &mut Option<Instant>) {
+        let took = first_try.take().map_or(Duration::ZERO, |at| at.elapsed());
+        let mut longest = self.longest_stall.lock().unwrap();
+        *longest = took.max(*longest);
+    }
+
     fn tolerate(&self, failure: &Failure) -> anyhow::Result<()> {
         let passes = !failure.from_server || failure.kind().retryable() || failure.kind() == ErrorKind::Unknown;
         ensure!(self.may_fail && passes, "a statement on {} fails: {failure}", self.table);
+        if failure.from_server {
+            self.server_errors.lock().unwrap().push(format!("{}: {failure}", self.table));
+        }
         Ok(())
     }
 
     async fn write(self: Arc<Self>, writer: i64) -> anyhow::Result<()> {
         let acknowledged = &self.acknowledged[usize::try_from(writer)?];
+        let mut first_try = None;
         for turn in 0.. {
+            first_try.get_or_insert_with(Instant::now);
             let n = acknowledged.load(SeqCst);
             let client =
                 self.client(turn).with_header("x-ancho-request-id", &format!("{}-{writer}-{n}", self.table))?;
             let sql = Step::number(n).sql(&self.table, writer);
             match timeout(PATIENCE, client.update(&sql)).await.with_context(|| format!("no end of {sql}"))? {
-                Ok(_) => acknowledged.store(n + 1, SeqCst),
+                Ok(_) => {
+                    acknowledged.store(n + 1, SeqCst);
+                    self.succeeded(&mut first_try);
+                }
                 Err(failure) => self.tolerate(&failure).context(sql)?,
             }
             if self.over.load(SeqCst) && acknowledged.load(SeqCst) > n {
@@ -173,9 +200,12 @@ impl Shared {
     }
 
     async fn read_on(self: Arc<Self>) -> anyhow::Result<()> {
+        let mut first_try = None;
         for turn in (0..).take_while(|_| !self.over.load(SeqCst)) {
-            if let Err(failure) = self.read(turn, 1).await? {
-                self.tolerate(&failure)?;
+            first_try.get_or_insert_with(Instant::now);
+            match self.read(turn, 1).await? {
+                Ok(()) => self.succeeded(&mut first_try),
+                Err(failure) => self.tolerate(&failure)?,
             }
             sleep(Duration::from_millis(200)).await;
         }

@@ -1,7 +1,7 @@
 //! Real processes, disks, links and an object store that fail while a load with known answers runs: what was acknowledged is
 //! there exactly once, no read is wrong or short, and every statement ends.
 mod journals;
-mod ledger;
+pub(crate) mod ledger;
 mod replicas;
 mod series;
 
@@ -21,7 +21,7 @@ fn cluster_of(executors: usize) -> ProcessBuilder {
 }
 
 /// Waits until every partition is served by as many executors as its table asks for.
-async fn wait_whole(client: &Client) -> anyhow::Result<()> {
+pub(crate) async fn wait_whole(client: &Client) -> anyhow::Result<()> {
     let lacking = "SELECT count(*) FROM system.partitions p JOIN system.tables t ON p.table_name = t.table_name \
                    WHERE p.replicas <> t.replicas";
     wait_until("all replicas are there", Duration::from_secs(90), || async {

@@ -49,6 +49,10 @@ impl Fixture {
         Ok(Self { dir, flight_url })
     }
 
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
     /// Every file below a folder of the cluster.
     pub fn files(&self, folder: &str) -> anyhow::Result<Vec<PathBuf>> {
         let (mut folders, mut files) = (vec![self.dir.path().join(folder)], Vec::new());

@@ -1,7 +1,9 @@
 //! Today's binary opens what the release e145004 stored: `fixtures/e145004/`, whose README says what is in it.
 mod api;
 mod dataset;
+mod finalize;
 mod fixture;
+mod upgrade;
 
 use std::{
     fs,

@@ -3,6 +3,7 @@
 //! [`RaftNode`] is the only thing the rest of the scheduler talks to. `OVERVIEW.md` beside this file tells how
 //! a group is formed, restarted, written to and read from.
 mod addresses;
+mod catalog;
 mod channels;
 mod chunks;
 mod coalesce;

@@ -38,6 +38,7 @@ pub struct RaftNode {
 }
 
 pub(super) struct Inner {
+    pub(super) archive: super::catalog::Archive,
     pub(super) identity: Identity,
     pub(super) raft: Raft,
     pub(super) peers: Peers,

@@ -100,6 +100,7 @@ impl RaftNode {
         let leadership = leadership::follow(&raft, peers.clone(), cancel.clone());
         let (leader_reads, reads) = start_reads(&raft, &peers.channels, leadership.clone(), node_id, cancel.clone());
         let inner = Arc::new(Inner {
+            archive: Default::default(),
             identity,
             raft,
             peers,

@@ -59,7 +59,7 @@ impl StateMachine {
     }
 
     async fn publish(&mut self) -> io::Result<()> {
-        let cluster_id = &self.state.cluster_id;
+        let cluster_id = self.state.group_id();
         if !cluster_id.is_empty() && self.identity.cluster_id() != Some(cluster_id) {
             self.identity.set_cluster_id(cluster_id).map_err(|known| {
                 io::Error::other(format!("the state belongs to cluster {cluster_id}, this directory to {known}"))

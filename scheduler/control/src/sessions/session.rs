@@ -22,6 +22,7 @@ use super::{
     assignments::{Digest, assignments},
     claims::{Claims, Correction},
     ledger::{SessionKey, Standing},
+    recovery,
     wait::wait_until,
 };
 use crate::state::{ClusterState, Command};
@@ -63,6 +64,7 @@ struct Held {
     term: u64,
     key: SessionKey,
     told: Digest,
+    told_lineage: ancho_core::recovery::Lineage,
     told_at: Instant,
     told_cluster: Option<ClusterInfo>,
     /// A correction of the state that is being written.
@@ -121,6 +123,7 @@ impl Session {
             term,
             key,
             told: Digest::default(),
+            told_lineage: Default::default(),
             told_at: Instant::now(),
             told_cluster: None,
             correction: None,
@@ -157,7 +160,8 @@ impl Session {
         let state = wait_until(self.inner.raft.watch(), named, Instant::now() + NAME_TIMEOUT)
             .await
             .map_err(|_| End::Failed(Error::unavailable("the cluster is not formed yet; try again")))?;
-        if !hello.cluster_id.is_empty() && hello.cluster_id != state.cluster_id {
+        recovery::check_admission(&self.inner, &state, hello).await.map_err(End::Failed)?;
+        if !state.is_own_cluster(&hello.cluster_id) {
             return Err(End::Refused(format!(
                 "executor {} belongs to cluster {}, this scheduler to cluster {}: point the executor at a scheduler of \
                  its own cluster, or give it an empty data directory",
@@ -169,7 +173,8 @@ impl Session {
         let reached = |state: &ClusterState| state.cluster_version() >= oldest;
         let _ = wait_until(self.inner.raft.watch(), reached, Instant::now() + NAME_TIMEOUT).await;
         check_release(hello, &self.inner.raft.state())?;
-        Ok(state.cluster_id.clone())
+        // One that joined before a restore keeps the ID that the cluster had then.
+        Ok(if hello.cluster_id.is_empty() { state.cluster_id.clone() } else { hello.cluster_id.clone() })
     }
 
     async fn hold(&mut self, held: &mut Held, cluster_id: String) -> Ended<()> {
@@ -208,6 +213,10 @@ impl Session {
                     Some(Ok(SessionUp { body: Some(Up::Goodbye(goodbye)) })) => {
                         self.let_go(held, goodbye.for_good).await?;
                         return Err(End::Quiet("the executor stopped"));
+                    }
+                    Some(Ok(SessionUp { body: Some(Up::Stale(_)) })) => {
+                        let (claims, told) = (&held.claims, &held.told_lineage);
+                        return Err(End::Failed(recovery::note_stale(&inner, held.term, claims, told).await));
                     }
                     // A message of a newer release.
                     Some(Ok(SessionUp { body: None })) => {}
@@ -334,6 +343,9 @@ impl Session {
     async fn tell(&mut self, held: &mut Held, state: &ClusterState) -> Ended<()> {
         held.told = Digest::of(state, &held.id);
         held.told_at = Instant::now();
+        if let Some(lineage) = recovery::lineage_update(state, &held.id, &mut held.told_lineage) {
+            self.send(lineage).await?;
+        }
         self.send(Down::Assignments(assignments(state, &held.id))).await
     }
 

@@ -121,7 +121,7 @@ fn hello(executor: &str, incarnation: &str) -> Hello {
         executor_id: executor.into(),
         incarnation: incarnation.into(),
         url: format!("http://{executor}"),
-        version: "0.1.0".into(),
+        version: ancho_core::release::Release::current().cluster_versions.tag("0.1.0"),
         plan_key: "p".into(),
         streams: 2,
         memory_bytes: 0,
@@ -137,8 +137,13 @@ struct Client {
 
 impl Client {
     async fn next(&mut self) -> Option<Down> {
-        let message = timeout(Duration::from_secs(20), self.down.next()).await.expect("silence");
-        message.map(|m| m.unwrap().body.unwrap())
+        loop {
+            let message = timeout(Duration::from_secs(20), self.down.next()).await.expect("silence");
+            match message.map(|m| m.unwrap().body.unwrap()) {
+                Some(Down::ClusterInfo(_)) => {}
+                other => return other,
+            }
+        }
     }
 
     async fn welcome(&mut self) -> Welcome {
@@ -237,6 +242,7 @@ async fn an_executor_registers_and_is_told_what_to_hold_over_the_network() {
     let Down::Welcome(welcome) = next().await else { panic!() };
     assert_eq!(welcome.cluster_id, leader.raft.state().cluster_id);
     assert_eq!((welcome.ttl_millis, &welcome.scheduler_urls[..]), (1000, &["http://127.0.0.1:9".to_owned()][..]));
+    assert!(matches!(next().await, Down::ClusterInfo(info) if info.cluster_version == leader.raft.state().cluster_version().0));
     assert!(matches!(next().await, Down::Assignments(a) if a.partitions.is_empty()));
 
     let table = leader.create("t", 2).await;
@@ -472,4 +478,16 @@ async fn a_new_leader_gives_executors_their_full_time_to_find_it() {
     for node in nodes {
         node.end().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn executors_that_are_too_old_or_too_new_are_refused_by_name() {
+    let leader = Leader::start().await;
+    for (version, range) in [("0.1.0", "1 to 1"), ("9.0.0+cluster.98-99", "98 to 99")] {
+        let said = leader.open(Hello { version: version.into(), ..hello("a", "1") }).next().await;
+        let expected = format!("executor a at http://a supports cluster versions {range}");
+        assert!(matches!(&said, Some(Down::Refused(reason)) if reason.contains(&expected)), "{said:?}");
+    }
+    assert!(leader.raft.state().executors.is_empty());
+    leader.end().await;
 }

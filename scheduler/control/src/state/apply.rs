@@ -50,6 +50,11 @@ impl ClusterState {
             Command::ReportLoaded { executor, incarnation, loaded, hindered } => {
                 self.report_loaded(&executor, &incarnation, loaded, hindered)
             }
+            Command::BeginTimeline { id } => self.begin_timeline(id, now_ms),
+            Command::AwaitRestore { executor, waiting, adopted_from } => {
+                self.await_restore(executor, waiting, adopted_from)
+            }
+            Command::Restore(restore) => self.restore(*restore, now_ms).map(|_| Outcome::Done),
             Command::RemoveExecutor { executor } => self.remove_executor(&executor),
             Command::CreateTable(table) => self.create_table(*table),
             Command::DropTable { name, if_exists } => self.drop_table(&name, if_exists),

@@ -48,6 +48,8 @@ pub struct ClusterState {
     /// Why the latest load of a dataset failed, by its name.
     #[serde(default)]
     pub troubles: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "super::recovery::Recovery::is_empty")]
+    pub(crate) recovery: super::recovery::Recovery,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

@@ -11,12 +11,15 @@ use ancho_core::{
     snapshot::SnapshotLocation,
 };
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::{
     cluster::{Awaited, ColumnSummary, Dataset, Schema, TableName},
     journal::Uploaded,
     moves::{MoveStep, NewMove},
+    recovery::Waiting,
     replicas::ReplicaChange,
+    restore::Restore,
     snapshots::PublishedSnapshot,
 };
 
@@ -291,6 +294,22 @@ pub enum Command {
         /// The new version; a lower one changes nothing.
         to: ClusterVersion,
     },
+    /// A scheduler has become the leader: see [`ancho_core::recovery`].
+    BeginTimeline {
+        /// Random.
+        id: Uuid,
+    },
+    /// Keeps an executor out until the next restore.
+    AwaitRestore {
+        /// Which.
+        executor: ExecutorId,
+        /// How the restore finds it.
+        waiting: Waiting,
+        /// What its lineage said when this was decided; skipped if a restore has changed that since.
+        adopted_from: Option<Uuid>,
+    },
+    /// Rebuilds the state from a stored catalog and the executors' disks.
+    Restore(Box<Restore>),
 }
 
 /// Who asks for a write.

@@ -9,6 +9,7 @@ mod command;
 
 pub mod alter;
 mod apply;
+mod catalog;
 mod datasets;
 mod executors;
 mod history;
@@ -18,7 +19,9 @@ mod loads;
 pub mod locations;
 pub mod lookup;
 mod moves;
+mod recovery;
 mod replicas;
+mod restore;
 mod snapshots;
 mod tables;
 mod transactions;
@@ -37,6 +40,7 @@ pub mod testing;
 pub(crate) mod tests;
 
 pub use alter::{Alteration, fixed_difference};
+pub use catalog::{Catalog, CatalogChange};
 pub use cluster::{
     Awaited, ClusterState, ColumnSummary, CommitRecord, Dataset, Executor, Liveness, Load, Partition, Schema, Table,
     TableName,
@@ -49,7 +53,9 @@ pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
+pub use recovery::Waiting;
 pub use replicas::ReplicaChange;
+pub use restore::{Restore, RestoreReport};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use writes::{KEEP_COMMITS, read_only};

@@ -37,6 +37,7 @@ impl Command {
             Self::AwaitDataset { dataset, .. } => definition_since(Some(&dataset.definition)),
             // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
+            Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }

@@ -42,12 +42,17 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
             "ancho.remove_executor",
             "an empty executor that is down is forgotten; {\"executor\": id or url} in, JSON out",
         ),
+        ("ancho.add_scheduler", "adds, replaces or moves a scheduler; {\"url\": its internal service} in, JSON out"),
+        ("ancho.remove_scheduler", "removes a scheduler, which then stops; {\"node_id\": number} in, JSON out"),
         ("ancho.rebalance", "partitions move until executors are even; {\"dry_run\": true} or nothing in, JSON out"),
         (
             "ancho.recover",
             "a partition that nobody can serve becomes empty; {\"partition\": id, \"accept_loss\": true} in, JSON out",
         ),
         ("ancho.snapshots", "snapshots of a table; {\"table\": name} and one of \"create\": true, \"pin\": id, \"unpin\": true, \"restore\": id in, JSON out"),
+        ("ancho.upgrade_status", "the cluster version, and the versions that each node supports; nothing in, JSON out"),
+        ("ancho.upgrade_finalize", "raises the cluster version to the highest that all nodes support; nothing in, JSON out"),
+        ("ancho.restore_cluster", "rebuilds the cluster state; any of \"from\": url, \"params\", \"cluster\", \"dry_run\", \"accept_loss\" in, JSON out"),
         ("ancho.verify", "partitions are read again; {\"table\": name} or nothing in, JSON out"),
     ]
     .into_iter()

@@ -68,6 +68,8 @@ pub fn router(service: SharedService) -> Router {
         .route("/v1/cluster/drain", act("ancho.drain"))
         .route("/v1/cluster/undrain", act("ancho.undrain"))
         .route("/v1/cluster/remove", act("ancho.remove_executor"))
+        .route("/v1/cluster/add-scheduler", act("ancho.add_scheduler"))
+        .route("/v1/cluster/remove-scheduler", act("ancho.remove_scheduler"))
         .route("/v1/cluster/rebalance", act("ancho.rebalance"))
         .route("/v1/partitions/recover", act("ancho.recover"))
         .route("/v1/sql", post(sql))

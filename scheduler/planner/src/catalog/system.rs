@@ -83,7 +83,7 @@ fn executors(state: &ClusterState) -> Result<RecordBatch> {
         ("executor_id", text(all.iter().map(|e| e.id.0.clone()).collect())),
         ("url", text(all.iter().map(|e| e.url.clone()).collect())),
         ("state", text(all.iter().map(|e| standing(e).into()).collect())),
-        ("version", text(all.iter().map(|e| e.version.clone()).collect())),
+        ("version", text(all.iter().map(|e| e.release().to_owned()).collect())),
         ("partitions", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|_| 1))))),
         ("loaded", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| e.loaded.len() as u64)))),
         ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.rows))))),

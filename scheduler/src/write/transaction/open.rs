@@ -113,6 +113,12 @@ impl Transaction {
         self.inner.lock().failed.get_or_insert_with(|| error.clone());
     }
 
+    /// Whether it has run a statement and can still be committed. Every end sets `failed`.
+    fn is_in_use(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.snapshot.is_some() && inner.failed.is_none()
+    }
+
     /// Why it is to be ended, or else after what time to ask again.
     fn expiry(&self, idle: Duration) -> Result<&'static str, Duration> {
         let running = self.turn.try_lock().is_err();
@@ -273,6 +279,14 @@ impl Transactions {
             return Ok(());
         }
         self.writer.commit_transaction(&mut own, asked_by(caller, rows)).await
+    }
+
+    /// Waits until the transactions that are open now have ended. Drivers keep unused ones open, which do not count.
+    pub(crate) async fn drain(&self) {
+        let open: Vec<Arc<Transaction>> = self.known.lock().open.values().cloned().collect();
+        while open.iter().any(|transaction| transaction.is_in_use()) {
+            tokio::time::sleep(LEAST_PAUSE).await;
+        }
     }
 
     /// Ends a transaction without effect. Fine if it is not open any more.

@@ -116,7 +116,7 @@ impl RaftNode {
         };
         let name = format!("scheduler {} at {url}", peer.node_id);
         peer.reported().cluster_versions.check(&name, state.cluster_version())?;
-        let joining = peer.joins.as_ref() == Some(&state.cluster_id);
+        let joining = peer.joins.as_ref() == Some(state.group_id());
         Ok(Goal::Voter { id: peer.node_id, node: Node { url, incarnation: peer.incarnation }, joining })
     }
 
