@@ -12,6 +12,7 @@
 //! * [`output`] – tables, numbers and errors for people
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage.
+mod allocator;
 mod apply;
 pub mod cluster_status;
 pub mod commands;
@@ -51,6 +52,7 @@ pub struct Cli {
 
 /// Reads the command line, does what it says, and gives the exit code.
 pub fn main() -> ExitCode {
+    allocator::configure();
     let cli = Cli::parse();
     match on_large_stack(move || run(cli)) {
         Ok(()) => ExitCode::SUCCESS,
