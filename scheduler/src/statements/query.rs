@@ -85,7 +85,8 @@ pub(super) fn single(batch: RecordBatch) -> QueryStream {
 }
 
 /// After the first batch, rows are held back for so long and up to so many bytes: a short answer goes out whole or not at all.
-const HOLD_BACK: (Duration, usize) = (Duration::from_millis(200), 1 << 20);
+/// The time covers an executor that is killed after its last row, whose connections close only when its threads have ended.
+const HOLD_BACK: (Duration, usize) = (Duration::from_secs(2), 1 << 20);
 
 /// Waits for the first rows: until they go out, a failed query can be planned again.
 async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
@@ -104,4 +105,35 @@ async fn started(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBa
     }
     let rest = rows.map(|batch| batch.map_err(|error| surface(Error::from(error)).into()));
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(first).map(Ok).chain(rest))))
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::error::ErrorKind;
+    use arrow::array::Int64Array;
+
+    use super::*;
+
+    /// One batch of `rows` rows, and half a second later the loss of the executor.
+    fn lost_after(rows: i64) -> SendableRecordBatchStream {
+        let batch = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from_iter_values(0..rows)) as _)]).unwrap();
+        let lost = stream::once(async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            Err(Error::unavailable("an executor was lost").into())
+        });
+        Box::pin(RecordBatchStreamAdapter::new(batch.schema(), stream::iter([Ok(batch)]).chain(lost)))
+    }
+
+    #[tokio::test]
+    async fn a_short_answer_can_be_retried_when_its_executor_is_lost_after_the_last_row() {
+        let failure = started(lost_after(1)).await.err().expect("no row goes out");
+        assert_eq!(failure.error.kind, ErrorKind::Unavailable);
+    }
+
+    #[tokio::test]
+    async fn a_long_answer_is_not_held_back() {
+        let mut rows = started(lost_after(200_000)).await.ok().expect("rows go out");
+        assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 200_000);
+        assert!(rows.next().await.unwrap().is_err());
+    }
 }
