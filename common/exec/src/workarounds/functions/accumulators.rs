@@ -21,8 +21,8 @@ use datafusion::{
 
 pub(super) fn aggregates() -> Vec<Arc<AggregateUDF>> {
     [
-        (array_agg_udaf(), Fix::DistinctOrder),
-        (string_agg_udaf(), Fix::DistinctOrder),
+        (array_agg_udaf(), Fix::Ordering),
+        (string_agg_udaf(), Fix::Ordering),
         (bit_xor_udaf(), Fix::Xor),
         (corr_udaf(), Fix::StableMoments),
     ]
@@ -39,7 +39,8 @@ pub(super) fn irreversible(builtin: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Fix {
     /// Once reversed to share a sort, a `DISTINCT` aggregate returns the opposite order (apache/datafusion#26440).
-    DistinctOrder,
+    /// `string_agg` also demands an input order that it does not need.
+    Ordering,
     /// A reversed window collects its frame backwards. Found with apache/datafusion#24887.
     Irreversible,
     /// The grouped accumulator ignores `DISTINCT` (apache/datafusion#24989), and a moving frame that holds only NULLs
@@ -91,7 +92,7 @@ impl AggregateUDFImpl for Patched {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        if self.fix == Fix::DistinctOrder && args.is_distinct && args.is_reversed {
+        if self.fix == Fix::Ordering && args.is_distinct && args.is_reversed {
             // This accumulator sorts by itself, so it can have the order that was asked for.
             let order_bys: Vec<_> = args.order_bys.iter().map(PhysicalSortExpr::reverse).collect();
             return self.builtin.accumulator(AccumulatorArgs { order_bys: &order_bys, is_reversed: false, ..args });
@@ -119,7 +120,7 @@ impl AggregateUDFImpl for Patched {
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
         match self.builtin.order_sensitivity() {
             // `string_agg` sorts by itself, yet demands sorted input, so two calls with different orders are refused.
-            AggregateOrderSensitivity::HardRequirement if self.fix == Fix::DistinctOrder => {
+            AggregateOrderSensitivity::HardRequirement if self.fix == Fix::Ordering => {
                 AggregateOrderSensitivity::SoftRequirement
             }
             other => other,
