@@ -93,7 +93,10 @@ fn creates_appends_and_replaces(cluster: &Cluster) {
     assert_eq!(cluster.rows("SELECT * FROM zip_codes"), "5\n");
 
     cluster.write("codes.csv", "n\n007\n");
-    cluster.bad(&["import", "codes.csv", "--table", "zip_codes"], &["codes.csv", "`n`", "--replace", "n=BIGINT"]);
+    cluster.bad(
+        &["import", "codes.csv", "--table", "zip_codes"],
+        &["codes.csv at line", "column n", "--replace", "n=BIGINT"],
+    );
     cluster.good(&["import", "codes.csv", "--table", "zip_codes", "--type", "n=BIGINT"]);
     assert_eq!(cluster.rows("SELECT * FROM zip_codes ORDER BY n"), "5\n7\n");
 

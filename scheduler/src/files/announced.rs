@@ -15,15 +15,15 @@ use ancho_common::{
     spec::source::{Location, SourceSpec},
 };
 use datafusion::catalog::TableProvider;
-use futures::{StreamExt, TryStreamExt, future::BoxFuture};
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
+use futures::future::BoxFuture;
+use object_store::{ObjectMeta, ObjectStore};
 use parking_lot::Mutex;
 
 /// Sources kept; the oldest goes first.
 const MAX_KEPT: usize = 32;
 /// Longest time between the two calls.
 const MAX_AGE: Duration = Duration::from_secs(10);
-/// Directories with so many files are not compared: this is one page of S3's listing.
+/// Sources with so many files are not kept.
 const MAX_FILES: usize = 1000;
 /// Longest wait for a listing, so that a store that is down does not fail twice as slowly.
 const MAX_WAIT: Duration = Duration::from_secs(2);
@@ -60,7 +60,7 @@ impl AnnouncedFiles {
     ) -> Result<Arc<dyn TableProvider>> {
         self.remove(source);
         let (store, now) = (open_store(source)?, SystemTime::now());
-        let files = versions(store.as_ref(), &source.from).await;
+        let files = versions(store.as_ref(), source).await;
         let table = inspect.await?;
         if let Some(files) = files.filter(|files| files.iter().all(|file| shows_changes(&source.from, file, now))) {
             let mut entries = self.entries.lock();
@@ -76,7 +76,7 @@ impl AnnouncedFiles {
     /// The table that was announced, once, if its files are unchanged.
     pub(super) async fn take(&self, source: &SourceSpec) -> Option<Arc<dyn TableProvider>> {
         let entry = self.remove(source)?;
-        let files = versions(entry.store.as_ref(), &source.from).await?;
+        let files = versions(entry.store.as_ref(), source).await?;
         (files == entry.files).then_some(entry.table)
     }
 
@@ -96,20 +96,10 @@ fn shows_changes(from: &Location, file: &ObjectMeta, now: SystemTime) -> bool {
     }
 }
 
-/// Every file that the location could name: the file itself, or all below the directory in which a pattern begins.
-async fn versions(store: &dyn ObjectStore, from: &Location) -> Option<Vec<ObjectMeta>> {
-    let path = from.path().trim_start_matches('/');
-    let fixed = path.split(['*', '?', '[']).next()?;
-    if fixed == path && !path.is_empty() && !path.ends_with('/') {
-        let path = Path::parse(path).ok()?;
-        let file = tokio::time::timeout(MAX_WAIT, store.head(&path)).await.ok()?.ok()?;
-        return Some(vec![file]);
-    }
-    let directory = Path::parse(fixed.rsplit_once('/').map_or("", |(directory, _)| directory)).ok()?;
-    let listed = store.list(Some(&directory)).take(MAX_FILES).try_collect::<Vec<ObjectMeta>>();
-    let mut files = tokio::time::timeout(MAX_WAIT, listed).await.ok()?.ok()?;
-    files.sort_by(|a, b| a.location.cmp(&b.location));
-    (1..MAX_FILES).contains(&files.len()).then_some(files)
+/// The files that an inspection would read.
+async fn versions(store: &dyn ObjectStore, source: &SourceSpec) -> Option<Vec<ObjectMeta>> {
+    let listed = Box::pin(ancho_connectors::file::list(store, source));
+    tokio::time::timeout(MAX_WAIT, listed).await.ok()?.ok().filter(|files| files.len() < MAX_FILES)
 }
 
 #[cfg(test)]
@@ -163,6 +153,7 @@ mod tests {
             assert!(kept.take(&source).await.is_none(), "{path}");
         }
         for number in 0..=MAX_KEPT {
+            write(&dir, &format!("{number}.csv"), minutes_ago(9));
             announce(&kept, &csv(&dir, &format!("{number}*.csv"))).await;
         }
         assert_eq!(kept.entries.lock().len(), MAX_KEPT);
@@ -196,7 +187,7 @@ mod tests {
         announce(&kept, &source).await;
         assert!(kept.take(&source).await.is_none());
 
-        let file = versions(open_store(&source).unwrap().as_ref(), &source.from).await.unwrap().remove(0);
+        let file = versions(open_store(&source).unwrap().as_ref(), &source).await.unwrap().remove(0);
         assert!(!shows_changes(&source.from, &file, modified + TIMESTAMP_STEP / 2));
         assert!(shows_changes(&source.from, &file, modified + TIMESTAMP_STEP * 2));
         let bucket = Location::parse("s3://lake/a.csv").unwrap();

@@ -20,6 +20,8 @@ pub(super) enum Problem {
     Grouped,
     Digits,
     TimeOfDay,
+    /// Only for [`TextRules::lossless`](super::TextRules::lossless).
+    Changed,
 }
 
 impl Problem {
@@ -39,6 +41,7 @@ impl Problem {
                  if it is a decimal point"
             ),
             (Self::Digits, _) => format!("{value} has more digits than {name} can hold"),
+            (Self::Changed, _) => format!("{name} does not keep {value} as it is written"),
             (Self::TimeOfDay, _) => format!("{value} has a time of day, which {name} cannot hold"),
         }
     }

@@ -2,6 +2,7 @@
 //! it, or reported with its row.
 mod arrays;
 mod guess;
+mod lossless;
 mod message;
 mod names;
 mod number;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     arrays::convert,
     guess::Guess,
+    lossless::can_change,
     message::{quoted, type_name},
     names::{find_name, match_names},
     text::{parse, parse_doubting_points},
@@ -34,6 +36,9 @@ pub struct TextRules {
     pub timestamp_format: Option<String>,
     /// Whether `csv_decimal_separator` is a comma; `None` if it is not stated.
     pub decimal_comma: Option<bool>,
+    /// A value that its type would not keep as it is written is an error. Set only for checks within one process.
+    #[serde(skip)]
+    pub lossless: bool,
 }
 
 /// A value that its column cannot hold.

@@ -1,9 +1,12 @@
 //! Numbers written as text. Nothing here allocates.
-use std::io::{Cursor, Write};
+use std::{
+    fmt::LowerExp,
+    io::{Cursor, Write},
+};
 
 use arrow::{
     compute::kernels::cast_utils::Parser,
-    datatypes::{ArrowNativeType, ArrowNativeTypeOp, Decimal128Type, DecimalType, Float64Type},
+    datatypes::{ArrowNativeType, ArrowNativeTypeOp, Decimal128Type, DecimalType, Float32Type, Float64Type},
 };
 
 use super::message::Problem;
@@ -95,11 +98,24 @@ impl<'a> Number<'a> {
                 .is_some_and(|double| self.is_print_of(double, None) || self.is_print_of(double, Some(significant)))
     }
 
-    fn is_print_of(&self, double: f64, digits: Option<usize>) -> bool {
+    /// Whether the nearest 32-bit float gives back these digits, printed as such or as a double.
+    pub(super) fn survives_as_float(&self) -> bool {
+        let Some(float) = Float32Type::parse(self.text) else { return false };
+        if self.is_plain_integer() {
+            return self.integer().is_ok_and(|value| value == float as i128);
+        }
+        let (whole, scale) = self.extent();
+        let significant = (whole + scale) as usize;
+        self.is_print_of(float, None)
+            || self.is_print_of(f64::from(float), None)
+            || (significant <= 19 && self.is_print_of(float, Some(significant)))
+    }
+
+    fn is_print_of(&self, float: impl LowerExp, digits: Option<usize>) -> bool {
         let mut buffer = Cursor::new([0_u8; 32]);
         let written = match digits {
-            None => write!(buffer, "{double:e}"),
-            Some(digits) => write!(buffer, "{double:.decimals$e}", decimals = digits.saturating_sub(1)),
+            None => write!(buffer, "{float:e}"),
+            Some(digits) => write!(buffer, "{float:.decimals$e}", decimals = digits.saturating_sub(1)),
         };
         let bytes = &buffer.get_ref()[..buffer.position() as usize];
         let printed = written.ok().and_then(|()| str::from_utf8(bytes).ok()).and_then(Number::scan);

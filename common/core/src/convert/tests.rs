@@ -40,6 +40,7 @@ fn german() -> TextRules {
         date_format: Some("%d.%m.%Y".into()),
         timestamp_format: Some("%d.%m.%Y %H:%M".into()),
         decimal_comma: Some(true),
+        lossless: false,
     }
 }
 

@@ -17,6 +17,7 @@ use arrow::{
 
 use super::{
     BadValue, TextRules,
+    lossless::keeps,
     message::{Problem, first_value, quoted, type_name},
     number::{MAX_COMMA_NUMBER, Number, is_comma_number, short_integer, with_point},
     time::{Written, local_zone},
@@ -180,12 +181,17 @@ impl<'a, I: ExactSizeIterator<Item = Option<&'a str>>> Column<'_, I> {
         self,
         mut read: impl FnMut(&str) -> Result<T::Native, Problem>,
     ) -> Result<ArrayRef, BadValue> {
-        let (to, options) = (self.to, self.has_options.then_some(self.rules));
+        let (to, rules, options) = (self.to, self.rules, self.has_options.then_some(self.rules));
         let mut builder = PrimitiveBuilder::<T>::with_capacity(self.values.len());
         self.each(|value| {
             match present(value) {
                 None => builder.append_null(),
-                Some(text) => builder.append_value(read(text).map_err(|problem| explain(problem, text, to, options))?),
+                Some(text) => {
+                    builder.append_value(read(text).map_err(|problem| explain(problem, text, to, options))?);
+                    if rules.lossless && !keeps(text, to, rules) {
+                        return Err(explain(Problem::Changed, text, to, options));
+                    }
+                }
             }
             Ok(())
         })?;

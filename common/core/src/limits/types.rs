@@ -44,7 +44,9 @@ pub fn check_row<'a>(columns: impl IntoIterator<Item = &'a DataType>) -> Result<
     Ok(())
 }
 
-fn nested_fields(data_type: &DataType) -> &[FieldRef] {
+/// The fields directly below a struct, list or map.
+#[must_use]
+pub fn nested_fields(data_type: &DataType) -> &[FieldRef] {
     match data_type {
         DataType::Struct(fields) => fields,
         DataType::List(field)

@@ -181,6 +181,7 @@ fn read_text_rules(params: &mut Fields<'_>, problems: &mut Problems) -> TextRule
             "." => Ok(false),
             _ => Err("write `.` or `,`"),
         }),
+        lossless: false,
     }
 }
 

@@ -92,7 +92,7 @@ impl Source {
             let data_type = with_small_lists(&storable_type(&viewed));
             let unsupported = unsupported_type(field.data_type()).filter(|_| self.format == Format::Parquet);
             let nullable = field.is_nullable();
-            Column { name, values: Values::Typed { data_type, nullable, unsupported, inferred: false } }
+            Column { name, values: Values::Typed { data_type, nullable, unsupported } }
         });
         Ok(columns.collect())
     }

@@ -42,8 +42,8 @@ pub struct Column {
 #[derive(Debug, Clone)]
 pub enum Values {
     /// The format has types. `data_type` is the storable one; `Null` if no value tells. `unsupported` is the file's own
-    /// type, if `unsupported_type_action` applies to it. It is `inferred` if the values need it, whatever a schema says.
-    Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType>, inferred: bool },
+    /// type, if `unsupported_type_action` applies to it.
+    Typed { data_type: DataType, nullable: bool, unsupported: Option<DataType> },
     /// The type is inferred from text.
     Text(Guess),
     /// Lists or structs whose type is inferred from text. Each of the `leaves` describes the plain values below a path

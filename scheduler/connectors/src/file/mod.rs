@@ -32,6 +32,7 @@ use datafusion::{
     logical_expr::LogicalPlan,
 };
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use object_store::{ObjectMeta, ObjectStore};
 
 pub use self::splits::{SplitReader, Splits};
 use self::{
@@ -82,6 +83,15 @@ pub async fn table_as(
         schema.fields().iter().map(|field| found.schema.index_of(field.name()).ok()).collect()
     };
     Ok(Arc::new(found.select(schema, &columns)))
+}
+
+/// The files that [`table`] would read from the source's store, sorted by path.
+///
+/// # Errors
+/// `NotFound` if there is none. Otherwise what keeps them from being listed.
+pub async fn list(store: &dyn ObjectStore, source: &SourceSpec) -> Result<Vec<ObjectMeta>> {
+    let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be listed as files"))?;
+    listing::list(store, &source.from, &options).await
 }
 
 /// The table with the columns that `choose` makes of its own, in which converted ones such as maps and durations have

@@ -149,7 +149,33 @@ async fn json_integers_that_a_double_would_round_are_kept_or_refused() {
     let fields = vec![Arc::new(Field::new("v", DataType::Float64, true))];
     let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
     let error = open(&source, given).await.unwrap_err();
-    assert!(error.message.contains("b.jsonl, column `v`") && error.message.contains("v=DOUBLE"), "{error}");
+    assert!(error.message.contains("b.jsonl at line 1, column v") && error.message.contains("v=DOUBLE"), "{error}");
+}
+
+#[tokio::test]
+async fn an_appended_value_that_would_change_names_its_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let source = source(&directory, "a.csv", &[]);
+    for (data_type, kept, changed, advice) in [
+        (DataType::Float32, "3.1415927", "3.14159265358979", "v=FLOAT"),
+        (DataType::Int16, "7", "007", "v=SMALLINT"),
+        (DataType::Int64, "7", "007", "v=BIGINT"),
+        (DataType::Time32(arrow::datatypes::TimeUnit::Second), "10:00:00", "10:00:00.5", "COPY"),
+    ] {
+        let fields = vec![Arc::new(Field::new("v", data_type, true))];
+        let given =
+            |exact| Columns::Given { exact: Some(exact), fields: fields.clone(), strict: true, skip_empty_rows: true };
+        std::fs::write(directory.path().join("a.csv"), format!("v\n{kept}\n")).unwrap();
+        let table = open(&source, given(fields.clone())).await.unwrap();
+        assert_eq!(rows(Arc::new(table), "SELECT v FROM t").await, [kept]);
+
+        std::fs::write(directory.path().join("a.csv"), format!("v\n{kept}\n{changed}\n")).unwrap();
+        let error = open(&source, given(fields.clone())).await.unwrap_err();
+        let parts = ["a.csv at line 3, column v", changed, advice];
+        assert!(parts.iter().all(|part| error.message.contains(part)), "{error}");
+        // A declared type converts.
+        Splits::of(open(&source, given(Vec::new())).await.unwrap()).check().await.unwrap();
+    }
 }
 
 /// A file for each value, which has it as the column `v`.
@@ -175,6 +201,7 @@ async fn appended_json_is_kept_or_refused_at_any_depth() {
         (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:02"]"#, true),
         (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:01.5"]"#, false),
         ("12345678901234567.89", "0.125", false),
+        ("[1.5]", r#"[12E3,"1"]"#, true),
     ] {
         let ((_old, old), (_new, new)) = (json_files(&[first]), json_files(&[appended]));
         let table = open(&old, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
@@ -182,7 +209,9 @@ async fn appended_json_is_kept_or_refused_at_any_depth() {
         let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
         match open(&new, given).await {
             Ok(_) => assert!(kept, "{appended}"),
-            Err(error) => assert!(!kept && error.message.contains("0.jsonl, column `v`"), "{appended}: {error}"),
+            Err(error) => {
+                assert!(!kept && error.message.contains("0.jsonl at line 1, column v"), "{appended}: {error}")
+            }
         }
     }
 }

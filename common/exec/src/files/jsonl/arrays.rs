@@ -46,8 +46,16 @@ pub(super) fn build<'a>(
 }
 
 fn scalars<'a>(values: &[Option<&'a str>], to: &DataType, rules: &TextRules) -> Result<ArrayRef, Invalid<'a>> {
-    let texts: Vec<Option<Cow<'a, str>>> =
+    let mut texts: Vec<Option<Cow<'a, str>>> =
         values.iter().map(|value| value.map(value::text).transpose()).collect::<Result<_, _>>()?;
+    if rules.lossless {
+        // In other text, `12E3` is a code.
+        for (text, value) in texts.iter_mut().zip(values) {
+            if let Some(number) = value.filter(|value| value::kind(value) == Kind::Number && value.contains('E')) {
+                *text = Some(Cow::Owned(number.to_ascii_lowercase()));
+            }
+        }
+    }
     convert::parse(texts.iter().map(|text| text.as_deref()), to, rules)
         .map_err(|bad| Invalid::new(values.get(bad.row).copied().flatten().unwrap_or_default(), bad.message))
 }

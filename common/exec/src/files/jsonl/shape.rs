@@ -217,7 +217,7 @@ impl Shape {
                 shape.collect_leaves(&[], &mut leaves);
                 Values::Nested { data_type, leaves }
             }
-            _ => Values::Typed { data_type, nullable: true, unsupported: None, inferred: true },
+            _ => Values::Typed { data_type, nullable: true, unsupported: None },
         }
     }
 

@@ -4,7 +4,7 @@
 //! 12 plain bytes and decoded here, at any depth of nesting.
 use std::{slice::Iter, sync::Arc};
 
-use ancho_core::convert::BadValue;
+use ancho_core::{convert::BadValue, limits::types::nested_fields};
 use arrow::{
     array::{
         Array, ArrayRef, AsArray, FixedSizeBinaryArray, IntervalMonthDayNanoArray, OffsetSizeTrait,
@@ -161,19 +161,6 @@ pub(super) fn without_dictionaries(data_type: &DataType) -> DataType {
     }
 }
 
-fn children(data_type: &DataType) -> &[FieldRef] {
-    match data_type {
-        DataType::Struct(fields) => &fields[..],
-        DataType::List(item)
-        | DataType::LargeList(item)
-        | DataType::ListView(item)
-        | DataType::LargeListView(item)
-        | DataType::FixedSizeList(item, _)
-        | DataType::Map(item, _) => std::slice::from_ref(item),
-        _ => &[],
-    }
-}
-
 fn map_children(data_type: &DataType, mut map: impl FnMut(&Field) -> Field) -> DataType {
     let mut map = |child: &FieldRef| Arc::new(map(child.as_ref()));
     match data_type {
@@ -190,7 +177,7 @@ fn map_children(data_type: &DataType, mut map: impl FnMut(&Field) -> Field) -> D
 
 /// In the order of a file's leaves.
 fn leaf_types(data_type: &DataType) -> Vec<&DataType> {
-    match children(data_type) {
+    match nested_fields(data_type) {
         [] => vec![data_type],
         fields => fields.iter().flat_map(|field| leaf_types(field.data_type())).collect(),
     }
@@ -198,7 +185,7 @@ fn leaf_types(data_type: &DataType) -> Vec<&DataType> {
 
 /// As [`leaf_types`].
 fn leaf_arrays(array: &ArrayRef) -> Vec<ArrayRef> {
-    if children(array.data_type()).is_empty() {
+    if nested_fields(array.data_type()).is_empty() {
         return vec![Arc::clone(array)];
     }
     let data = array.to_data();
@@ -207,7 +194,7 @@ fn leaf_arrays(array: &ArrayRef) -> Vec<ArrayRef> {
 
 fn describe(field: &Field, leaves: &mut Iter<'_, Leaf>) -> Field {
     let with_type = |data_type: DataType| field.clone().with_data_type(data_type);
-    if !children(field.data_type()).is_empty() {
+    if !nested_fields(field.data_type()).is_empty() {
         return with_type(map_children(field.data_type(), |child| describe(child, leaves)));
     }
     match leaves.next() {
@@ -224,7 +211,7 @@ fn finish(
     leaves: &mut Iter<'_, Leaf>,
     nanoseconds: bool,
 ) -> Result<(Field, ArrayRef), BadValue> {
-    let array = match children(array.data_type()) {
+    let array = match nested_fields(array.data_type()) {
         [] => match leaves.next() {
             Some(Leaf::Uuid) => return Ok((as_uuid(field.clone()), Arc::clone(array))),
             Some(Leaf::Int96 { zone, padded, .. }) => {

@@ -27,7 +27,7 @@ use futures::{
 use self::footer::Footer;
 use super::{
     binary::{Source, join_parts, row_counts},
-    format::{Inspect, Inspection, ReadTask, Split, Values},
+    format::{Inspect, Inspection, ReadTask, Split},
 };
 
 /// The columns and splits of a file, from its footer. If types are wanted, INT96 values may be read for their unit.
@@ -39,15 +39,9 @@ pub async fn inspect(file: &SourceFile, _options: &ReadOptions, wanted: &Inspect
     let inspection = async {
         let footer = Footer::read(&source, false).await?;
         let splits = join_parts(footer.row_groups(), file.size(), footer.bytes);
-        let stated = footer.columns.clone();
         let found = if wanted.types { decode::with_int96_units(source.clone(), footer).await? } else { footer.columns };
         let fields: Vec<Field> = found.iter().map(leaves::FileColumn::described).collect();
-        let mut columns = source.columns(&fields)?;
-        for (column, (found, stated)) in columns.iter_mut().zip(found.iter().zip(&stated)) {
-            if let Values::Typed { inferred, .. } = &mut column.values {
-                *inferred = found.leaves != stated.leaves;
-            }
-        }
+        let columns = source.columns(&fields)?;
         Ok(Inspection { columns, splits, layout: String::new() })
     };
     source.catch_panics(inspection).await

@@ -1,20 +1,21 @@
-//! Whether an existing table keeps the digits of a typed file. Columns of a finer type are read once more to tell.
+//! Whether an existing table keeps the digits of a file. Columns that leave a doubt are read once more to tell.
 use std::sync::Arc;
 
 use ancho_common::{
-    convert::{convert, match_names, without_null_types},
-    error::Result,
-    files::{self, Inspection, ReadTask, Values},
+    convert::{can_change, convert, match_names, without_null_types},
+    error::{ErrorKind, Result},
+    files::{self, Inspection, ReadTask, Split, Values},
     object_stores::SourceFile,
     source::ReadOptions,
 };
 use arrow::{
-    array::{Array, ArrayRef},
+    array::{Array, ArrayRef, AsArray, RecordBatch},
     datatypes::{DataType, Field, FieldRef, Fields, Schema},
 };
-use futures::TryStreamExt;
+use futures::{TryStreamExt, stream::BoxStream};
 
-use super::exact::inexact;
+use super::exact::{advice, first_unkept, inexact, plain, surely_keeps};
+use crate::file::is_text;
 
 const BATCH_ROWS: usize = 8192;
 
@@ -26,29 +27,62 @@ pub(in crate::file) async fn check_digits(
     index: usize,
     field: &Field,
 ) -> Result<()> {
-    let Values::Typed { data_type, .. } = &inspection.columns[index].values else { return Ok(()) };
-    let own = without_null_types(data_type);
-    let coarse = coarsened(&own, field.data_type());
-    if coarse == own {
-        return Ok(());
-    }
-    let schema = Arc::new(Schema::new(vec![Field::new(field.name(), own, true)]));
-    for split in &inspection.splits {
+    let read = |split: &Split, options: &Arc<ReadOptions>, data_type: &DataType| {
         let task = ReadTask {
             split: split.clone(),
             layout: inspection.layout.clone(),
-            schema: Arc::clone(&schema),
+            schema: Arc::new(Schema::new(vec![Field::new(field.name(), data_type.clone(), true)])),
             columns: vec![index],
             batch_size: BATCH_ROWS,
         };
-        let (mut batches, mut first) = (files::read(file.clone(), Arc::clone(options), task), split.first);
+        files::read(file.clone(), Arc::clone(options), task)
+    };
+    let (values, to) = (&inspection.columns[index].values, plain(field.data_type()));
+    if is_text(options) {
+        if surely_keeps(to, values) {
+            return Ok(());
+        }
+        let mut lossless = ReadOptions::clone(options);
+        lossless.text.lossless = true;
+        let lossless = Arc::new(lossless);
+        for split in &inspection.splits {
+            let Err(mut error) = drain(read(split, &lossless, to)).await else { continue };
+            if error.kind == ErrorKind::Invalid {
+                // The advice is of no use for a value that does not convert at all.
+                drain(read(split, options, to)).await?;
+                error.message = format!("{}; {}", error.message, advice(field));
+            }
+            return Err(error);
+        }
+        return Ok(());
+    }
+
+    let Values::Typed { data_type, .. } = values else { return Ok(()) };
+    let is_parsed = plain(data_type).is_string() && can_change(to);
+    let own = if is_parsed { DataType::Utf8View } else { without_null_types(plain(data_type)) };
+    let coarse = coarsened(&own, to);
+    if coarse == own && !is_parsed {
+        return Ok(());
+    }
+    for split in &inspection.splits {
+        let (mut batches, mut first) = (read(split, options, &own), split.first);
         while let Some(batch) = batches.try_next().await? {
-            if let Some(row) = first_changed(batch.column(0), &coarse) {
+            let array = batch.column(0);
+            let changed =
+                if is_parsed { first_unkept(array.as_string_view().iter(), to) } else { first_changed(array, &coarse) };
+            if let Some(row) = changed {
+                // A value that does not convert at all has a better error.
+                drain(read(split, options, to)).await?;
                 return Err(inexact(file.name(), &format!("row {}, column", first + row as u64), field));
             }
             first += batch.num_rows() as u64;
         }
     }
+    Ok(())
+}
+
+async fn drain(mut batches: BoxStream<'static, Result<RecordBatch>>) -> Result<()> {
+    while batches.try_next().await?.is_some() {}
     Ok(())
 }
 
@@ -77,6 +111,8 @@ fn coarsened(own: &DataType, to: &DataType) -> DataType {
             }
             Struct(coarse.into())
         }
+        (Float64, Float32) => Float32,
+        (_, Float32) if scale(own).is_some() => Float32,
         _ if scale(to).is_some() && (own.is_floating() || scale(own) > scale(to)) => to.clone(),
         _ => own.clone(),
     }
@@ -118,7 +154,10 @@ mod tests {
     #[test]
     fn only_a_value_that_loses_digits_is_found_at_any_depth() {
         let decimals = Decimal128Array::from(vec![1_250, 1_255]).with_precision_and_scale(10, 3).unwrap();
-        let cases: [(ArrayRef, DataType); 3] = [
+        let long = Decimal128Array::from(vec![100_000_000, 123_456_789]).with_precision_and_scale(10, 9).unwrap();
+        let cases: [(ArrayRef, DataType); 5] = [
+            (Arc::new(Float64Array::from(vec![0.5, 0.1])), DataType::Float32),
+            (Arc::new(long), DataType::Float32),
             (
                 Arc::new(TimestampNanosecondArray::from(vec![1_000, 1_001])),
                 DataType::Timestamp(TimeUnit::Microsecond, Some("+02:00".into())),

@@ -1,6 +1,6 @@
-//! Whether the number and timestamp types of an existing table keep values as they are written.
+//! What the inspection of a file says on whether the types of an existing table keep its values as they are written.
 use ancho_common::{
-    convert::{find_name, type_name},
+    convert::{TextRules, can_change, find_name, parse, type_name},
     error::{Error, Result},
     files::Values,
 };
@@ -8,43 +8,53 @@ use arrow::datatypes::{DataType, Field, TimeUnit};
 
 use super::column::directory_guess;
 
-/// Checks what the inspection found in the column of a file. Types that its schema states are left to `digits`.
+/// Fails if the text of a column can be read in two ways. Single values are left to `digits`.
 pub(super) fn check_column(file: &str, field: &Field, values: &Values) -> Result<()> {
-    if let Values::Nested { leaves, .. } = values {
-        let changes =
-            |path: &[String], leaf: &Values| below(field.data_type(), path).is_some_and(|to| !keeps(to, leaf));
-        let changed = leaves.iter().any(|(path, leaf)| changes(path, leaf));
-        return if changed { Err(inexact(file, "column", field)) } else { Ok(()) };
-    }
     if let Values::Text(guess) = values
-        && is_checked(field.data_type())
+        && can_change(plain(field.data_type()))
         && let Err(why) = guess.data_type()
     {
         return Err(Error::invalid(format!("file {file}, column `{}`: {why}", field.name())));
     }
-    if keeps(field.data_type(), values) { Ok(()) } else { Err(inexact(file, "column", field)) }
+    Ok(())
 }
 
 /// Checks the value of one of a file's Hive directories.
 pub(super) fn check_directory(file: &str, field: &Field, value: &str) -> Result<()> {
-    let fits = !is_checked(field.data_type()) || directory_guess(value).fits(field.data_type());
+    let to = plain(field.data_type());
+    // Unlike in a file, `1.10` is not the same as `1.1`.
+    let guess = directory_guess(value);
+    let is_string = to.is_numeric() && guess.data_type().is_ok_and(|guessed| guessed.is_string());
+    let fits = guess.fits(to) || (!is_string && first_unkept([Some(value)].into_iter(), to).is_none());
     if fits { Ok(()) } else { Err(inexact(file, "directory column", field)) }
 }
 
-/// Whether the type may have been inferred from other text, and can change a value.
-fn is_checked(to: &DataType) -> bool {
-    matches!(to, DataType::Int64 | DataType::Float64 | DataType::Decimal128(..) | DataType::Timestamp(..))
+/// The first of these strings that `to` does not keep, where no option says how they are written.
+pub(super) fn first_unkept<'a>(values: impl ExactSizeIterator<Item = Option<&'a str>>, to: &DataType) -> Option<usize> {
+    parse(values, to, &TextRules { lossless: true, ..TextRules::default() }).err().map(|bad| bad.row)
 }
 
-fn keeps(to: &DataType, values: &Values) -> bool {
+/// Whether the inspection of a text file shows that `to` keeps all values. If not, only the values can tell.
+pub(super) fn surely_keeps(to: &DataType, values: &Values) -> bool {
+    let to = plain(to);
     match (values, to) {
-        _ if !is_checked(to) => true,
+        (Values::Nested { leaves, .. }, _) => {
+            leaves.iter().all(|(path, leaf)| below(to, path).is_none_or(|to| surely_keeps(to, leaf)))
+        }
+        _ if !can_change(to) => true,
         (Values::Text(guess), _) => guess.fits(to),
-        (Values::Typed { inferred: false, .. } | Values::Nested { .. }, _) => true,
         (Values::Typed { data_type: DataType::Timestamp(needed, _), .. }, DataType::Timestamp(unit, _)) => {
             needed <= unit
         }
         (Values::Typed { data_type, .. }, _) => !data_type.is_string(),
+    }
+}
+
+/// The type without its dictionary encoding.
+pub(super) fn plain(data_type: &DataType) -> &DataType {
+    match data_type {
+        DataType::Dictionary(_, values) => values.as_ref(),
+        other => other,
     }
 }
 
@@ -65,16 +75,21 @@ fn below<'t>(data_type: &'t DataType, path: &[String]) -> Option<&'t DataType> {
 /// `kind` is what stands between the names of the file and the column.
 pub(super) fn inexact(file: &str, kind: &str, field: &Field) -> Error {
     let (name, sql) = (field.name(), sql_name(field.data_type()));
-    let convert =
-        if field.data_type().is_nested() || matches!(field.data_type(), DataType::Time32(_) | DataType::Time64(_)) {
-            "convert the values with COPY".to_owned()
-        } else {
-            format!("confirm the conversion with --type '{name}={sql}'")
-        };
     Error::invalid(format!(
-        "file {file}, {kind} `{name}`: the table's type {sql} does not keep all values as they are written; load all \
-         files anew with --replace, or {convert}"
+        "file {file}, {kind} `{name}`: the table's type {sql} does not keep all values as they are written; {}",
+        advice(field)
     ))
+}
+
+/// How to load values that the field does not keep.
+pub(super) fn advice(field: &Field) -> String {
+    let to = field.data_type();
+    let convert = if to.is_nested() || matches!(to, DataType::Time32(_) | DataType::Time64(_)) {
+        "convert the values with COPY".to_owned()
+    } else {
+        format!("confirm the conversion with --type '{}={}'", field.name(), sql_name(to))
+    };
+    format!("load all files anew with --replace, or {convert}")
 }
 
 /// A number or timestamp type as `--type` takes it.

@@ -12,7 +12,7 @@ use super::*;
 use crate::file::hive::directories;
 
 fn typed(name: &str, data_type: DataType, nullable: bool) -> Column {
-    Column { name: name.into(), values: Values::Typed { data_type, nullable, unsupported: None, inferred: false } }
+    Column { name: name.into(), values: Values::Typed { data_type, nullable, unsupported: None } }
 }
 
 fn text(name: &str, value: &str) -> Column {
@@ -151,8 +151,7 @@ fn stored_types_of_text_columns_are_kept() {
 #[test]
 fn unsupported_types_are_reported_unless_a_type_is_declared() {
     let duration = DataType::Duration(TimeUnit::Second);
-    let values =
-        Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()), inferred: false };
+    let values = Values::Typed { data_type: Int64, nullable: true, unsupported: Some(duration.clone()) };
     let columns = ["a", "b"].map(|name| Column { name: name.into(), values: values.clone() });
     let mut merger = inferred(&[("a", Int64)], &[("B", Utf8)]);
     merger.add("f", &columns, &[]).unwrap();
@@ -182,27 +181,19 @@ fn exact_columns_must_keep_the_values() {
     for (data_type, value, refused) in [
         (Int64, "7", None),
         (Int64, "007", Some("v=BIGINT")),
+        (Int32, "007", Some("v=INT")),
+        (DataType::Float32, "0.1", None),
+        (DataType::Float32, "0.123456789", Some("v=FLOAT")),
         (Float64, "9007199254740992", None),
         (Float64, "9007199254740993", Some("v=DOUBLE")),
         (Float64, "12345678901234567.89", Some("v=DOUBLE")),
         (Timestamp(TimeUnit::Second, None), "2024-01-01 10:00:00.750", Some("v=TIMESTAMP(0)")),
     ] {
-        for (path, column) in [("a".to_owned(), text("v", value)), (format!("v={value}/a"), typed("id", Int64, true))] {
-            let message = inexact(&data_type, &path, &[column]);
-            assert_eq!(message.as_deref().and_then(|message| message.rsplit('\'').nth(1)), refused, "{path}: {value}");
-        }
+        let message = inexact(&data_type, &format!("v={value}/a"), &[typed("id", Int64, true)]);
+        assert_eq!(message.as_deref().and_then(|message| message.rsplit('\'').nth(1)), refused, "{value}");
+        assert_eq!(exact::surely_keeps(&data_type, &text("v", value).values), refused.is_none(), "{value}");
     }
     assert_eq!(inexact(&Int64, "v=007/a", &[text("v", "7")]), None);
-}
-
-#[test]
-fn an_exact_column_takes_a_stated_type_but_not_a_finer_inferred_one() {
-    for inferred in [false, true] {
-        let data_type = Timestamp(TimeUnit::Nanosecond, None);
-        let values = Values::Typed { data_type, nullable: true, unsupported: None, inferred };
-        let message = inexact(&Timestamp(TimeUnit::Microsecond, None), "a", &[Column { name: "v".into(), values }]);
-        assert_eq!(message.is_some(), inferred);
-    }
 }
 
 #[test]
