@@ -132,7 +132,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_answer_is_not_held_back() {
-        let mut rows = started(lost_after(200_000)).await.ok().expect("rows go out");
+        let mut rows = started(lost_after(200_000)).await.expect("rows go out");
         assert_eq!(rows.next().await.unwrap().unwrap().num_rows(), 200_000);
         assert!(rows.next().await.unwrap().is_err());
     }
