@@ -197,6 +197,31 @@ fn a_date_with_a_time_is_as_ambiguous_as_the_date() {
 }
 
 #[test]
+fn percent_f_is_a_fraction() {
+    for mark in [".", ",", ":"] {
+        let rules = TextRules { timestamp_format: Some(format!("%d.%m.%Y %H:%M:%S{mark}%f")), ..TextRules::default() };
+        let values = format!("02.01.2024 10:00:00{mark}5|02.01.2024 10:00:00{mark}012345");
+        assert_eq!(guessed(&values, &rules).data_type(), Ok(at(Microsecond)));
+        assert_eq!(parsed(&values, &at(Microsecond), &rules), "2024-01-02T10:00:00.500|2024-01-02T10:00:00.012345");
+    }
+}
+
+#[test]
+fn a_zone_abbreviation_is_a_fixed_offset() {
+    for (zone, hour) in [("CET", 11), ("CEST", 10), ("EET", 10), ("WET", 12), ("GMT", 12), ("Europe/Berlin", 10)] {
+        let found = parsed(&format!("2024-07-01 12:00:00 {zone}"), &at(Second), &TextRules::default());
+        assert_eq!(found, format!("2024-07-01T{hour}:00:00"), "{zone}");
+    }
+}
+
+#[test]
+fn a_stated_date_format_comes_before_iso_when_a_time_follows() {
+    let rules = TextRules { date_format: Some("%Y-%d-%m".into()), ..TextRules::default() };
+    let found = parsed("2024-02-01|2024-02-01 10:00|2024-02-01T10:00:05", &at(Second), &rules);
+    assert_eq!(found, "2024-01-02T00:00:00|2024-01-02T10:00:00|2024-01-02T10:00:05");
+}
+
+#[test]
 fn a_value_that_the_timestamp_format_does_not_read_is_named() {
     let rules = TextRules { timestamp_format: Some("%d/%m/%Y %H:%M".into()), ..TextRules::default() };
     let message = guessed("01/02/2024 13:00|03/04/2024 13:00:05", &rules).data_type().unwrap_err();

@@ -287,6 +287,12 @@ pub(super) fn encoded(array: ArrayRef, to: &DataType) -> Result<ArrayRef, BadVal
 #[cold]
 fn explain(problem: Problem, text: &str, to: &DataType, options: Option<&TextRules>) -> String {
     let message = problem.describe(text, to);
+    if let (Problem::Changed, DataType::Timestamp(_, zone)) = (problem, to)
+        && let Some(value) = Written::read(text, options.unwrap_or(&TextRules::default()))
+        && (if zone.is_some() { value.offset.is_none() } else { value.offset.is_some_and(|offset| offset != 0) })
+    {
+        return format!("{message}, since a column has times either with or without an offset");
+    }
     match options.filter(|_| problem == Problem::Invalid).and_then(|rules| advice(text, to, rules)) {
         Some(advice) => format!("{message}; {advice}"),
         None => message,

@@ -6,7 +6,7 @@ use arrow::{
 };
 use chrono::{
     NaiveDate, NaiveDateTime, NaiveTime, Timelike,
-    format::{self, Parsed, StrftimeItems},
+    format::{self, Item, Numeric, Parsed, StrftimeItems},
 };
 
 use super::{TextRules, message::Problem, number::split_digits, range::SECONDS};
@@ -37,22 +37,30 @@ impl Written {
     /// any date.
     #[inline]
     pub(super) fn read(text: &str, rules: &TextRules) -> Option<Self> {
-        let stated = |format: &Option<String>| Self::formatted(text, format.as_deref()?);
-        stated(&rules.timestamp_format)
-            .or_else(|| stated(&rules.date_format))
-            .or_else(|| Self::iso(text))
-            .or_else(|| if rules.date_format.is_none() { Self::unambiguous(text) } else { None })
-            .or_else(|| Self::date_and_time(text, rules))
+        let stated = rules.timestamp_format.as_deref().and_then(|format| Self::formatted(text, format));
+        stated.or_else(|| match &rules.date_format {
+            Some(format) => Self::stated_date(text, format).or_else(|| Self::iso(text)),
+            None => Self::iso(text).or_else(|| Self::unambiguous(text)).or_else(|| Self::date_and_time(text)),
+        })
     }
 
-    /// A date that is not ISO 8601, followed by a time.
-    fn date_and_time(text: &str, rules: &TextRules) -> Option<Self> {
-        let (date, time) = split_time(text)?;
-        let date = match &rules.date_format {
-            Some(format) => Self::formatted(date, format),
-            None => Self::unambiguous(date),
+    /// A date in the stated format, which a time may follow.
+    fn stated_date(text: &str, pattern: &str) -> Option<Self> {
+        let (date, rest) = Self::leading(text, pattern)?;
+        let time = match rest.as_bytes() {
+            [] => return Some(date),
+            _ if date.has_time => return None,
+            [b'T' | b't', ..] => &rest[1..],
+            [b' ' | b',', ..] => rest.trim_start_matches([',', ' ']),
+            _ => return None,
         };
-        date.filter(|date| !date.has_time)?.with_clock(time)
+        date.with_clock(time)
+    }
+
+    /// An unambiguous date that is not ISO 8601, followed by a time.
+    fn date_and_time(text: &str) -> Option<Self> {
+        let (date, time) = split_time(text)?;
+        Self::unambiguous(date)?.with_clock(time)
     }
 
     /// Adds a time in ISO 8601 or as spreadsheets write it: `9:05`, `1:05:30 PM`.
@@ -128,8 +136,7 @@ impl Written {
                 return None;
             }
             let (kept, dropped) = fraction.split_at(fraction.len().min(9));
-            let value = kept.iter().fold(0_u32, |value, digit| value * 10 + u32::from(digit - b'0'));
-            self.nanoseconds = value * 10_u32.pow(9 - kept.len() as u32);
+            self.nanoseconds = fraction_of(kept);
             self.digits = kept.len();
             self.irregular |= dropped.iter().any(|digit| *digit != b'0');
             rest = zone;
@@ -137,14 +144,41 @@ impl Written {
         self.offset = match rest.trim_ascii_start() {
             _ if rest.is_empty() => None,
             b"Z" | b"z" | b"UTC" | b"+00:00" | b"+00" => Some(0),
+            // The zone database has regions of these names, with summer time.
+            b"WET" => Some(0),
+            b"CET" | b"MET" | b"WEST" => Some(3600),
+            b"EET" | b"CEST" | b"MEST" => Some(2 * 3600),
+            b"EEST" => Some(3 * 3600),
+            b"EST" => Some(-5 * 3600),
+            b"MST" => Some(-7 * 3600),
+            b"HST" => Some(-10 * 3600),
             zone => Some(offset_at_local(&str::from_utf8(zone).ok()?.parse::<Tz>().ok()?, self.local().ok()?)),
         };
         Some(self)
     }
 
     fn formatted(text: &str, pattern: &str) -> Option<Self> {
-        let mut parsed = Parsed::new();
-        format::parse(&mut parsed, text, StrftimeItems::new(pattern)).ok()?;
+        Self::leading(text, pattern).and_then(|(value, rest)| rest.is_empty().then_some(value))
+    }
+
+    /// What the pattern reads at the start of the text, and the rest of the text.
+    fn leading<'t>(text: &'t str, pattern: &str) -> Option<(Self, &'t str)> {
+        let (mut parsed, mut rest, mut digits) = (Parsed::new(), text, 0);
+        for item in StrftimeItems::new(pattern) {
+            if matches!(item, Item::Numeric(Numeric::Nanosecond, _)) {
+                // `%f` is a fraction, as in Python and DuckDB. To chrono it is a number of nanoseconds.
+                let fraction = split_digits(rest.as_bytes()).0;
+                digits = fraction.len();
+                if !(1..=9).contains(&digits) {
+                    return None;
+                }
+                parsed.set_nanosecond(i64::from(fraction_of(fraction))).ok()?;
+                rest = &rest[digits..];
+            } else {
+                rest = format::parse_and_remainder(&mut parsed, rest, std::iter::once(item)).ok()?;
+            }
+        }
+        let text = &text[..text.len() - rest.len()];
         // `%Y` would take the 24 of `03/04/24` for the year 24.
         let has_four_digits = || text.as_bytes().windows(4).any(|run| run.iter().all(u8::is_ascii_digit));
         if parsed.year().is_some_and(|year| year < 1000) && !has_four_digits() {
@@ -157,13 +191,15 @@ impl Written {
             parsed.to_naive_date().ok()?.and_time(NaiveTime::MIN)
         };
         let (seconds, fraction) = (local.and_utc().timestamp(), local.and_utc().timestamp_subsec_nanos());
-        Some(Self {
+        let value = Self {
             seconds: seconds + i64::from(fraction) / SECOND,
             nanoseconds: fraction % SECOND as u32,
+            digits,
             has_time,
             offset: parsed.offset(),
             ..Self::default()
-        })
+        };
+        Some((value, rest))
     }
 
     fn local(&self) -> Result<NaiveDateTime, Problem> {
@@ -219,6 +255,13 @@ pub(super) fn is_date_in_either_order(text: &str) -> bool {
     };
     parts().is_some_and(|(first, second)| (1..=12).contains(&first) && (1..=12).contains(&second))
         && time.is_none_or(|time| Written::default().with_clock(time).is_some())
+}
+
+/// The nanoseconds of at most nine digits after the point.
+#[inline]
+fn fraction_of(digits: &[u8]) -> u32 {
+    let value = digits.iter().fold(0_u32, |value, digit| value * 10 + u32::from(digit - b'0'));
+    value * 10_u32.pow(9 - digits.len() as u32)
 }
 
 #[inline]
