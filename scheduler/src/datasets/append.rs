@@ -4,11 +4,13 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    convert::type_name,
     duration,
     error::{Error, Result},
     spec::{DatasetSpec, settings::keeps_repeats},
     storable::is_time_type,
 };
+use ancho_connectors::file::{first_misfit, why_no_time};
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sql::logical::set_ops;
@@ -24,16 +26,29 @@ use datafusion::{
     logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
 };
 
+use super::source::{Source, mismatch};
+
 /// Whether new rows can be told by the dataset's time column.
 ///
 /// # Errors
-/// `Invalid`, naming the column.
-pub(super) fn check(spec: &DatasetSpec, schema: &Schema) -> Result<()> {
+/// `Invalid`, naming the column and the value that is no time.
+pub(super) async fn check(
+    spec: &DatasetSpec,
+    source: &Source,
+    schema: &Schema,
+    kept: Option<&Arc<Table>>,
+) -> Result<()> {
     let column = spec.time_column.as_deref().unwrap_or_default();
     let wrong = |why: &str| Err(Error::invalid(format!("time_column {column:?} {why}")));
     let Ok(field) = schema.field_with_name(column) else { return wrong("is no column of the source") };
     let late = match (field.data_type(), &spec.acceleration.refresh_append_overlap) {
-        (other, _) if !is_time_type(other) => return wrong("is no timestamp, date or integer"),
+        (other, _) if !is_time_type(other) => {
+            let stored = kept.and_then(|table| table.schema.0.field_with_name(column).ok());
+            let stored = stored.map(|field| field.data_type()).filter(|stored| is_time_type(stored));
+            let why = why_no_time(source.files.as_ref(), column, stored).await?;
+            let why = why.unwrap_or_else(|| format!("it is {}; declare its type in `columns`", type_name(other)));
+            return wrong(&format!("is no timestamp, date or integer: {why}"));
+        }
         (other, Some(_)) if other.is_integer() => return wrong("is a number, which has no refresh_append_overlap"),
         (_, Some(_)) => return Ok(()),
         (DataType::Date32 | DataType::Date64, None) => "of days before the latest stored one",
@@ -41,6 +56,32 @@ pub(super) fn check(spec: &DatasetSpec, schema: &Schema) -> Result<()> {
     };
     tracing::warn!(dataset = spec.name, "without refresh_append_overlap, late rows {late} are never loaded");
     Ok(())
+}
+
+/// Whether the table can take rows with the source's `columns`.
+///
+/// # Errors
+/// `Invalid`, naming the column and a value that its stored type does not keep.
+pub(super) async fn check_columns(spec: &DatasetSpec, source: &Source, columns: &Schema, table: &Table) -> Result<()> {
+    let Some(mut why) = mismatch(&table.schema.0, columns) else { return Ok(()) };
+    let retyped = table.schema.0.fields().iter().find(|stored| {
+        columns.field_with_name(stored.name()).is_ok_and(|found| found.data_type() != stored.data_type())
+    });
+    if let Some(stored) = retyped
+        && let Some(misfit) = first_misfit(source.files.as_ref(), stored.name(), stored.data_type()).await?
+    {
+        why = format!("{why}; {misfit}");
+    }
+    Err(refusal(spec, &format!("columns changed ({why})")))
+}
+
+/// The error for a change that needs a new table: the stored one may hold rows that its source has no more.
+pub(super) fn refusal(spec: &DatasetSpec, change: &str) -> Error {
+    Error::invalid(format!(
+        "dataset {} appends, and its {change}; undo that, or make it anew: save its rows with CREATE TABLE … AS, apply \
+         it once with `mode: file_create`, and INSERT the saved rows that the source does not have any more",
+        spec.name
+    ))
 }
 
 /// The new ones among the rows of `source`, which has the table's columns.

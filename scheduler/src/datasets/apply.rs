@@ -133,10 +133,14 @@ impl<'a> Applier<'a> {
         let former = state.table(&name);
         let schema = source.columns(spec, former)?;
         retention::check(spec, &schema)?;
-        if spec.appends() {
-            append::check(spec, &schema)?;
-        }
         let required = former.map_or_else(|| Arc::clone(&schema), |table| source.required(&schema, table));
+        if spec.appends() {
+            let kept = former.filter(|t| t.dataset.is_some() && t.load.is_none() && !spec.acceleration.recreate);
+            Box::pin(append::check(spec, source, &schema, kept)).await?;
+            if let Some(table) = kept.filter(|_| refresh || !spec.keeps_columns) {
+                Box::pin(append::check_columns(spec, source, &required, table)).await?;
+            }
+        }
         let unserved = |table: &Arc<Table>| self.engine.writer().check_owners(&state, table).is_err();
         let change = match decide(former, spec, &required)? {
             Change::Unchanged if refresh && former.is_some_and(unserved) => Change::Replaced,
@@ -397,8 +401,7 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
     if spec.acceleration.recreate {
         return Ok(Change::Replaced);
     }
-    let misfit = mismatch(&table.schema.0, schema);
-    if spec.keeps_columns && misfit.is_some() {
+    if spec.keeps_columns && mismatch(&table.schema.0, schema).is_some() {
         return Ok(Change::Blocked);
     }
     let alike = is_made_for(table, spec, schema);
@@ -406,14 +409,8 @@ fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -
         return Ok(if cdc::applied(table, spec).is_some() { Change::Followed } else { Change::Refreshed });
     }
     if spec.appends() {
-        // It may hold rows that its source has no more.
-        let refusal = format!(
-            "dataset {} appends, and its columns, key, partitions or fixed parameters changed{}; put them back, or \
-             apply it once with `mode: file_create`, which loses rows that the source does not have any more",
-            spec.name,
-            misfit.map(|why| format!(" ({why})")).unwrap_or_default()
-        );
-        return alike.then_some(Change::Appended).ok_or_else(|| Error::invalid(refusal));
+        let refusal = || append::refusal(spec, "columns, key, partitions or fixed parameters changed");
+        return alike.then_some(Change::Appended).ok_or_else(refusal);
     }
     Ok(match (dataset.definition == spec.definition(), alike) {
         // A source whose columns changed is loaded anew even if its declaration did not change.

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    convert::type_name,
     error::{ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
     spec::{DatasetSpec, SourceSpec},
@@ -151,7 +152,11 @@ pub(super) fn mismatch(table: &Schema, rows: &Schema) -> Option<String> {
             return Some(format!("column {name} is missing from the source"));
         };
         if column.as_ref().clone().with_nullable(value.is_nullable()) != **value {
-            let (stored, needed) = (column.data_type(), value.data_type());
+            let (mut stored, mut needed) = (type_name(column.data_type()), type_name(value.data_type()));
+            if stored == needed {
+                // They differ in what SQL does not name, such as the zone.
+                (stored, needed) = (column.data_type().to_string(), value.data_type().to_string());
+            }
             return Some(format!("column {name} is stored as {stored}, and the source needs {needed}"));
         }
         if value.is_nullable() && !column.is_nullable() {
@@ -198,7 +203,7 @@ mod tests {
             (vec![number("a", false), number("b", true), number("c", true)], Some("column c is new")),
             (
                 vec![number("a", false), Field::new("b", DataType::Utf8, true)],
-                Some("column b is stored as Int64, and the source needs Utf8"),
+                Some("column b is stored as BIGINT, and the source needs VARCHAR"),
             ),
         ] {
             assert_eq!(mismatch(&table, &Schema::new(rows)).as_deref(), expected);

@@ -45,6 +45,10 @@ fn an_append_adds_what_is_new_once_and_keeps_the_newest_row_of_a_key() {
         ensure!(integer(&client, "SELECT v FROM keyed WHERE k = 1").await? == 3);
         fs::remove_file(dir.path().join("c.csv"))?;
 
+        file("b.csv", "7,2026-02-01,2026-02-01T12:00:00,2.5\n")?;
+        let why = client.try_apply(&plain.0).await?[0].detail.clone().unwrap_or_default();
+        ensure!(["b.csv", "line 2", "BIGINT", "DOUBLE", "INSERT"].iter().all(|part| why.contains(part)), "{why}");
+
         fs::write(dir.path().join("b.csv"), "k,day,v\n7,2026-02-01,7\n")?;
         ensure!(client.try_apply(&plain.0).await?[0].detail.as_ref().is_some_and(|why| why.contains("file_create")));
         apply(&client, &spec("name: plain, time_column: day, on_schema_change: block", "mode: file_update"), "blocked")

@@ -3,6 +3,7 @@ pub mod csv_format;
 mod hive;
 mod listing;
 mod merge;
+mod misfit;
 mod provider;
 mod splits;
 #[cfg(test)]
@@ -34,11 +35,14 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use object_store::{ObjectMeta, ObjectStore};
 
-pub use self::splits::{SplitReader, Splits};
 use self::{
     hive::Directory,
     merge::{Merger, Placement, check_digits},
     provider::FileTable,
+};
+pub use self::{
+    misfit::{first_misfit, why_no_time},
+    splits::{SplitReader, Splits},
 };
 use crate::connector::{Columns, Connector};
 

@@ -66,6 +66,11 @@ impl Splits {
 }
 
 impl SplitReader {
+    /// The name of its file and, in a binary format, the number of its first row.
+    pub(super) fn start(&self) -> (String, u64) {
+        (self.table.origin.name_of(&self.file.file.path), self.file.splits.first().map_or(1, |split| split.first))
+    }
+
     /// Stored size.
     #[must_use]
     pub fn bytes(&self) -> u64 {

@@ -47,6 +47,30 @@ async fn rows(table: Arc<dyn TableProvider>, sql: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn the_value_that_keeps_a_column_from_a_type_is_named() {
+    let session = SessionContext::new().state();
+    let seconds = DataType::Timestamp(arrow::datatypes::TimeUnit::Second, None);
+    for (rows, stored, expected) in [
+        ("2024-01-01 11:00:00,2\nN/A,3\n", None, &["2.csv", "line 3", "`N/A`"][..]),
+        ("1,2\nN/A,3\n", None, &["line 3", "`N/A` is not a BIGINT"]),
+        ("2024-01-01 10:00:00,1\n2024-01-01 11:00:00+05:00,2\n", None, &["line 3", "without an offset"]),
+        ("9/30/2024,2\n", None, &["line 2", "csv_date_format"]),
+        ("", None, &["no value"]),
+        ("2024-01-01 11:00:00.123,2\n", Some(&seconds), &["2.csv", "line 2", "TIMESTAMP(0) does not keep"]),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("2.csv"), format!("t,v\n{rows}")).unwrap();
+        let files = table(&session, &source(&directory, "", &[])).await.unwrap();
+        let why = match stored {
+            Some(stored) => first_misfit(files.as_ref(), "t", stored).await,
+            None => why_no_time(files.as_ref(), "t", None).await,
+        };
+        let why = why.unwrap().unwrap();
+        assert!(expected.iter().all(|part| why.contains(part)), "{why}");
+    }
+}
+
+#[tokio::test]
 async fn files_and_their_directories_are_one_table() {
     let (directory, session) = (hive(), SessionContext::new().state());
     let all = "SELECT * FROM t ORDER BY id";

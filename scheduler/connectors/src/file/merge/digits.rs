@@ -132,7 +132,7 @@ fn scale(data_type: &DataType) -> Option<i8> {
 
 /// The first row that converting to `coarse` and back does not restore. A value that does not convert at all is left
 /// to the load, which fails with a better error.
-fn first_changed(array: &ArrayRef, coarse: &DataType) -> Option<usize> {
+pub(in crate::file) fn first_changed(array: &ArrayRef, coarse: &DataType) -> Option<usize> {
     let cast = |array: &ArrayRef, to: &DataType| convert(array, &Field::new("", array.data_type().clone(), true), to);
     match cast(&cast(array, coarse).ok()?, array.data_type()) {
         Err(bad) => Some(bad.row),

@@ -19,7 +19,7 @@ use ancho_common::{
 };
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 
-pub(super) use self::digits::check_digits;
+pub(super) use self::digits::{check_digits, first_changed};
 use self::{column::Merged, names::match_columns};
 use super::hive::Directory;
 use crate::connector::Columns;
