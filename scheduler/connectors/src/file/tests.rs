@@ -47,6 +47,30 @@ async fn rows(table: Arc<dyn TableProvider>, sql: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn the_value_that_keeps_a_column_from_a_type_is_named() {
+    let session = SessionContext::new().state();
+    let seconds = DataType::Timestamp(arrow::datatypes::TimeUnit::Second, None);
+    for (rows, stored, expected) in [
+        ("2024-01-01 11:00:00,2\nN/A,3\n", None, &["2.csv", "line 3", "`N/A`"][..]),
+        ("1,2\nN/A,3\n", None, &["line 3", "`N/A` is not a BIGINT"]),
+        ("2024-01-01 10:00:00,1\n2024-01-01 11:00:00+05:00,2\n", None, &["line 3", "without an offset"]),
+        ("9/30/2024,2\n", None, &["line 2", "csv_date_format"]),
+        ("", None, &["no value"]),
+        ("2024-01-01 11:00:00.123,2\n", Some(&seconds), &["2.csv", "line 2", "TIMESTAMP(0) does not keep"]),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("2.csv"), format!("t,v\n{rows}")).unwrap();
+        let files = table(&session, &source(&directory, "", &[])).await.unwrap();
+        let why = match stored {
+            Some(stored) => first_misfit(files.as_ref(), "t", stored).await,
+            None => why_no_time(files.as_ref(), "t", None).await,
+        };
+        let why = why.unwrap().unwrap();
+        assert!(expected.iter().all(|part| why.contains(part)), "{why}");
+    }
+}
+
+#[tokio::test]
 async fn files_and_their_directories_are_one_table() {
     let (directory, session) = (hive(), SessionContext::new().state());
     let all = "SELECT * FROM t ORDER BY id";
@@ -149,7 +173,33 @@ async fn json_integers_that_a_double_would_round_are_kept_or_refused() {
     let fields = vec![Arc::new(Field::new("v", DataType::Float64, true))];
     let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
     let error = open(&source, given).await.unwrap_err();
-    assert!(error.message.contains("b.jsonl, column `v`") && error.message.contains("v=DOUBLE"), "{error}");
+    assert!(error.message.contains("b.jsonl at line 1, column v") && error.message.contains("v=DOUBLE"), "{error}");
+}
+
+#[tokio::test]
+async fn an_appended_value_that_would_change_names_its_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let source = source(&directory, "a.csv", &[]);
+    for (data_type, kept, changed, advice) in [
+        (DataType::Float32, "3.1415927", "3.14159265358979", "v=FLOAT"),
+        (DataType::Int16, "7", "007", "v=SMALLINT"),
+        (DataType::Int64, "7", "007", "v=BIGINT"),
+        (DataType::Time32(arrow::datatypes::TimeUnit::Second), "10:00:00", "10:00:00.5", "COPY"),
+    ] {
+        let fields = vec![Arc::new(Field::new("v", data_type, true))];
+        let given =
+            |exact| Columns::Given { exact: Some(exact), fields: fields.clone(), strict: true, skip_empty_rows: true };
+        std::fs::write(directory.path().join("a.csv"), format!("v\n{kept}\n")).unwrap();
+        let table = open(&source, given(fields.clone())).await.unwrap();
+        assert_eq!(rows(Arc::new(table), "SELECT v FROM t").await, [kept]);
+
+        std::fs::write(directory.path().join("a.csv"), format!("v\n{kept}\n{changed}\n")).unwrap();
+        let error = open(&source, given(fields.clone())).await.unwrap_err();
+        let parts = ["a.csv at line 3, column v", changed, advice];
+        assert!(parts.iter().all(|part| error.message.contains(part)), "{error}");
+        // A declared type converts.
+        Splits::of(open(&source, given(Vec::new())).await.unwrap()).check().await.unwrap();
+    }
 }
 
 /// A file for each value, which has it as the column `v`.
@@ -175,6 +225,7 @@ async fn appended_json_is_kept_or_refused_at_any_depth() {
         (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:02"]"#, true),
         (r#"["2024-01-01 00:00:01"]"#, r#"["2024-01-01 00:00:01.5"]"#, false),
         ("12345678901234567.89", "0.125", false),
+        ("[1.5]", r#"[12E3,"1"]"#, true),
     ] {
         let ((_old, old), (_new, new)) = (json_files(&[first]), json_files(&[appended]));
         let table = open(&old, Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap();
@@ -182,7 +233,9 @@ async fn appended_json_is_kept_or_refused_at_any_depth() {
         let given = Columns::Given { exact: Some(fields.clone()), fields, strict: true, skip_empty_rows: true };
         match open(&new, given).await {
             Ok(_) => assert!(kept, "{appended}"),
-            Err(error) => assert!(!kept && error.message.contains("0.jsonl, column `v`"), "{appended}: {error}"),
+            Err(error) => {
+                assert!(!kept && error.message.contains("0.jsonl at line 1, column v"), "{appended}: {error}")
+            }
         }
     }
 }
