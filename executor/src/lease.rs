@@ -20,7 +20,11 @@ impl Default for Lease {
     fn default() -> Self {
         // An hour back: `Instant`s taken just before this one must not fall before the base.
         let now = Instant::now();
-        Self { base: now.checked_sub(Duration::from_secs(3600)).unwrap_or(now), until: AtomicU64::new(0), keeps_reading: AtomicBool::new(false) }
+        Self {
+            base: now.checked_sub(Duration::from_secs(3600)).unwrap_or(now),
+            until: AtomicU64::new(0),
+            keeps_reading: AtomicBool::new(false),
+        }
     }
 }
 

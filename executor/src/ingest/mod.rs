@@ -70,7 +70,14 @@ impl Ingest {
     #[must_use]
     pub fn new(host: Arc<PartitionHost>, incarnation: &str, memory_bytes: u64) -> Self {
         let encoders = Encoders::new(memory_bytes, host.memory_pool());
-        Self { host, incarnation: incarnation.into(), registry: Arc::default(), awaited: Arc::default(), encoders, streams: 1 }
+        Self {
+            host,
+            incarnation: incarnation.into(),
+            registry: Arc::default(),
+            awaited: Arc::default(),
+            encoders,
+            streams: 1,
+        }
     }
 
     /// The same for an executor whose tasks have so many streams, not one.

@@ -119,7 +119,14 @@ impl Session {
         let dir = data_dir.path().to_owned();
         hello.version = Release::current().cluster_versions.tag(&hello.version);
         links.cluster.set_schedulers(scheduler_urls.clone());
-        let session = Self { data_dir, hello, urls: SchedulerUrls::new(scheduler_urls), lineage: Default::default(), links, stop };
+        let session = Self {
+            data_dir,
+            hello,
+            urls: SchedulerUrls::new(scheduler_urls),
+            lineage: Default::default(),
+            links,
+            stop,
+        };
         std::thread::Builder::new()
             .name("ancho-session".into())
             .spawn(move || {

@@ -105,8 +105,15 @@ impl Ledger {
             format!("CREATE TABLE {table} (k BIGINT {key}, v BIGINT) WITH ({options}) PARTITION BY (bucket(3, k))");
         clients[0].update(&create).await?;
         let (table, clients) = (table.to_owned(), clients.to_vec());
-        let shared =
-            Arc::new(Shared { table, clients, may_fail, acknowledged: Default::default(), over: false.into(), server_errors: Mutex::default(), longest_stall: Mutex::default() });
+        let shared = Arc::new(Shared {
+            table,
+            clients,
+            may_fail,
+            acknowledged: Default::default(),
+            over: false.into(),
+            server_errors: Mutex::default(),
+            longest_stall: Mutex::default(),
+        });
         let mut tasks = JoinSet::new();
         for writer in 0..WRITERS {
             tasks.spawn(Arc::clone(&shared).write(writer));

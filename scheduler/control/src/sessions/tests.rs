@@ -242,7 +242,9 @@ async fn an_executor_registers_and_is_told_what_to_hold_over_the_network() {
     let Down::Welcome(welcome) = next().await else { panic!() };
     assert_eq!(welcome.cluster_id, leader.raft.state().cluster_id);
     assert_eq!((welcome.ttl_millis, &welcome.scheduler_urls[..]), (1000, &["http://127.0.0.1:9".to_owned()][..]));
-    assert!(matches!(next().await, Down::ClusterInfo(info) if info.cluster_version == leader.raft.state().cluster_version().0));
+    assert!(
+        matches!(next().await, Down::ClusterInfo(info) if info.cluster_version == leader.raft.state().cluster_version().0)
+    );
     assert!(matches!(next().await, Down::Assignments(a) if a.partitions.is_empty()));
 
     let table = leader.create("t", 2).await;
