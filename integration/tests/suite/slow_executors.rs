@@ -55,6 +55,13 @@ fn a_slow_or_half_reachable_executor_is_flagged_and_avoided() {
         wait_until("the flag is cleared", LIMIT, || async { Ok(flagged(&client).await?.is_empty().then_some(())) })
             .await?;
 
+        // An error that quotes a long value is the statement's fault, and no failed call.
+        let bad_cast = "SELECT CAST(repeat('x', 400000 + k) AS BIGINT) FROM single WHERE k = 1";
+        let failure = client.query(bad_cast).await.err().context("text was cast to a number")?;
+        ensure!(failure.kind() == ErrorKind::Invalid, "{failure:?}");
+        let found = flagged(&client).await?;
+        ensure!(found.iter().all(|(_, problem)| problem.starts_with("slow")), "{found:?}");
+
         // The scheduler still reaches both.
         relays.break_calls(1, 2);
         holds(&client, &shuffle("replicated"), sums).await?;

@@ -71,6 +71,9 @@ const FIRST_ROWS: usize = 1;
 /// Most rows of a slice; no operator makes larger batches.
 const MOST_ROWS: usize = 1 << 20;
 
+/// Longest text of an error that is passed on as it is.
+const MAX_ERROR_TEXT: usize = 16 << 10;
+
 /// Gauge of the paced streams that are open in this process: 0 when no part of a query runs here.
 pub const OPEN_STREAMS: &str = "ancho_plan_streams";
 
@@ -291,7 +294,7 @@ impl InTurns {
         self.outflow.computed(work.map_or(0, |work| work.computed));
         // A task that ends by a panic looks like the end of its rows to the library that sends them.
         let polled = polled.unwrap_or_else(|panic| Poll::Ready(Some(Err(broken(panic.as_ref())))));
-        let polled = polled.map(|next| next.map(|batch| Ok(self.outflow.pass(batch?)?)));
+        let polled = polled.map(|next| next.map(|batch| Ok(self.outflow.pass(batch.map_err(shortened)?)?)));
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {
             *input = None;
         }
@@ -343,6 +346,19 @@ impl RecordBatchStream for InTurns {
 
 fn broken(panic: &(dyn Any + Send)) -> DataFusionError {
     Error::internal(format!("a part of the plan ended abnormally: {}", panic_text(panic))).into()
+}
+
+/// An error may quote a value of any length. Between tasks it travels in a header, and one that is too large breaks the
+/// connection, as if the executor were unreachable.
+fn shortened(error: DataFusionError) -> DataFusionError {
+    if error.to_string().len() <= MAX_ERROR_TEXT {
+        return error;
+    }
+    let mut error = Error::from(error);
+    if let Some((cut, _)) = error.message.char_indices().find(|(at, _)| *at >= MAX_ERROR_TEXT / 2) {
+        error.message.replace_range(cut.., " … (cut)");
+    }
+    error.into()
 }
 
 fn abandoned() -> DataFusionError {
