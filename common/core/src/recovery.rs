@@ -2,6 +2,8 @@
 //!
 //! A revision alone does not identify a state: schedulers restored from a backup count the same numbers again. So every
 //! leader begins a *timeline* with a random ID, and a timeline with a revision identifies one state.
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -102,6 +104,8 @@ pub struct Lineage {
     pub history: History,
     /// The timeline that the executor was on when a restore took its inventory.
     pub adopted_from: Option<Uuid>,
+    /// The definitions of the executor's tables. It only keeps them for its inventory.
+    pub definitions: BTreeMap<TableId, String>,
 }
 
 /// What an executor does with a set of assignments.
@@ -140,6 +144,9 @@ pub struct Inventory {
     pub seen: Option<Seen>,
     /// The partitions that it can open.
     pub replicas: Vec<Replica>,
+    /// The definitions that came with its last assignments.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub definitions: BTreeMap<TableId, String>,
 }
 
 /// A partition on the disk of an executor.
@@ -212,7 +219,7 @@ mod tests {
     #[test]
     fn a_backup_stays_stale_after_its_revision_has_caught_up() {
         // The backup was taken at revision 100 of timeline 1.
-        let lineage = Lineage { history: history(&[(1, 5), (3, 100)]), adopted_from: None };
+        let lineage = Lineage { history: history(&[(1, 5), (3, 100)]), ..Lineage::default() };
         for revision in [101, 1000] {
             for (seen, verdict) in [
                 (seen(&[], 5), Verdict::Continue),
@@ -232,11 +239,12 @@ mod tests {
     #[test]
     fn after_a_restore_only_executors_whose_inventory_was_taken_rejoin() {
         let history = History { restored_at: 101, ..history(&[(1, 5), (3, 100)]) };
-        let adopted = Lineage { history: history.clone(), adopted_from: Some(Uuid::from_u128(1)) };
+        let adopted =
+            Lineage { history: history.clone(), adopted_from: Some(Uuid::from_u128(1)), ..Lineage::default() };
         assert_eq!(adopted.verdict(102, Some(&seen(&[1], 90))), Verdict::Rejoin);
         assert_eq!(adopted.verdict(102, Some(&seen(&[1, 2], 120))), Verdict::Stale);
         assert_eq!(adopted.verdict(102, Some(&seen(&[1, 3], 101))), Verdict::Continue);
-        assert_eq!(Lineage { history, adopted_from: None }.verdict(102, Some(&seen(&[1], 90))), Verdict::Stale);
+        assert_eq!(Lineage { history, ..Lineage::default() }.verdict(102, Some(&seen(&[1], 90))), Verdict::Stale);
     }
 
     #[test]

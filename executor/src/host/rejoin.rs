@@ -62,7 +62,14 @@ impl PartitionHost {
             }
         }
         self.renew_report();
-        Inventory { executor: self.executor_id.clone(), cluster_id, url: String::new(), seen: record.seen, replicas }
+        Inventory {
+            executor: self.executor_id.clone(),
+            cluster_id,
+            url: String::new(),
+            seen: record.seen,
+            replicas,
+            definitions: record.definitions,
+        }
     }
 
     /// Forgets what the former state said, and keeps only the partitions that the restored one has as they are here.

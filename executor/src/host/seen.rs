@@ -30,6 +30,8 @@ pub(super) struct Record {
     pub(super) seen: Option<Seen>,
     /// The table of each assigned partition, which the partition's own files do not tell.
     pub(super) tables: BTreeMap<PartitionId, TableId>,
+    /// For a restore into a state that does not have these tables.
+    pub(super) definitions: BTreeMap<TableId, String>,
 }
 
 /// See the module.
@@ -67,7 +69,7 @@ impl SeenFile {
     pub(super) async fn note(&self, Told { assignments, lineage }: &Told) {
         let seen = Some(Seen { timelines: lineage.history.ids(), revision: assignments.state_index });
         let tables = assignments.partitions.iter().map(|p| (PartitionId(p.partition_id), TableId(p.table_id)));
-        *self.record.lock() = Record { seen, tables: tables.collect() };
+        *self.record.lock() = Record { seen, tables: tables.collect(), definitions: lineage.definitions.clone() };
         self.save().await;
     }
 

@@ -30,6 +30,7 @@ impl QueryEngine {
         if caller.may_repeat()
             && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
         {
+            self.node().confirm_repeated(written).await?;
             return Ok(written.rows);
         }
         let name = target_of(&ingest)?;

@@ -2,7 +2,6 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    durability::Durability,
     error::{Error, Result},
     plan::changes::WriteForm,
 };
@@ -59,10 +58,7 @@ impl QueryEngine {
                 // The first time its options may have been set, and the upload that they ask for have failed.
                 Box::pin(self.begin_journals(table)).await?;
             }
-            // The first time its commit may not have reached the catalog in the object store.
-            if state.tables.values().any(|table| table.durability() == Durability::ObjectStore) {
-                Box::pin(self.node().save_catalog()).await?;
-            }
+            self.node().confirm_repeated(written).await?;
             return Ok(written.rows);
         }
         match statement {

@@ -1,7 +1,14 @@
 //! A cluster with its catalog on S3 loses its schedulers in three ways, and gets its 400 rows back each time.
 use std::{fs, time::Duration};
 
-use ancho_integration::{Client, cluster::processes::Processes, gate, object_store::S3Server, run, turns};
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    Client,
+    cluster::{in_process::ClusterBuilder, processes::Processes},
+    gate,
+    object_store::S3Server,
+    run, turns,
+};
 use anyhow::{Context, ensure};
 
 use super::{back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice};
@@ -37,6 +44,42 @@ fn all_rows_come_back_after_a_stale_backup_with_survivors_and_from_the_store_alo
         for key in server.keys("state/snapshots/v1/catalog").await? {
             ensure!(!String::from_utf8_lossy(&server.read(&key).await?).contains(S3Server::SECRET), "{key}");
         }
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn neither_a_write_nor_its_repeat_is_acknowledged_before_the_catalog_has_it() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        let location = store.path().display();
+        client.apply(&format!("runtime:\n  state:\n    location: file://{location}\ndatasets: []\n")).await?;
+        create(&client, "a", "").await?;
+        create(&client, "unprotected", " WITH (durability = 'local')").await?;
+        insert(&client, "a", 1, 10).await?;
+
+        // Journals can be written, the catalog cannot. An upload in the background may create its folder again.
+        let catalog = store.path().join("snapshots/v1/catalog");
+        ancho_integration::wait_until("a file in place of the catalog", super::PATIENCE, || async {
+            fs::remove_dir_all(&catalog)?;
+            fs::write(&catalog, "no folder")?;
+            Ok(Some(()))
+        })
+        .await?;
+        let named = |id: &str| anyhow::Ok(cluster.client()?.with_header("x-ancho-request-id", id)?);
+        let write = "INSERT INTO a VALUES (11, 22)";
+        for _ in 0..2 {
+            let outcome = named("journaled")?.update(write).await;
+            ensure!(outcome.as_ref().is_err_and(|f| f.kind() == ErrorKind::Unknown), "{outcome:?}");
+            insert(&named("local")?, "unprotected", 1, 5).await?;
+        }
+        fs::remove_file(&catalog)?;
+        ensure!(named("journaled")?.update(write).await? == 1);
+        check_rows(&client, "a", 11).await?;
+        check_rows(&client, "unprotected", 5).await?;
         cluster.stop().await
     });
 }

@@ -17,6 +17,8 @@ fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_id
         insert(&client, "a", 101, 150).await?;
         create(&client, "c", "").await?;
         insert(&client, "c", 1, 100).await?;
+        client.update("CREATE TABLE e (k BIGINT PRIMARY KEY, v BIGINT)").await?;
+        insert(&client, "e", 1, 100).await?;
         cluster.kill_executor(0)?;
         let dir = cluster.executor_dir(0).to_owned();
         let before = entries(&dir.join("partitions"))?;
@@ -36,13 +38,16 @@ fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_id
 
         let (restored, report) = restore(&cluster, "").await?;
         ensure!(!restored && report.contains("of table c") && report.contains("--accept-loss"), "{report}");
-        ensure!(before.len() == 8 && entries(&dir.join("partitions"))? == before);
+        ensure!(before.len() == 9 && entries(&dir.join("partitions"))? == before);
         let (restored, report) = restore(&cluster, "--accept-loss").await?;
         ensure!(restored, "{report}");
         insert(&client, "a", 151, 160).await?;
         check_rows(&client, "a", 160).await?;
         insert(&client, "d", 1, 5).await?;
         check_rows(&client, "d", 5).await?;
+        // Its definition was on the executor alone.
+        insert(&client, "e", 101, 110).await?;
+        check_rows(&client, "e", 110).await?;
         let kept = entries(&dir.join("aside"))?;
         ensure!(kept.len() == 4, "the partitions of c are kept: {kept:?}");
         cluster.stop().await

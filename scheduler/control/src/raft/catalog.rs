@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::node::RaftNode;
 use crate::{
     archive::{self, Writer},
-    state::{ClusterState, Command},
+    state::{ClusterState, Command, Table, WrittenRecord},
 };
 
 /// How often the leader saves changes that no statement waits for.
@@ -67,19 +67,22 @@ pub(super) enum Need {
     BestEffort,
     /// The command is not acknowledged without it.
     Required,
+    /// As `Required`, if this table is still there afterwards and has a journal.
+    IfKept(TableId),
 }
 
 impl Need {
     pub(super) fn of(state: &ClusterState, command: &Command) -> Self {
         // A table that this scheduler does not know yet may be journaled.
-        let journaled =
-            |id: &TableId| state.tables.get(id).is_none_or(|table| table.durability() == Durability::ObjectStore);
+        let journaled = |id: &TableId| state.tables.get(id).is_none_or(|table| has_journal(table));
         let loading = |id: &TableId| state.tables.get(id).is_some_and(|table| table.load.is_some());
         match command {
             Command::Named { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
             Command::CommitWrite { table, .. } if loading(table) => Self::BestEffort,
+            // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
+            Command::AbandonLoad { table, .. } => Self::IfKept(*table),
             Command::CreateTable(_)
             | Command::DropTable { .. }
             | Command::RenameTable { .. }
@@ -103,6 +106,20 @@ impl RaftNode {
         self.save_revision(self.state().revision).await
     }
 
+    /// Waits for the catalog before a repeated request is acknowledged: the first attempt may not have saved it.
+    ///
+    /// # Errors
+    /// `Unknown` if it cannot be saved.
+    pub async fn confirm_repeated(&self, record: &WrittenRecord) -> Result<()> {
+        let state = self.state();
+        let own = record.table.and_then(|id| state.tables.get(&id));
+        // The record of a transaction has the ID of one table and the names of all.
+        let several = record.write_id.is_some() && own.is_none_or(|table| table.name.to_string() != record.table_name);
+        let journaled = state.tables.values().any(|t| (several || Some(t.id) == record.table) && has_journal(t));
+        let need = if journaled { Need::Required } else { Need::None };
+        Box::pin(self.after_proposal(need, state.revision)).await
+    }
+
     /// Checks, before anything is removed from the store, that no newer state is known anywhere and that the saved
     /// catalog names nothing that the current state does not.
     ///
@@ -112,8 +129,7 @@ impl RaftNode {
         if self.linearizable().await?.is_behind_an_executor() {
             return Err(Error::conflict("an executor has seen a newer cluster state; run `ancho cluster restore`"));
         }
-        self.inner.archive.checked.lock().take();
-        self.checked_store().await?;
+        self.check_store().await?;
         self.save_catalog().await
     }
 
@@ -142,7 +158,7 @@ impl RaftNode {
     /// Refuses a command if the state is older than the saved catalog, or if it needs a store that does not answer.
     pub(super) async fn before_proposal(&self, need: Need) -> Result<()> {
         match need {
-            Need::None => Ok(()),
+            Need::None | Need::IfKept(_) => Ok(()),
             Need::BestEffort => self.best_effort(async { self.checked_store().await.map(drop) }).await,
             Need::Required => self.checked_store().await.map(drop),
         }
@@ -156,7 +172,8 @@ impl RaftNode {
             Need::None => Ok(()),
             Need::BestEffort if is_down => Ok(()),
             Need::BestEffort => self.best_effort(self.save_revision(revision)).await,
-            Need::Required => self.save_revision(revision).await,
+            Need::IfKept(id) if self.state().tables.get(&id).is_none_or(|table| !has_journal(table)) => Ok(()),
+            Need::Required | Need::IfKept(_) => self.save_revision(revision).await,
         };
         saved.map_err(|error| {
             Error::unknown(format!(
@@ -204,17 +221,23 @@ impl RaftNode {
 
     /// The store of the catalog, once it is known to hold no newer one.
     async fn checked_store(&self) -> Result<Option<(Scope, SnapshotStore)>> {
+        let checked = self.inner.archive.checked.lock().clone();
+        match checked.filter(|(known, _)| Scope::of(&self.state()).as_ref() == Some(known)) {
+            None => self.check_store().await,
+            checked => Ok(checked),
+        }
+    }
+
+    /// Lists the store. Meanwhile writes rely on the former check, so that not each of them lists it too.
+    async fn check_store(&self) -> Result<Option<(Scope, SnapshotStore)>> {
         let state = self.state();
         let Some(scope) = Scope::of(&state) else { return Ok(None) };
-        let checked = self.inner.archive.checked.lock().clone();
-        if let Some(checked) = checked.filter(|(known, _)| *known == scope) {
-            return Ok(Some(checked));
-        }
         let store = scope.location.open()?;
         // The state is read after the listing, so it has whatever other schedulers have saved.
         if let Some(newest) = archive::newest(&store, &state.cluster_id).await?
             && !newest.is_known_to(&*self.linearizable().await?)
         {
+            *self.inner.archive.checked.lock() = None;
             return Err(Error::conflict(format!(
                 "the catalog in {} is newer than the state of these schedulers; if they were restored from a backup, \
                  run `ancho cluster restore`, and if other schedulers have replaced them, stop them",
@@ -226,12 +249,15 @@ impl RaftNode {
     }
 
     async fn prune_catalog(&self) -> Result<()> {
-        self.inner.archive.checked.lock().take();
-        match self.checked_store().await? {
+        match self.check_store().await? {
             Some((_, store)) => archive::prune(&store, &self.state().cluster_id).await,
             None => Ok(()),
         }
     }
+}
+
+fn has_journal(table: &Table) -> bool {
+    table.durability() == Durability::ObjectStore
 }
 
 fn is_stale(error: &Error) -> bool {

@@ -140,7 +140,7 @@ impl Client {
         loop {
             let message = timeout(Duration::from_secs(20), self.down.next()).await.expect("silence");
             match message.map(|m| m.unwrap().body.unwrap()) {
-                Some(Down::ClusterInfo(_)) => {}
+                Some(Down::ClusterInfo(_) | Down::Lineage(_)) => {}
                 other => return other,
             }
         }
@@ -158,7 +158,7 @@ impl Client {
         loop {
             match self.next().await {
                 Some(Down::Assignments(assignments)) => return assignments,
-                Some(Down::Ack(_) | Down::Lineage(_)) => {}
+                Some(Down::Ack(_)) => {}
                 other => panic!("{other:?}"),
             }
         }
@@ -181,7 +181,7 @@ impl Client {
         loop {
             match self.next().await {
                 Some(Down::Ack(ack)) if ack.sequence == self.sequence => return,
-                Some(Down::Ack(_) | Down::Assignments(_) | Down::Lineage(_)) => {}
+                Some(Down::Ack(_) | Down::Assignments(_)) => {}
                 other => panic!("{other:?}"),
             }
         }
@@ -191,7 +191,7 @@ impl Client {
     async fn last_words(&mut self) -> Option<Down> {
         loop {
             match self.next().await {
-                Some(Down::Ack(_) | Down::Assignments(_) | Down::Lineage(_)) => {}
+                Some(Down::Ack(_) | Down::Assignments(_)) => {}
                 other => return other,
             }
         }

@@ -52,7 +52,11 @@ impl ClusterState {
     /// What an executor needs to tell whether this state continues the one that it has seen.
     #[must_use]
     pub fn lineage(&self, executor: &ExecutorId) -> Lineage {
-        Lineage { history: self.history().clone(), adopted_from: self.recovery.adopted.get(executor).copied() }
+        Lineage {
+            history: self.history().clone(),
+            adopted_from: self.recovery.adopted.get(executor).copied(),
+            definitions: self.definitions_for(executor),
+        }
     }
 
     /// The ID by which the schedulers know each other. Unlike `cluster_id` it never changes.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use ancho_core::{
-    ids::{ExecutorId, PartitionId, WriteId},
+    ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::PartitionKey,
     recovery::{Inventory, Replica, Timeline},
     schema::{from_hex, from_ipc},
@@ -17,7 +17,7 @@ use ancho_core::{
 use arrow::datatypes::{Field, SchemaRef};
 use uuid::Uuid;
 
-use super::RestoreReport;
+use super::{RestoreReport, tables};
 use crate::state::{
     cluster::{ClusterState, ColumnSummary, CommitRecord, Partition, Schema, Table},
     statistics::empty_columns,
@@ -46,33 +46,42 @@ struct Reconciler<'a> {
     report: &'a mut RestoreReport,
 }
 
-pub(super) fn reconcile(
+pub(super) fn reconcile<'a>(
     state: &mut ClusterState,
-    inventories: &[Inventory],
+    inventories: &'a [Inventory],
+    rejoining: BTreeSet<&'a ExecutorId>,
     trusts_journals: bool,
     now_ms: u64,
-    report: &mut RestoreReport,
+    report: &'a mut RestoreReport,
 ) {
     let mut all = Reconciler {
         found: BTreeMap::new(),
         surveyed: inventories.iter().map(|disk| &disk.executor).collect(),
-        rejoining: BTreeSet::new(),
+        rejoining,
         trusts_journals,
         now_ms,
         in_doubt: false,
         report,
     };
     for disk in inventories {
-        let seen = disk.seen.as_ref();
-        if seen.is_some_and(|seen| !state.history().continues(state.revision, seen)) {
-            all.rejoining.insert(&disk.executor);
-        }
-        let fork = seen.and_then(|seen| state.history().fork(&seen.timelines));
+        let fork = disk.seen.as_ref().and_then(|seen| state.history().fork(&seen.timelines));
         for replica in &disk.replicas {
             all.found.entry(replica.partition).or_default().push(Found { disk, replica, fork });
         }
     }
-    all.add_unknown_partitions(state);
+    let added = tables::add_unknown(state, inventories);
+    all.add_unknown_partitions(state, &added);
+    // The state does not know who owns the partitions of these tables.
+    let all_answered = state.executors.keys().all(|id| all.surveyed.contains(id));
+    for (table, expected) in added.iter().filter_map(|(id, expected)| Some((state.tables.get(id)?, *expected))) {
+        let (name, found) = (&table.name, table.partitions.len());
+        if found < expected || !all_answered {
+            all.report.losses.push(format!(
+                "table {name} is known only from the executors, and may have more partitions than the {found} that \
+                 were found; start all executors first"
+            ));
+        }
+    }
     let mut adopted = Vec::new();
     for mut table in state.tables.values().cloned().collect::<Vec<_>>() {
         if all.reconcile_table(state, Arc::make_mut(&mut table)) {
@@ -97,13 +106,16 @@ pub(super) fn reconcile(
 
 impl<'a> Reconciler<'a> {
     /// Adds, empty, the partitions that known tables got after the state, and reports the others.
-    fn add_unknown_partitions(&mut self, state: &mut ClusterState) {
+    fn add_unknown_partitions(&mut self, state: &mut ClusterState, added: &BTreeMap<TableId, usize>) {
         let known: BTreeSet<PartitionId> = state.tables.values().flat_map(|t| t.partitions.keys()).copied().collect();
         for (id, found) in self.found.iter_mut().filter(|(id, _)| !known.contains(id)) {
             // A lower ID is of a table that was dropped.
             found.retain(|f| *id > f.fork.map_or(PartitionId(state.next_partition), |fork| fork.after_partition));
             let Some(newest) = found.iter().copied().max_by_key(|f| f.replica.version) else { continue };
-            let table = newest.replica.table.filter(|table| newest.fork.is_none_or(|fork| *table <= fork.after_table));
+            let is_same = |table: &TableId| {
+                added.contains_key(table) || newest.fork.is_none_or(|fork| *table <= fork.after_table)
+            };
+            let table = newest.replica.table.filter(is_same);
             let home = table
                 .and_then(|table| state.tables.get_mut(&table))
                 .and_then(|table| Some((new_key(table, &newest.replica.key)?, Arc::make_mut(table))));
@@ -280,7 +292,11 @@ fn reaches(table: &Table, partition: &Partition, replica: &Replica) -> bool {
 /// The key that a text stands for, if that is unambiguous and the table has no such partition.
 fn new_key(table: &Table, text: &str) -> Option<PartitionKey> {
     let parts = table.partition_spec.expressions.len();
-    let values: Vec<&str> = if parts == 1 { vec![text] } else { text.split('/').collect() };
+    let values: Vec<&str> = match parts {
+        0 => Vec::new(),
+        1 => vec![text],
+        _ => text.split('/').collect(),
+    };
     // NULL is written like the string "∅".
     let plain = values.len() == parts && !values.contains(&"∅");
     let key = PartitionKey(values.into_iter().map(|value| Some(value.to_owned())).collect());

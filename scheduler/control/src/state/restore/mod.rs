@@ -2,6 +2,7 @@
 //!
 //! The catalog replaces the tables. Then each table is reconciled with the replicas on the disks (`adopt`).
 mod adopt;
+mod tables;
 #[cfg(test)]
 mod tests;
 
@@ -9,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_core::{
     error::{Error, Result},
-    ids::{PartitionId, TableId},
-    recovery::{Inventory, Timeline},
+    ids::{ExecutorId, PartitionId, TableId},
+    recovery::{Inventory, Seen, Timeline},
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -81,8 +82,14 @@ impl ClusterState {
             }
             own
         });
-        inventories.iter().for_each(|inventory| self.admit(inventory));
-        adopt::reconcile(self, &inventories, trusts_journals, now_ms, &mut report);
+        // Only these may rejoin: for the others a later refusal is news.
+        let diverged = |disk: &&Inventory| {
+            let continues = |seen: &Seen| next_timeline.is_none() && self.history().continues(self.revision, seen);
+            disk.seen.as_ref().is_some_and(|seen| !continues(seen))
+        };
+        let rejoining: BTreeSet<&ExecutorId> = inventories.iter().filter(diverged).map(|disk| &disk.executor).collect();
+        inventories.iter().for_each(|inventory| self.admit(inventory, rejoining.contains(&inventory.executor)));
+        adopt::reconcile(self, &inventories, rejoining, trusts_journals, now_ms, &mut report);
         if let Some(timeline) = next_timeline {
             self.recovery.history.begin(timeline);
         }
@@ -150,9 +157,9 @@ impl ClusterState {
     }
 
     /// Lets an executor rejoin. Until it has, it counts as restarting, so that its partitions are not given away.
-    fn admit(&mut self, inventory: &Inventory) {
+    fn admit(&mut self, inventory: &Inventory, rejoins: bool) {
         let Inventory { executor: id, url, seen, .. } = inventory;
-        self.recovery.adopted.extend(seen.as_ref().map(|seen| (id.clone(), seen.timeline())));
+        self.recovery.adopted.extend(seen.as_ref().filter(|_| rejoins).map(|seen| (id.clone(), seen.timeline())));
         let executor = self.executors.entry(id.clone()).or_insert_with(|| Executor {
             id: id.clone(),
             incarnation: String::new(),

@@ -62,7 +62,8 @@ fn disk(cluster: &Cluster, executor: &str) -> Inventory {
     }
     let seen = Some(Seen { timelines: cluster.0.history().ids(), revision: cluster.0.revision });
     let (cluster_id, url) = (cluster.0.cluster_id.clone(), format!("http://{executor}"));
-    Inventory { executor: id(executor), cluster_id, url, seen, replicas }
+    let definitions = cluster.0.lineage(&id(executor)).definitions;
+    Inventory { executor: id(executor), cluster_id, url, seen, replicas, definitions }
 }
 
 fn restore(into: &mut Cluster, catalog: Option<Catalog>, inventories: Vec<Inventory>) -> RestoreReport {
@@ -96,6 +97,22 @@ fn disks_that_are_ahead_are_adopted_with_their_new_partitions() {
     assert_eq!((rows(&old, "t"), verdict(&old.0)), (25, Verdict::Rejoin));
     assert_eq!(old.0.tables[&table].partition(&bucket(7)).unwrap().owners, [id("b")]);
     assert!(restore(&mut old, None, disks.clone()).adopted.is_empty() && rows(&old, "t") == 25);
+}
+
+#[test]
+fn a_table_created_after_the_backup_is_adopted_and_a_dropped_one_is_not() {
+    let mut live = cluster("one", &["a", "b"]);
+    live.create(new_table("dropped", 1, &["a"]));
+    let mut old = backup(&live);
+    old.ok(Command::DropTable { name: TableName::public("dropped"), if_exists: false });
+    let table = live.create(new_table("t", 2, &["a", "b"]));
+    insert(&mut live, table);
+
+    let partial = restore(&mut Cluster(old.0.clone()), None, vec![disk(&live, "a")]);
+    assert!(partial.losses[0].contains("may have more partitions"), "{partial:?}");
+    let report = restore(&mut old, None, vec![disk(&live, "a"), disk(&live, "b")]);
+    assert_eq!((rows(&old, "t"), old.0.tables.len(), report.losses), (10, 1, vec![]));
+    assert_eq!(old.0.tables[&table].partition_spec, live.0.tables[&table].partition_spec);
 }
 
 #[test]

@@ -1,0 +1,89 @@
+//! Executors keep the definitions of their tables, so that a restore can bring back those that the state never had.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use ancho_core::{
+    ids::{ExecutorId, TableId},
+    recovery::Inventory,
+    release::ClusterVersion,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{
+    cluster::{ClusterState, Dataset, Table},
+    statistics::empty_columns,
+};
+
+/// A table without anything that writes change.
+#[derive(Debug, Serialize, Deserialize)]
+struct Definition {
+    table: Table,
+    /// How many partitions it has on all executors.
+    partitions: usize,
+}
+
+impl Definition {
+    fn of(table: &Table) -> Self {
+        let unloaded =
+            |dataset| Dataset { refreshed_at_ms: None, loaded_version: 0, served: None, position: None, ..dataset };
+        let empty = Table {
+            id: table.id,
+            name: table.name.clone(),
+            schema: table.schema.clone(),
+            partition_spec: table.partition_spec.clone(),
+            primary_key: table.primary_key.clone(),
+            params: table.params.clone(),
+            dataset: table.dataset.clone().map(unloaded),
+            load: None,
+            version: 0,
+            schema_version: table.schema_version,
+            params_version: table.params_version,
+            alterations: Vec::new(),
+            partitions: BTreeMap::new(),
+            columns: empty_columns(&table.schema.0),
+        };
+        Self { table: empty, partitions: table.partitions.len() }
+    }
+}
+
+impl ClusterState {
+    /// The definitions of the loaded tables of which an executor owns a partition.
+    pub(in crate::state) fn definitions_for(&self, executor: &ExecutorId) -> BTreeMap<TableId, String> {
+        if self.cluster_version() < ClusterVersion::V2 {
+            return BTreeMap::new();
+        }
+        let owns = |table: &Table| table.partitions.values().any(|partition| partition.owners.contains(executor));
+        let owned = self.tables.values().filter(|table| table.load.is_none() && owns(table));
+        owned.filter_map(|table| Some((table.id, serde_json::to_string(&Definition::of(table)).ok()?))).collect()
+    }
+}
+
+/// Adds, without partitions, the tables that were created after the state, unless it uses their names or IDs for
+/// something else. Returns how many partitions each should have.
+pub(super) fn add_unknown(state: &mut ClusterState, inventories: &[Inventory]) -> BTreeMap<TableId, usize> {
+    let mut disks: Vec<_> = inventories.iter().filter_map(|disk| Some((disk, disk.seen.as_ref()?))).collect();
+    // The newest definition counts.
+    disks.sort_by_key(|(_, seen)| std::cmp::Reverse(seen.revision));
+    let (mut added, mut tried) = (BTreeMap::new(), BTreeSet::new());
+    for (disk, seen) in disks {
+        // A lower ID is of a table that the state has, or has dropped.
+        let last = state.history().fork(&seen.timelines).map_or(TableId(state.next_table), |fork| fork.after_table);
+        for (id, json) in disk.definitions.iter().filter(|(id, _)| **id > last && tried.insert(**id)) {
+            let Ok(Definition { table, partitions }) = serde_json::from_str(json) else { continue };
+            let mut replicas = inventories.iter().flat_map(|disk| &disk.replicas).filter(|r| r.table == Some(*id));
+            let is_taken = state.tables.contains_key(id)
+                || state.snapshots.dropped.contains_key(id)
+                || state.table(&table.name).is_some()
+                || state.awaited(&table.name).is_some()
+                || replicas.any(|replica| state.find_partition(replica.partition).is_some());
+            if !is_taken {
+                state.tables.insert(*id, Arc::new(table));
+                added.insert(*id, partitions);
+            }
+        }
+    }
+    state.next_table = added.keys().fold(state.next_table, |last, id| last.max(id.0));
+    added
+}
