@@ -127,7 +127,7 @@ fn plan(dir: &Path, options: &UpOptions) -> anyhow::Result<ClusterFile> {
     };
     ensure!(
         cluster.schedulers.len() == options.schedulers,
-        "the cluster in {} has {}, not {}: the members of a group are fixed when it forms; give --schedulers {} or \
+        "the cluster in {} has {}, not {}: those of a local cluster are fixed when it forms; give --schedulers {} or \
          another directory",
         dir.display(),
         counted(cluster.schedulers.len() as u64, "scheduler"),

@@ -95,7 +95,9 @@ impl Roll<'_> {
         let up = format!("`ancho up --data-dir {dir} --binary {binary}`");
         ensure!(!self.cluster.running().is_empty(), "nothing runs in {dir}: start the cluster with {up}");
         for (name, mark) in self.cluster.processes_mut() {
-            let recorded = self.launches.nodes.get(name).is_some_and(|l| l.process == *mark || !mark.is_alive());
+            // A run that was interrupted may have written `cluster.json` but not yet the record.
+            let launch = self.launches.nodes.get(name);
+            let recorded = launch.is_some_and(|l| l.on_trial || l.process == *mark || !mark.is_alive());
             ensure!(
                 recorded,
                 "{name} was started by a release without rolling upgrades: stop the cluster once with \

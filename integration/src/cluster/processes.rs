@@ -220,7 +220,7 @@ impl ProcessBuilder {
         internal: &[String],
         data_dir: &Path,
     ) -> Vec<String> {
-        let mut arguments = [vec!["scheduler".to_owned()], self.scheduler_flags.clone()].concat();
+        let mut arguments = command_line("scheduler", &self.scheduler_flags, "2GiB");
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("data-dir", data_dir.display().to_string());
         flag("advertise-url", internal[index].clone());
@@ -241,7 +241,7 @@ impl ProcessBuilder {
     }
 
     fn executor_arguments(&self, port: u16, metrics_port: u16, internal: &[String], data_dir: &Path) -> Vec<String> {
-        let mut arguments = [vec!["executor".to_owned()], self.executor_flags.clone()].concat();
+        let mut arguments = command_line("executor", &self.executor_flags, "4GiB");
         let mut flag = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         flag("scheduler-address", internal.join(","));
         flag("data-dir", data_dir.display().to_string());
@@ -250,6 +250,15 @@ impl ProcessBuilder {
         flag("streams", self.options.streams.to_string());
         arguments
     }
+}
+
+/// A role and its flags. Limits follow from `--memory`, whose default would make tests depend on the machine.
+fn command_line(role: &str, flags: &[String], memory: &str) -> Vec<String> {
+    let mut line = [vec![role.to_owned()], flags.to_vec()].concat();
+    if !flags.iter().any(|flag| flag.starts_with("--memory")) {
+        line.extend(["--memory".to_owned(), memory.to_owned()]);
+    }
+    line
 }
 
 /// The `ancho` binary of the profile that the tests were built with.
