@@ -21,8 +21,9 @@ service:
 scheduler:
   # 1, 3 or 5. This forms the Raft group at the first install; see deploy/README.md before changing it.
   replicas: 3
-  # Further flags, such as --partition-wait=60s.
-  args: []
+  # Further flags. Statements on tables with one replica wait for an executor's pod to be replaced, which can outlast
+  # the default --partition-wait of 30 s.
+  args: [--partition-wait=2m]
   # A node derives its --memory from the memory limit.
   resources:
     requests: {cpu: 500m, memory: 4Gi}
