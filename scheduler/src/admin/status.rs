@@ -24,16 +24,17 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Schedulers, executors and tables as JSON. Without a majority it is what this scheduler knew last, with the reason under
 /// `problem`, and no scheduler is called the leader.
 pub async fn cluster_status(node: &RaftNode) -> Value {
-    let status = node.status();
     let (state, problem) = match node.linearizable_within(MAJORITY_TIMEOUT).await {
         Ok(state) => (state, None),
         Err(error) => {
-            let known = format!("this is what scheduler {} knew last: {}", status.node_id, error.message);
+            let known = format!("this is what scheduler {} knew last: {}", node.node_id(), error.message);
             (node.state(), Some(known))
         }
     };
     let confirmed = problem.is_none();
-    let probes = status.peers.iter().map(|(id, url)| async move { (*id, url.clone(), probe(url).await) });
+    let members = node.member_urls();
+    let probes = members.iter().map(|(id, url)| async move { (*id, url.clone(), probe(url).await) });
+    let role = |id: u64, otherwise: &'static str| if node.is_learner(id) { "learner" } else { otherwise };
     let schedulers: Vec<Value> = join_all(probes)
         .await
         .into_iter()
@@ -41,9 +42,9 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
             Some(reply) => json!({
                 "node_id": id, "url": url, "reachable": true, "term": reply.term,
                 "applied_index": reply.applied_index,
-                "role": if reply.leader_id == id && confirmed { "leader" } else { "follower" },
+                "role": if reply.leader_id == id && confirmed { "leader" } else { role(id, "follower") },
             }),
-            None => json!({"node_id": id, "url": url, "reachable": false, "role": "unknown"}),
+            None => json!({"node_id": id, "url": url, "reachable": false, "role": role(id, "unknown")}),
         })
         .collect();
     let mut answer = json!({

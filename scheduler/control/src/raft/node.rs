@@ -64,6 +64,8 @@ pub(super) struct Inner {
     pub(super) heard_leader: AtomicBool,
     /// Held during a membership change.
     pub(super) changing: tokio::sync::Mutex<()>,
+    /// Written while the cluster version is raised, read while an executor is registered.
+    pub(super) raising: tokio::sync::RwLock<()>,
     pub(super) receiving: Mutex<Assembly>,
     pub(super) cancel: CancellationToken,
 }
@@ -153,6 +155,11 @@ impl RaftNode {
     /// All voters and learners with the URLs of their internal services; the configured peers until there is a group.
     pub fn member_urls(&self) -> BTreeMap<u64, String> {
         self.inner.peers.urls()
+    }
+
+    /// Whether this member receives the log but does not vote.
+    pub fn is_learner(&self, node_id: u64) -> bool {
+        self.inner.peers.membership().membership().learner_ids().any(|id| id == node_id)
     }
 
     /// What this node knows of its group; answered also before there is one.

@@ -15,7 +15,7 @@ use openraft::{
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{channels::was_not_sent, node::RaftNode, types::LeaderId, versions};
-use crate::state::{Request, Response};
+use crate::state::{Command, Request, Response};
 
 /// How long [`RaftNode::propose`] keeps trying.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -126,7 +126,33 @@ impl RaftNode {
     }
 
     /// Writes an entry as the leader: of whatever term, or of one only.
-    async fn write(&self, mut request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
+    async fn write(&self, request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
+        match request.command {
+            Command::RaiseClusterVersion { .. } => Box::pin(self.write_raise(request, term, deadline)).await,
+            Command::RegisterExecutor { .. } => {
+                let _not_raising = self.inner.raising.read().await;
+                self.append_request(request, term, deadline).await
+            }
+            _ => self.append_request(request, term, deadline).await,
+        }
+    }
+
+    /// Older schedulers cannot start on a log with this entry, even if `apply` refuses it. So it is checked against a
+    /// state with all earlier registrations of executors, and later ones wait.
+    async fn write_raise(&self, request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
+        let term = term.unwrap_or_else(|| self.inner.leadership.borrow().term);
+        let Ok(_raising) = timeout_at(deadline, self.inner.raising.write()).await else {
+            return Attempt::NotSent("an executor is registering".into());
+        };
+        // A registration whose caller gave up may still be in the log.
+        match timeout_at(deadline, self.inner.raft.write_blank()).await {
+            Ok(Ok(_)) => self.append_request(request, Some(term), deadline).await,
+            Ok(Err(_)) => Attempt::NotLeader(None),
+            Err(_) => Attempt::NotSent("no majority of schedulers answers".into()),
+        }
+    }
+
+    async fn append_request(&self, mut request: Request, term: Option<u64>, deadline: Instant) -> Attempt {
         let leadership = self.inner.leadership.borrow().clone();
         if !leadership.is_leader || term.is_some_and(|term| term != leadership.term) {
             return Attempt::NotLeader(leadership.leader_id.zip(leadership.leader_url));

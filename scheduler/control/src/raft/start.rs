@@ -118,6 +118,7 @@ impl RaftNode {
             removed: false.into(),
             heard_leader: true.into(),
             changing: Default::default(),
+            raising: Default::default(),
             receiving: Default::default(),
             cancel,
         });

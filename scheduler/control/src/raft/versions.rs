@@ -78,7 +78,8 @@ pub(super) fn check_readable(node: u64, version: ClusterVersion) -> Result<()> {
 pub(super) fn check_command(state: &ClusterState, command: &Command) -> ancho_core::error::Result<()> {
     match command {
         Command::RaiseClusterVersion { to } if *to > state.cluster_version() => {
-            Release::current().cluster_versions.check("the leading scheduler", *to)
+            Release::current().cluster_versions.check("the leading scheduler", *to)?;
+            state.check_raise(*to)
         }
         Command::RaiseClusterVersion { .. } => Ok(()),
         _ => state.require(command.since(), "this change"),
@@ -110,6 +111,7 @@ pub(super) fn first_version(members: &[MemberRelease]) -> ancho_core::error::Res
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::testing::{Cluster, register};
 
     fn members(ranges: &[Option<(u32, u32)>]) -> Vec<MemberRelease> {
         let reported = |(min, max)| Reported {
@@ -123,6 +125,17 @@ mod tests {
             reported: range.map(reported),
         };
         (1..).zip(ranges).map(member).collect()
+    }
+
+    #[test]
+    fn a_raise_that_an_executor_prevents_does_not_enter_the_log() {
+        let mut cluster = Cluster::default();
+        let raise = Command::RaiseClusterVersion { to: ClusterVersion::V2 };
+        cluster.ok(register("a", "1"));
+        assert_eq!(check_command(&cluster.0, &raise), Ok(()));
+        cluster.0.executors.values_mut().for_each(|executor| executor.version = "0.1.0".into());
+        let error = check_command(&cluster.0, &raise).expect_err("an old executor");
+        assert!(error.message.contains("executor a at http://a"), "{error}");
     }
 
     #[test]

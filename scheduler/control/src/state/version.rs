@@ -114,6 +114,13 @@ impl ClusterState {
         if to <= self.cluster_version {
             return Ok(Outcome::Done);
         }
+        self.check_raise(to)?;
+        self.cluster_version = to;
+        Ok(Outcome::Done)
+    }
+
+    /// Checks that every executor that is up supports version `to`.
+    pub(crate) fn check_raise(&self, to: ClusterVersion) -> Result<()> {
         if let Some(old) = self.live_executors().find(|executor| executor.cluster_versions().max < to) {
             return Err(Error::conflict(format!(
                 "cannot raise the cluster version to {to}: executor {} at {} supports versions {}; upgrade or stop it",
@@ -122,8 +129,7 @@ impl ClusterState {
                 old.cluster_versions()
             )));
         }
-        self.cluster_version = to;
-        Ok(Outcome::Done)
+        Ok(())
     }
 }
 
