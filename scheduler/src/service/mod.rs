@@ -50,9 +50,9 @@ impl QueryEngine {
     async fn commit(&self, transaction: &str, caller: &Caller) -> Result<()> {
         if caller.may_repeat()
             && let state = self.node().linearizable().await?
-            && state.written.repeated(caller.request(), caller.statement())?.is_some()
+            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
         {
-            return Ok(());
+            return self.node().confirm_repeated(written).await;
         }
         Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface)
     }

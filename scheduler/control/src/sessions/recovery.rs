@@ -17,8 +17,6 @@ use crate::state::{ClusterState, Command, Request, Waiting};
 
 /// How often a leader without a timeline tries to begin one.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long a new cluster may take to reach cluster version 2.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Inner {
     /// Begins the timeline of a term, once per process: a leader that restarts may resume its term on an older log.
@@ -56,12 +54,8 @@ pub(super) async fn begin_timelines(inner: &Inner) {
 pub(super) async fn check_admission(inner: &Inner, state: &ClusterState, hello: &Hello) -> Result<()> {
     let id = ExecutorId(hello.executor_id.clone());
     let own = state.is_own_cluster(&hello.cluster_id);
-    if !own && state.is_blank() {
-        // A new cluster has its ID a moment before it has its version.
-        let versioned = |state: &ClusterState| state.cluster_version() >= ClusterVersion::V2;
-        if wait_until(inner.raft.watch(), versioned, Instant::now() + VERSION_TIMEOUT).await.is_err() {
-            return Ok(());
-        }
+    if !own && state.cluster_version() < ClusterVersion::V2 {
+        return Ok(());
     }
     let waits = match own {
         true => state.waiting().get(&id).is_some_and(|waiting| state.is_own_cluster(&waiting.cluster_id)),
