@@ -14,6 +14,7 @@ use anyhow::{Context, ensure};
 use super::{back_up, check_rows, cluster_of, create, entries, insert, lose_schedulers, restore, wait_for_advice};
 
 const FROM: &str = "--from s3://lake/state";
+const JOURNALS: &str = "state/snapshots/v1/journals";
 
 #[test]
 fn all_rows_come_back_after_a_stale_backup_with_survivors_and_from_the_store_alone() {
@@ -40,7 +41,7 @@ fn all_rows_come_back_after_a_stale_backup_with_survivors_and_from_the_store_alo
 
         o2_a_stale_backup(&mut cluster).await.context("a stale backup")?;
         o3_with_survivors(&mut cluster).await.context("with survivors")?;
-        o3_from_the_store_alone(&mut cluster).await.context("from the store alone")?;
+        o3_from_the_store_alone(&mut cluster, &server).await.context("from the store alone")?;
         for key in server.keys("state/snapshots/v1/catalog").await? {
             ensure!(!String::from_utf8_lossy(&server.read(&key).await?).contains(S3Server::SECRET), "{key}");
         }
@@ -131,13 +132,21 @@ async fn o3_with_survivors(cluster: &mut Processes) -> anyhow::Result<()> {
     check_rows(&client, "last", 10).await
 }
 
-async fn o3_from_the_store_alone(cluster: &mut Processes) -> anyhow::Result<()> {
+async fn o3_from_the_store_alone(cluster: &mut Processes, server: &S3Server) -> anyhow::Result<()> {
     let client = cluster.client(0)?;
     client.update("ALTER TABLE c SET (durability = 'object_store')").await?;
     client.update("CREATE TABLE unprotected (k BIGINT, v BIGINT) WITH (durability = 'local')").await?;
     insert(&client, "unprotected", 1, 7).await?;
     insert(&client, "last", 11, 30).await?;
+    // A transaction uploads when it commits. One that then loses a conflict leaves entries that no commit names.
+    let loser = client.begin().await?;
+    insert(&loser, "b", 900, 999).await?;
+    loser.update("DELETE FROM last WHERE k > 15").await?;
     client.update("DELETE FROM last WHERE k > 20").await?;
+    let before = server.keys(JOURNALS).await?;
+    let refused = loser.commit().await;
+    ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Conflict), "{refused:?}");
+    ensure!(server.keys(JOURNALS).await?.iter().any(|key| key.contains("/writes/") && !before.contains(key)));
     for executor in 0..2 {
         cluster.kill_executor(executor)?;
         fs::remove_dir_all(cluster.executor_dir(executor))?;

@@ -9,9 +9,10 @@ use std::{
 };
 
 use ancho_core::{
+    durability::Durability,
     ids::{ExecutorId, PartitionId, TableId, WriteId},
     partition::PartitionKey,
-    recovery::{Inventory, Replica, Timeline},
+    recovery::{Inventory, Replica, Seen, Timeline},
     schema::{from_hex, from_ipc},
 };
 use arrow::datatypes::{Field, SchemaRef};
@@ -40,6 +41,8 @@ struct Reconciler<'a> {
     /// Those of them that have seen what the state does not descend from.
     rejoining: BTreeSet<&'a ExecutorId>,
     trusts_journals: bool,
+    /// Tables that gave up their journals after the state, perhaps because the store was down.
+    unjournaled: BTreeSet<TableId>,
     now_ms: u64,
     /// Some partition may lack a write that an adopted one has.
     in_doubt: bool,
@@ -59,6 +62,7 @@ pub(super) fn reconcile<'a>(
         surveyed: inventories.iter().map(|disk| &disk.executor).collect(),
         rejoining,
         trusts_journals,
+        unjournaled: tables::unjournaled(state, inventories),
         now_ms,
         in_doubt: false,
         report,
@@ -189,7 +193,7 @@ impl<'a> Reconciler<'a> {
     }
 
     fn keeps_journal(&self, table: &Table) -> bool {
-        self.trusts_journals && table.durability() == ancho_core::durability::Durability::ObjectStore
+        self.trusts_journals && table.durability() == Durability::ObjectStore && !self.unjournaled.contains(&table.id)
     }
 
     /// The newest replica that has everything the state has of a partition, and may be adopted.
@@ -241,10 +245,12 @@ impl<'a> Reconciler<'a> {
             found.iter().partition(|found| reaches(table, partition, found.replica));
         for other in others.iter().filter(|other| self.rejoining.contains(&other.disk.executor)) {
             let same_table = other.replica.table.is_none_or(|own| own == table.id);
+            let is_older =
+                other.replica.version < partition.version && (adopted || !has_forked(state, partition, other));
             if same_table && other.replica.version > partition.version && self.keeps_journal(table) {
                 self.in_doubt = true;
                 self.report.notes.push(set_aside(other, "has writes that were never acknowledged"));
-            } else if other.replica.version > 0 && (!same_table || other.replica.version >= partition.version) {
+            } else if other.replica.version > 0 && !(same_table && is_older) {
                 self.report.losses.push(set_aside(other, "does not fit the catalog"));
             }
         }
@@ -255,6 +261,13 @@ impl<'a> Reconciler<'a> {
         let is_undecided = |(write, _): &(WriteId, u64)| partition.commits.iter().all(|c| c.write_id != *write);
         let unseen = holders.is_empty() && partition.owners.iter().any(|owner| !self.surveyed.contains(owner));
         self.in_doubt |= unseen || found.iter().any(|found| found.replica.staged.iter().any(is_undecided));
+        // A write is acknowledged even if its executor could not be told to publish it.
+        if !self.keeps_journal(table) && holders.iter().any(|found| found.replica.staged.iter().any(is_undecided)) {
+            self.report.notes.push(format!(
+                "partition {id} of table {} has a staged write that is not known to be committed; it is discarded",
+                table.name
+            ));
+        }
         if holders.is_empty() && partition.version > 0 {
             if state.is_restorable(table, partition) {
                 self.report.from_store.insert(id);
@@ -287,6 +300,18 @@ fn reaches(table: &Table, partition: &Partition, replica: &Replica) -> bool {
     let can_publish = |write: WriteId| replica.has_staged(write) || table.alteration(write).is_some();
     replica.belongs_to(write_of)
         && (replica.version + 1..=partition.version).all(|version| write_of(version).is_some_and(can_publish))
+}
+
+/// Whether a replica with a lower version may have writes that the partition lacks: an older state that goes on
+/// counts the same versions again.
+fn has_forked(state: &ClusterState, partition: &Partition, Found { disk, replica, fork }: &Found<'_>) -> bool {
+    match partition.commits.iter().find(|commit| commit.version == replica.version).zip(replica.write) {
+        Some((commit, write)) => !commit.write_id.0.is_nil() && commit.write_id != write,
+        None => {
+            let known = |seen: &Seen| state.history().includes(state.revision, seen.timeline(), seen.revision);
+            fork.is_some() && !disk.seen.as_ref().is_some_and(known)
+        }
+    }
 }
 
 /// The key that a text stands for, if that is unambiguous and the table has no such partition.

@@ -5,6 +5,7 @@ use std::{
 };
 
 use ancho_core::{
+    durability::Durability,
     ids::{ExecutorId, TableId},
     recovery::Inventory,
     release::ClusterVersion,
@@ -58,6 +59,14 @@ impl ClusterState {
         let owned = self.tables.values().filter(|table| table.load.is_none() && owns(table));
         owned.filter_map(|table| Some((table.id, serde_json::to_string(&Definition::of(table)).ok()?))).collect()
     }
+}
+
+/// The tables that an executor knows with newer options, under which writes are acknowledged without a journal.
+pub(super) fn unjournaled(state: &ClusterState, inventories: &[Inventory]) -> BTreeSet<TableId> {
+    let definitions = inventories.iter().flat_map(|disk| disk.definitions.values());
+    let tables = definitions.filter_map(|json| serde_json::from_str::<Definition>(json).ok()).map(|found| found.table);
+    let is_newer = |table: &Table| state.tables.get(&table.id).is_some_and(|t| t.params_version < table.params_version);
+    tables.filter(|table| is_newer(table) && table.durability() != Durability::ObjectStore).map(|t| t.id).collect()
 }
 
 /// Adds, without partitions, the tables that were created after the state, unless it uses their names or IDs for

@@ -130,6 +130,43 @@ fn a_table_that_reuses_ids_does_not_get_the_rows_on_the_disk() {
 }
 
 #[test]
+fn a_replica_that_the_older_state_has_overtaken_is_a_loss_and_one_that_lags_is_not() {
+    let mut live = cluster("one", &["a"]);
+    let table = live.create(new_table("t", 1, &["a"]));
+    insert(&mut live, table);
+    let (mut old, mut lagging) = (backup(&live), disk(&live, "a"));
+    insert(&mut live, table);
+    lagging.seen = disk(&live, "a").seen;
+    let losses = |old: &Cluster, disk| restore(&mut Cluster(old.0.clone()), None, vec![disk]).losses;
+
+    insert(&mut old, table);
+    insert(&mut old, table);
+    assert_eq!((losses(&old, disk(&live, "a")).len(), losses(&old, lagging).len()), (1, 0));
+    // Also when the state no longer lists the commit of that version.
+    for _ in 0..crate::state::writes::KEEP_COMMITS {
+        insert(&mut old, table);
+    }
+    assert_eq!(losses(&old, disk(&live, "a")).len(), 1);
+}
+
+#[test]
+fn rows_are_adopted_if_the_table_gave_up_its_journal_after_the_catalog() {
+    let mut live = cluster("one", &["a"]);
+    let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
+    live.ok(Command::SetSnapshotLocation { location: location.clone() });
+    let params = |durability: &str| BTreeMap::from([("durability".to_owned(), durability.to_owned())]);
+    let table = live.create(NewTable { params: params("object_store"), ..new_table("t", 1, &["a"]) });
+    live.ok(live.journaled(table, &location, 0, &StoredObject::of("manifest".into(), b"{}")));
+    let catalog = Catalog::of(&live.0);
+    live.ok(Command::SetParams { table, schema_version: 0, params: params("local"), definition: None });
+    insert(&mut live, table);
+
+    let mut new = cluster("two", &[]);
+    let report = restore(&mut new, Some(catalog), vec![disk(&live, "a")]);
+    assert_eq!((rows(&new, "t"), report.adopted.len(), report.losses), (10, 1, vec![]));
+}
+
+#[test]
 fn a_write_that_one_partition_published_is_completed_or_reported() {
     let mut live = cluster("one", &["a", "b"]);
     let table = live.create(new_table("t", 2, &["a", "b"]));
@@ -142,6 +179,9 @@ fn a_write_that_one_partition_published_is_completed_or_reported() {
     let report = restore(&mut old, None, vec![disk(&live, "a"), late.clone()]);
     assert_eq!((rows(&old, "t"), report.losses), (20, vec![]));
     assert_eq!(old.partition(table, 1).commits.last().unwrap().write_id, write_id);
+
+    let report = restore(&mut Cluster(before.0.clone()), None, vec![late.clone()]);
+    assert!(report.notes[0].contains("not known to be committed"), "{report:?}");
 
     late.replicas[0].staged.push((WriteId::new(), 6));
     for disks in [vec![disk(&live, "a"), late], vec![disk(&live, "a")]] {
