@@ -15,11 +15,12 @@ use ancho_control::{
     state::{ClusterState, Command, CommittedPart, Outcome, StagedPart, WriteRequest},
 };
 use ancho_frontend::caller::REQUEST_ID_HEADER;
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{
     Commit, Staged, WriteKind, Writer,
+    calls::{Calls, finish_all},
     transaction::{OwnWrite, OwnWrites},
 };
 
@@ -41,7 +42,7 @@ impl Writer {
         staged: &mut Staged,
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
-        self.protect(target, &mut parts).await?;
+        self.protect(&Calls::default(), target, &mut parts).await?;
         for _ in 0..MOST_REBASES {
             let command = Command::CommitWrite {
                 table: target.table_id,
@@ -106,8 +107,10 @@ impl Writer {
     /// # Errors
     /// As [`write`](Self::write). What was not committed is discarded.
     pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: WriteRequest) -> Result<()> {
-        let protecting: Vec<_> = own.iter_mut().map(|write| self.protect(&write.target, &mut write.parts)).collect();
-        if let Err(error) = try_join_all(protecting).await {
+        let calls = Calls::default();
+        let protecting: Vec<_> =
+            own.iter_mut().map(|write| self.protect(&calls, &write.target, &mut write.parts)).collect();
+        if let Err(error) = finish_all(protecting).await {
             self.discard_transaction(own).await;
             return Err(super::transaction::given_up(error));
         }

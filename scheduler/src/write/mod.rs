@@ -5,6 +5,7 @@
 //!   target ─► rows to the primaries ─► seal ─► protect: followers, object store ─► commit ─► publish
 //! ```
 pub mod assigner;
+mod calls;
 mod commit;
 mod fitting;
 mod literal;

@@ -13,30 +13,33 @@ use ancho_control::{
     state::{Checkpoint, ClusterState, Partition, Protection, StagedPart, Table, Uploaded},
 };
 use ancho_proto::v1::{self as proto, JournalRequest, ReplicateRequest};
-use futures::future::{try_join, try_join_all};
+use futures::future::join;
 
-use super::Writer;
+use super::{
+    Writer,
+    calls::{Calls, finish_all},
+};
 
 impl Writer {
     /// Brings sealed parts everywhere that they must be, side by side, and notes in them where they are.
-    pub(super) async fn protect(&self, target: &WriteTarget, parts: &mut [StagedPart]) -> Result<()> {
+    pub(super) async fn protect(&self, calls: &Calls, target: &WriteTarget, parts: &mut [StagedPart]) -> Result<()> {
         let state = self.state_knowing(target, parts).await?;
         // Of a table that is gone, as of a partition that changed hands, the commit says so.
         let Some(table) = state.tables.get(&target.table_id) else { return Ok(()) };
         let location = state.journal_location(&table.params)?;
-        let mut calls = Vec::new();
+        let mut protecting = Vec::new();
         for part in parts {
             if let Some(partition) = table.partitions.get(&part.partition).filter(|p| p.epoch == part.epoch) {
-                let uploading = self.upload(&state, target, partition, location.as_ref());
-                let both = try_join(self.replicate(&state, target, partition), uploading);
-                calls.push(async move {
-                    let (followers, uploaded) = both.await?;
-                    part.protection = Protection { followers, uploaded };
+                let uploading = self.upload(calls, &state, target, partition, location.as_ref());
+                let both = join(self.replicate(calls, &state, target, partition), uploading);
+                protecting.push(async move {
+                    let (followers, uploaded) = both.await;
+                    part.protection = Protection { followers: followers?, uploaded: uploaded? };
                     Ok::<_, Error>(())
                 });
             }
         }
-        try_join_all(calls).await.map(drop)
+        finish_all(protecting).await.map(drop)
     }
 
     /// URLs of the executors that a part was sent to, or may have been replicated to.
@@ -61,11 +64,12 @@ impl Writer {
 
     async fn replicate(
         &self,
+        calls: &Calls,
         state: &ClusterState,
         target: &WriteTarget,
         partition: &Partition,
     ) -> Result<BTreeMap<ExecutorId, String>> {
-        let mut calls = Vec::new();
+        let mut replicating = Vec::new();
         for follower in partition.owners.iter().skip(1).filter_map(|id| state.executors.get(id)) {
             let request = ReplicateRequest {
                 write_id: target.write_id.to_string(),
@@ -74,16 +78,17 @@ impl Writer {
                 schema_version: target.schema_version,
             };
             let mut client = self.client(&follower.url)?;
-            calls.push(async move {
+            replicating.push(calls.run(&follower.url, async move {
                 let reply = client.replicate(request).await.map_err(|e| self.failed(&follower.url, e))?;
                 Ok::<_, Error>((follower.id.clone(), reply.into_inner().incarnation))
-            });
+            }));
         }
-        Ok(try_join_all(calls).await?.into_iter().collect())
+        Ok(finish_all(replicating).await?.into_iter().collect())
     }
 
     async fn upload(
         &self,
+        calls: &Calls,
         state: &ClusterState,
         target: &WriteTarget,
         partition: &Partition,
@@ -99,7 +104,9 @@ impl Writer {
             folder: names::journal(&state.cluster_id, partition.id),
             least_version: if partition.journal_at(location).is_some() { 0 } else { partition.version },
         };
-        let reply = self.client(&primary.url)?.journal(request).await.map_err(|e| self.failed(&primary.url, e))?;
+        let mut client = self.client(&primary.url)?;
+        let call = async move { client.journal(request).await.map_err(|e| self.failed(&primary.url, e)) };
+        let reply = calls.run(&primary.url, call).await?;
         let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
         let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };
         Ok(Some(Uploaded { location: location.clone(), checkpoint, write: object(write)? }))
