@@ -7,6 +7,8 @@
 //! | the rest | one pool of queries and writes; queries spill beyond their part |
 //!
 //! What finds no room fails alone, with `RESOURCE_EXHAUSTED`. Spilled rows go to the disk of the data directory.
+mod spill;
+
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -16,6 +18,7 @@ use std::{
 use ancho_common::{machine::spill_limit, object_stores::ObjectStores};
 use cayenne::{CompactionResources, CompactionRunnerOptions, DiskLimit, PartitionOptions, ReadCache};
 use datafusion::execution::{
+    disk_manager::{DiskManagerBuilder, DiskManagerMode},
     memory_pool::{FairSpillPool, GreedyMemoryPool, MemoryPool},
     runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
 };
@@ -114,15 +117,21 @@ impl Resources {
     /// # Errors
     /// The spill directory cannot be used.
     pub(crate) fn of_queries(&self) -> Result<Arc<RuntimeEnv>> {
-        let limit = spill_limit(&self.spill.clone().unwrap_or_else(std::env::temp_dir));
-        let mut builder = RuntimeEnvBuilder::new()
-            .with_max_temp_directory_size(limit)
+        let unusable = |e| Error::Options(format!("the directory for spilled rows cannot be used: {e}"));
+        let disk = DiskManagerBuilder::default();
+        let disk = match &self.spill {
+            Some(dir) => {
+                let files = spill::files(dir.join(QUERIES), self.reserve).map_err(unusable)?;
+                disk.with_mode(DiskManagerMode::Custom(files))
+            }
+            None => disk.with_max_temp_directory_size(spill_limit(&std::env::temp_dir())),
+        };
+        RuntimeEnvBuilder::new()
+            .with_disk_manager_builder(disk)
             .with_memory_pool(Arc::clone(&self.pool))
-            .with_object_store_registry(Arc::new(ObjectStores::default()));
-        if let Some(dir) = &self.spill {
-            builder = builder.with_temp_file_path(dir.join(QUERIES));
-        }
-        builder.build_arc().map_err(|e| Error::Options(format!("the directory for spilled rows cannot be used: {e}")))
+            .with_object_store_registry(Arc::new(ObjectStores::default()))
+            .build_arc()
+            .map_err(unusable)
     }
 
     /// The pool of queries and writes.
@@ -173,6 +182,13 @@ fn emptied(dir: PathBuf) -> Result<Option<PathBuf>> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
+    use ancho_common::error::ErrorKind;
+    use arrow::error::ArrowError;
+    use bytes::Bytes;
+    use futures::TryStreamExt;
+
     use super::*;
 
     #[test]
@@ -191,13 +207,28 @@ mod tests {
         assert_eq!(mib, [128, 256, 1024, 2048]);
     }
 
-    #[test]
-    fn queries_may_spill_as_much_as_the_disk_holds() {
+    /// Spills four bytes under a reserve that follows from the disk's space, and reads them back.
+    async fn spill_with(reserve: impl FnOnce(DiskSpace) -> u64) -> ancho_common::error::Result<Vec<u8>> {
         let dir = tempfile::tempdir().unwrap();
         let data_dir = DataDir::open(dir.path()).unwrap();
-        let resources = Resources::new(&ExecutorOptions::new(dir.path(), Vec::new()), &data_dir).unwrap();
-        let limit = resources.of_queries().unwrap().disk_manager.max_temp_directory_size();
-        assert_eq!(limit, DiskSpace::of(dir.path()).unwrap().total);
+        let mut options = ExecutorOptions::new(dir.path(), Vec::new());
+        options.disk_reserve_bytes = Some(reserve(DiskSpace::of(dir.path()).unwrap()));
+        let runtime = Resources::new(&options, &data_dir).unwrap().of_queries().unwrap();
+        let file = runtime.disk_manager.create_tmp_file("a test")?;
+        let mut writer = file.open_writer()?;
+        writer.write_all(b"rows").map_err(ArrowError::from)?;
+        writer.finish()?;
+        let chunks: Vec<Bytes> = file.read_stream()?.try_collect().await?;
+        Ok(chunks.concat())
+    }
+
+    #[tokio::test]
+    async fn spilling_leaves_the_reserve_free() {
+        assert_eq!(spill_with(|_| 0).await.unwrap(), b"rows");
+        // Less than the disk's size, but more than is free.
+        let error = spill_with(|disk| disk.total - 1024).await.unwrap_err();
+        assert_eq!(error.kind, ErrorKind::Exhausted, "{error}");
+        assert!(error.message.contains("--disk-reserve"), "{error}");
     }
 
     #[test]

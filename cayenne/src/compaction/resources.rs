@@ -1,7 +1,7 @@
 //! Memory and disk space that compaction may use for sorting, apart from those of queries.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use datafusion::execution::TaskContext;
@@ -32,6 +32,10 @@ impl CompactionResources {
     /// DataFusion's when it cannot use the directory.
     pub fn new(bytes: usize, directory: Option<PathBuf>) -> Result<Self> {
         let mut builder = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(bytes)));
+        if let Some(size) = disk_size(&directory.clone().unwrap_or_else(std::env::temp_dir)) {
+            // DataFusion's fixed 100 GiB would keep a larger partition from ever being sorted.
+            builder = builder.with_max_temp_directory_size(size);
+        }
         if let Some(directory) = directory {
             builder = builder.with_temp_file_path(directory);
         }
@@ -71,6 +75,12 @@ impl CompactionResources {
     }
 }
 
+/// The size of the file system that holds `dir`, if it reports one.
+fn disk_size(dir: &Path) -> Option<u64> {
+    let stat = nix::sys::statvfs::statvfs(dir).ok()?;
+    Some(stat.blocks().saturating_mul(stat.fragment_size())).filter(|size| *size > 0)
+}
+
 impl fmt::Debug for CompactionResources {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CompactionResources")
@@ -83,6 +93,13 @@ impl fmt::Debug for CompactionResources {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_spill_limit_follows_the_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let resources = CompactionResources::new(1 << 20, Some(dir.path().to_path_buf())).unwrap();
+        assert_eq!(Some(resources.runtime.disk_manager.max_temp_directory_size()), disk_size(dir.path()));
+    }
 
     #[test]
     fn a_share_stays_within_reason() {

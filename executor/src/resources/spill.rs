@@ -1,0 +1,114 @@
+//! Spill files that leave the disk's reserve free. A fixed limit could not, since partitions grow on the same disk.
+use std::{
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use ancho_common::error::Error;
+use bytes::Bytes;
+use datafusion::{
+    error::{DataFusionError, Result},
+    execution::{DiskManager, SpillFile, SpillWriter, TempFileFactory, disk_manager::DiskManagerMode},
+};
+use futures::stream::BoxStream;
+
+use crate::disk::DiskSpace;
+
+/// A writer checks the free space once for this many bytes, so each may exceed the limit by as much.
+const CHECK_EVERY: usize = 1 << 20;
+
+/// Creates spill files in `dir` that take no more rows once only `reserve` bytes are free.
+///
+/// # Errors
+/// The directory cannot be used.
+pub(super) fn files(dir: PathBuf, reserve: u64) -> Result<Arc<dyn TempFileFactory>> {
+    let manager = DiskManager::builder()
+        .with_mode(DiskManagerMode::Directories(vec![dir.clone()]))
+        .with_max_temp_directory_size(u64::MAX)
+        .build()?;
+    Ok(Arc::new(Guarded { inner: Arc::new(manager), reserve: Reserve { dir, bytes: reserve } }))
+}
+
+#[derive(Clone)]
+struct Reserve {
+    dir: PathBuf,
+    bytes: u64,
+}
+
+impl Reserve {
+    fn check(&self, needed: usize) -> io::Result<()> {
+        let DiskSpace { total, free } = DiskSpace::of(&self.dir).map_err(|e| io::Error::other(e.to_string()))?;
+        // Some file systems report no size.
+        if total == 0 || free >= self.bytes.saturating_add(needed as u64) {
+            return Ok(());
+        }
+        let error = Error::exhausted(format!(
+            "no room to spill rows to {}: {free} bytes are free, and --disk-reserve keeps {}; free disk space or raise \
+             --memory",
+            self.dir.display(),
+            self.bytes
+        ));
+        // `io::Error::source` skips its payload, so the kind is only found one level below.
+        Err(io::Error::other(DataFusionError::External(Box::new(error))))
+    }
+}
+
+/// DataFusion's own disk manager or file, whose writers respect the reserve.
+struct Guarded<T> {
+    inner: T,
+    reserve: Reserve,
+}
+
+impl TempFileFactory for Guarded<Arc<DiskManager>> {
+    fn create_temp_file(&self, description: &str) -> Result<Arc<dyn SpillFile>> {
+        Ok(Arc::new(Guarded { inner: self.inner.create_tmp_file(description)?, reserve: self.reserve.clone() }))
+    }
+}
+
+impl SpillFile for Guarded<Arc<dyn SpillFile>> {
+    fn path(&self) -> Option<&Path> {
+        self.inner.path()
+    }
+
+    fn size(&self) -> Option<u64> {
+        self.inner.size()
+    }
+
+    fn read_stream(&self) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.inner.read_stream()
+    }
+
+    fn open_writer(&self) -> Result<Box<dyn SpillWriter>> {
+        Ok(Box::new(Writer { inner: self.inner.open_writer()?, reserve: self.reserve.clone(), allowed: 0 }))
+    }
+}
+
+struct Writer {
+    inner: Box<dyn SpillWriter>,
+    reserve: Reserve,
+    /// Bytes that may be written before the next check.
+    allowed: usize,
+}
+
+impl Write for Writer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if bytes.len() > self.allowed {
+            let needed = bytes.len().max(CHECK_EVERY);
+            self.reserve.check(needed)?;
+            self.allowed = needed;
+        }
+        self.allowed -= bytes.len();
+        self.inner.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
+
+impl SpillWriter for Writer {
+    fn finish(&mut self) -> Result<()> {
+        self.inner.finish()
+    }
+}
