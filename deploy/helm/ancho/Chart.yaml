@@ -4,4 +4,5 @@ description: A distributed SQL cluster for analytical queries
 type: application
 version: 0.1.0
 appVersion: "0.1.0"
-kubeVersion: ">=1.25.0-0"
+# For the start ordinal of a StatefulSet and the pod-index label.
+kubeVersion: ">=1.28.0-0"

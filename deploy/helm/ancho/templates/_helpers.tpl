@@ -23,6 +23,6 @@ app.kubernetes.io/component: {{ last . }}
 {{- if not (has $count (list 1 3 5)) }}{{ fail "scheduler.replicas must be 1, 3 or 5" }}{{ end -}}
 {{- range $i := until $count -}}
 {{- if $i }},{{ end }}{{ if $withIds }}{{ add1 $i }}={{ end -}}
-http://{{ include "ancho.name" $root }}-scheduler-{{ $i }}.{{ include "ancho.domain" (list $root "scheduler") }}:50052
+http://{{ include "ancho.name" $root }}-scheduler-{{ add1 $i }}.{{ include "ancho.domain" (list $root "scheduler") }}:50052
 {{- end -}}
 {{- end }}

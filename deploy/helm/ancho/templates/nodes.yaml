@@ -36,6 +36,10 @@ metadata:
 spec:
   serviceName: {{ $name }}
   replicas: {{ $values.replicas }}
+  {{- if eq $role "scheduler" }}
+  # A pod's ordinal is its number in the Raft group.
+  ordinals: {start: 1}
+  {{- end }}
   # No scheduler is ready before a majority runs. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy:
@@ -92,6 +96,15 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            {{- if eq $role "scheduler" }}
+            - name: ANCHO_NODE_ID
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            # Set on one pod to replace a lost volume. A chart value would restart the healthy schedulers too.
+            - name: ANCHO_JOIN
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.annotations['ancho/join']"}
+            {{- end }}
             {{- range $.Values.env }}
             - {{ toJson . }}
             {{- end }}

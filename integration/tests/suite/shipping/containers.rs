@@ -8,7 +8,7 @@ use std::{
 };
 
 use ancho_integration::{run, turns};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
@@ -90,8 +90,19 @@ fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
     let (name, service) = (text(&set["metadata"]["name"])?, text(&set["spec"]["serviceName"])?);
     ensure!(container["env"][0]["name"] == "POD_NAME", "{container}");
     let mut pods = Vec::new();
-    for ordinal in 0..set["spec"]["replicas"].as_u64().context("replicas")? {
+    let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+    for ordinal in first..first + set["spec"]["replicas"].as_u64().context("replicas")? {
         let pod_name = format!("{name}-{ordinal}");
+        let mut env = Vec::new();
+        for variable in container["env"].as_array().context("env")? {
+            let value = match text(&variable["valueFrom"]["fieldRef"]["fieldPath"])? {
+                "metadata.name" => pod_name.clone(),
+                "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
+                "metadata.annotations['ancho/join']" => String::new(),
+                other => bail!("the test does not know the field {other}"),
+            };
+            env.push((text(&variable["name"])?.to_owned(), value));
+        }
         let mut probes = Vec::new();
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"].map(|kind| &container[kind]) {
             probes.push(match probe.get("httpGet") {
@@ -104,7 +115,7 @@ fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
         pods.push(Container {
             host: format!("{pod_name}.{service}.db.svc"),
             args: words(&container["args"])?.iter().map(|arg| arg.replace("$(POD_NAME)", &pod_name)).collect(),
-            env: Vec::new(),
+            env,
             probes,
             grace: Duration::from_secs(pod["terminationGracePeriodSeconds"].as_u64().context("grace period")?),
         });

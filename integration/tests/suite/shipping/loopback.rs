@@ -132,16 +132,43 @@ impl Deployment {
         ensure!(status.success(), "{}: {status}\n{}", container.host, fs::read_to_string(self.log(node))?);
         Ok(())
     }
+
+    /// The runbook for a lost volume, on the second scheduler. Only for the chart, whose pods have `ANCHO_JOIN`.
+    async fn replace_scheduler(&mut self, child: &mut Child) -> anyhow::Result<()> {
+        const LOST: usize = 1;
+        let Some(join) = self.containers[LOST].env.iter().position(|(name, _)| name == "ANCHO_JOIN") else {
+            return Ok(());
+        };
+        let [member, lost] = [0, LOST].map(|node| format!("http://{}:50052", self.containers[node].host));
+        child.kill().await?;
+        fs::remove_dir_all(self.dir.path().join(LOST.to_string()))?;
+        let mut refused = self.start(LOST)?;
+        let status = tokio::time::timeout(PATIENCE, refused.wait()).await??;
+        let log = fs::read_to_string(self.log(LOST))?;
+        ensure!(!status.success() && log.contains("--join"), "{status}\n{log}");
+
+        self.containers[LOST].env[join].1 = member;
+        *child = self.start(LOST)?;
+        // Kubernetes would restart a pod that failed its startup probe while it waits.
+        wait_until("the startup probe", PATIENCE, || self.probe(LOST, &self.containers[LOST].probes[0])).await?;
+        let log = self.log(LOST);
+        let waits = || async { Ok(fs::read_to_string(&log)?.contains("waiting to be added").then_some(())) };
+        wait_until("the offer to join", PATIENCE, waits).await?;
+        let add = ["cluster", "add-scheduler", lost.as_str(), "--url", "grpc://127.0.0.1:50051"].map(String::from);
+        output(&mut self.command(0, &add)?).await?;
+        self.wait_healthy(LOST).await
+    }
 }
 
-/// Three schedulers and three executors form a cluster, pass their probes, and keep their rows through a rolling restart.
+/// Three schedulers and three executors form a cluster, pass their probes, and keep their rows through the loss of a
+/// scheduler's volume and a rolling restart.
 pub async fn check(mut containers: Vec<Container>) -> anyhow::Result<()> {
     containers.sort_by_key(|container| container.args[0] != "scheduler");
     let roles: Vec<&str> = containers.iter().map(|container| container.args[0].as_str()).collect();
     ensure!(roles == [["scheduler"; 3], ["executor"; 3]].concat(), "{roles:?}");
     // No other test has this number.
     let [high, low] = free_port()?.to_be_bytes();
-    let deployment = Deployment { containers, subnet: format!("127.{high}.{low}"), dir: tempfile::tempdir()? };
+    let mut deployment = Deployment { containers, subnet: format!("127.{high}.{low}"), dir: tempfile::tempdir()? };
 
     // Schedulers come first: their readiness must not depend on executors.
     let mut children = Vec::new();
@@ -160,6 +187,7 @@ pub async fn check(mut containers: Vec<Container>) -> anyhow::Result<()> {
     ensure!(logs_memory(&log, DefaultMemory::alone().executor), "{log}");
     client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(6, k))").await?;
     client.update("INSERT INTO t SELECT value FROM generate_series(1, 100) AS g(value)").await?;
+    deployment.replace_scheduler(&mut children[1]).await?;
 
     for (node, child) in children.iter_mut().enumerate().rev() {
         deployment.stop(node, child).await?;
