@@ -25,7 +25,7 @@ pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 pub const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 
 /// Calls that a peer may cancel before the server has accepted them. One more closes the connection with all its calls, and
-/// a write that fails cancels one call per partition at once.
+/// a failing statement cancels all its tasks at once.
 const MAX_EARLY_RESETS: usize = 16 << 10;
 
 /// Largest frame to be sent here: a batch of rows is not to be cut into the 16 KiB pieces of the default.

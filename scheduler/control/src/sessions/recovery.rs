@@ -9,10 +9,9 @@ use ancho_core::{
     release::ClusterVersion,
 };
 use ancho_proto::v1::{Hello, session_down::Body as Down};
-use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{Inner, claims::Claims, wait::wait_until};
+use super::{Inner, claims::Claims};
 use crate::state::{ClusterState, Command, Request, Waiting};
 
 /// How often a leader without a timeline tries to begin one.
