@@ -108,8 +108,12 @@ class Shrinker:
         return tuple(case.script(Dialect.ANCHO))
 
     def _accept(self, case: Case) -> bool:
-        case = case.relevant()
-        key = self._key(case)
+        try:
+            case = case.relevant()
+            key = self._key(case)
+        except ValueError:
+            # The sides of a set operation no longer have the same number of columns.
+            return False
         if key in self._tried or self._engines.ancho.sent >= self._last:
             return False
         self._tried.add(key)
