@@ -14,7 +14,8 @@ use datafusion::{
     error::Result,
     functions_window::expr_fn::row_number,
     logical_expr::{
-        Expr, ExprFunctionExt, Join, LogicalPlan, LogicalPlanBuilder, cast, type_coercion::binary::comparison_coercion,
+        Expr, ExprFunctionExt, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, cast,
+        type_coercion::binary::comparison_coercion,
     },
 };
 
@@ -44,8 +45,11 @@ fn counts_copies(join: &Join) -> bool {
 fn numbered(join: &Join) -> Result<LogicalPlan> {
     let (left, right) = (columns(&join.left), columns(&join.right));
     // Values that are equal once they are compared are copies, whatever types they come in.
-    let types = left.iter().zip(&right).map(|((_, a), (_, b))| comparison_coercion(a, b));
-    let types: Vec<Option<DataType>> = types.collect();
+    // The keys, unlike the columns, are already cast where a float meets a decimal.
+    let common = |(a, b): &(Expr, Expr)| {
+        Ok(comparison_coercion(&a.get_type(join.left.schema())?, &b.get_type(join.right.schema())?))
+    };
+    let types: Vec<Option<DataType>> = join.on.iter().map(common).collect::<Result<_>>()?;
     let with_numbers =
         [with_numbers(&join.left, &left, &types, NUMBERS[0])?, with_numbers(&join.right, &right, &types, NUMBERS[1])?];
     let keys = |columns: &[(Column, DataType)], number: &str| -> Vec<Column> {
