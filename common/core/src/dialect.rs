@@ -21,6 +21,8 @@ use crate::{error::Result, limits::too_complex};
 const ATTEMPTS: usize = 20_000;
 const ATTEMPTS_PER_BYTE: usize = 4;
 
+const QUERY_STARTS: [Keyword; 5] = [Keyword::SELECT, Keyword::WITH, Keyword::VALUES, Keyword::FROM, Keyword::TABLE];
+
 /// Runs `parse` with the dialect for a text of `length` bytes or tokens.
 ///
 /// # Errors
@@ -54,16 +56,18 @@ pub fn tokens(dialect: &dyn Dialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
     Ok(tokens)
 }
 
+fn is(token: &Token, keywords: &[Keyword]) -> bool {
+    matches!(token, Token::Word(word) if keywords.contains(&word.keyword))
+}
+
 fn drop_hint(after_as: &mut [TokenWithSpan]) {
-    let is = |token: &Token, keywords: &[Keyword]| matches!(token, Token::Word(w) if keywords.contains(&w.keyword));
     let words = after_as.iter_mut().map(|token| &mut token.token).filter(|t| !matches!(t, Token::Whitespace(_)));
     let mut words: Vec<&mut Token> = words.take(4).collect();
     let length = if words.first().is_some_and(|first| is(first, &[Keyword::NOT])) { 2 } else { 1 };
     // `t AS materialized (a, b)` is an alias.
-    let starts = [Keyword::SELECT, Keyword::WITH, Keyword::VALUES, Keyword::FROM, Keyword::TABLE];
     if let Some([hint, Token::LParen, first, ..]) = words.get(length - 1..)
         && is(hint, &[Keyword::MATERIALIZED])
-        && (is(first, &starts) || **first == Token::LParen)
+        && (is(first, &QUERY_STARTS) || **first == Token::LParen)
     {
         words.drain(..length).for_each(|word| *word = Token::Whitespace(Whitespace::Space));
     }
@@ -76,6 +80,24 @@ fn is_at_number_of_units(parser: &Parser) -> bool {
             [1, 2, 3, 4].map(|ahead| &parser.peek_nth_token_ref(ahead).token),
             [Token::LParen, Token::Number(..), Token::RParen, Token::Word(_)]
         )
+}
+
+/// Whether `(SELECT …) UNION` or the like is next, inside of parentheses. The parser would stop after the first operand.
+fn is_at_set_operation(parser: &Parser) -> bool {
+    let significant = |at: usize| Some(&parser.token_at(at).token).filter(|t| !matches!(t, Token::Whitespace(_)));
+    let ahead = || (parser.index()..).filter_map(significant).take_while(|token| **token != Token::EOF);
+    if parser.peek_token_ref().token != Token::LParen
+        || (0..parser.index()).rev().find_map(significant) != Some(&Token::LParen)
+        || !ahead().find(|token| **token != Token::LParen).is_some_and(|first| is(first, &QUERY_STARTS))
+    {
+        return false;
+    }
+    let mut depth = 0;
+    let mut after = ahead().skip_while(|token| {
+        depth += i32::from(**token == Token::LParen) - i32::from(**token == Token::RParen);
+        depth > 0
+    });
+    after.nth(1).is_some_and(|token| is(token, &[Keyword::UNION, Keyword::EXCEPT, Keyword::INTERSECT]))
 }
 
 #[derive(Debug)]
@@ -100,6 +122,9 @@ impl Dialect for Bounded {
         self.attempts_left.set(self.attempts_left.get().saturating_sub(1));
         if self.attempts_left.get() == 0 {
             return Some(Err(ParserError::RecursionLimitExceeded));
+        }
+        if is_at_set_operation(parser) {
+            return Some(parser.parse_query().map(Expr::Subquery));
         }
         if !is_at_number_of_units(parser) {
             return None;
