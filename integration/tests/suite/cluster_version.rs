@@ -150,7 +150,9 @@ fn a_partition_of_a_newer_release_is_refused_and_not_restored_over() {
 fn an_executor_asks_a_learned_scheduler_for_new_partitions() {
     run(async {
         let _turn = turns::shared().await?;
-        let mut cluster = ProcessBuilder::default().schedulers(3).executors(0).start().await?;
+        let mut cluster = ProcessBuilder::default().schedulers(3).executors(1).start().await?;
+        // Only the executor below is to hold rows.
+        cluster.stop_executor(0).await?;
         let follower = (cluster.wait_leader(LIMIT).await? + 1) % 3;
         let (client, dir) = (cluster.client((follower + 1) % 3)?, tempfile::tempdir()?);
         let executor = Executor::start(ExecutorOptions::new(dir.path(), vec![cluster.scheduler_url(follower)])).await?;

@@ -64,7 +64,8 @@ fn o13_what_is_shown_creates_the_same_table() {
         let dir = tempfile::tempdir()?;
         let source = dir.path().join("loaded.csv");
         fs::write(&source, "k,s\n1,one\n")?;
-        client.apply(&format!("datasets: [{{from: 'file://{}', name: loaded}}]", source.display())).await?;
+        let dataset = format!("from: 'file://{}', name: loaded, acceleration: {{enabled: true}}", source.display());
+        client.apply(&format!("datasets: [{{{dataset}}}]")).await?;
         let text = round_trip(&client, "loaded").await?;
         ensure!(text.starts_with("-- A dataset from") && text.contains("loaded.csv"), "{text}");
 

@@ -32,11 +32,16 @@ pub(super) struct Memberships {
 
 impl Memberships {
     pub(super) async fn of(raft: &Raft) -> Result<Self> {
-        let read = raft.with_raft_state(|state| Self {
-            effective: Arc::clone(state.membership_state.effective()),
-            committed: Arc::clone(state.membership_state.committed()),
+        let stopped = |reason: String| Error::Stopped { node: *raft.node_id(), reason };
+        // `with_raft_state` logs an error whenever its caller is cancelled.
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        let read = raft.external_request(|state| {
+            let known = &state.membership_state;
+            let _ = sender
+                .send(Self { effective: Arc::clone(known.effective()), committed: Arc::clone(known.committed()) });
         });
-        read.await.map_err(|e| Error::Stopped { node: *raft.node_id(), reason: e.to_string() })
+        read.await.map_err(|e| stopped(e.to_string()))?;
+        receiver.await.map_err(|_| stopped("it is shutting down".to_owned()))
     }
 }
 
