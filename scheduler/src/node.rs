@@ -384,7 +384,7 @@ impl SchedulerHandle {
         }
     }
 
-    /// Lets open statements end, transfers leadership, then leaves the group.
+    /// Lets open statements end, transfers leadership, saves the catalog, then leaves the group.
     pub async fn shutdown(mut self) {
         // Without a majority its leases end by themselves.
         let _ = tokio::time::timeout(Duration::from_secs(2), self.publisher.resign()).await;
@@ -392,7 +392,7 @@ impl SchedulerHandle {
             frontends.shutdown().await;
         }
         // Last, so that it is not elected again while it waits for statements.
-        self.node.transfer_leadership().await;
+        self.node.step_down().await;
         self.node.shutdown().await;
         self.stop.cancel();
         for task in std::mem::take(&mut self.tasks) {

@@ -67,7 +67,18 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
 
         cluster.stop_executor(1).await?;
         wait_up(&client, 1).await?;
+        let blocked = act(&client, "ancho.upgrade_finalize").await.err().context("it was finalized")?.to_string();
+        ensure!(blocked.contains(&format!("ancho cluster remove {behind}")), "{blocked}");
+
+        // Once it has registered with the new binary, it may be down.
+        cluster.set_executor_binary(1, &next);
+        cluster.start_executor(1)?;
+        cluster.wait_executors_ready().await?;
+        wait_up(&client, 2).await?;
+        cluster.stop_executor(1).await?;
+        wait_up(&client, 1).await?;
         ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": 2, "to": 3}));
+        cluster.set_executor_binary(1, &old);
         let refusal = "supports cluster versions 1 to 2, but the cluster is at version 3";
         cluster.start_executor(1)?;
         wait_logged(&cluster, "executor-2", refusal).await?;

@@ -39,13 +39,6 @@ struct Node {
     up: bool,
 }
 
-impl Node {
-    /// An executor that is down is checked when it registers again. A scheduler would read the log unchecked.
-    fn must_agree(&self) -> bool {
-        self.role == Role::Scheduler || self.up
-    }
-}
-
 /// What finalizing would do.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
@@ -56,20 +49,24 @@ enum Verdict {
     Blocked(Vec<String>),
 }
 
+/// An executor that is down counts too: it may be the only holder of a partition.
 fn decide(current: ClusterVersion, nodes: &[Node]) -> Verdict {
-    let deciding = || nodes.iter().filter(|node| node.must_agree());
     let limit = |node: &Node| node.versions.map_or(current, |versions| versions.max);
-    if let Some(to) = deciding().map(limit).min().filter(|to| *to > current) {
+    if let Some(to) = nodes.iter().map(limit).min().filter(|to| *to > current) {
         return Verdict::Raise(to);
     }
-    if deciding().all(|node| limit(node) <= current) {
+    if nodes.iter().all(|node| limit(node) <= current) {
         return Verdict::Current;
     }
-    let reason = |Node { role, id, url, versions, .. }: &Node| match versions {
+    let reason = |Node { role, id, url, versions, up, .. }: &Node| match versions {
+        Some(versions) if !up => format!(
+            "{role} {id} at {url} is down and supports cluster versions {versions}: start it on the new binary, or \
+             run `ancho cluster remove {id}`"
+        ),
         Some(versions) => format!("{role} {id} at {url} supports cluster versions {versions}: upgrade it"),
         None => format!("{role} {id} at {url} does not answer: start it"),
     };
-    Verdict::Blocked(deciding().filter(|node| limit(node) <= current).map(reason).collect())
+    Verdict::Blocked(nodes.iter().filter(|node| limit(node) <= current).map(reason).collect())
 }
 
 /// Asks the schedulers, then reads the state, so that a concurrent finalization is seen.
@@ -130,7 +127,7 @@ pub(super) async fn status(raft: &RaftNode) -> Result<Value> {
     Ok(json!({ "cluster_version": version, "can_finalize_to": can_finalize_to, "blockers": blockers, "nodes": nodes }))
 }
 
-/// Raises the cluster version to the highest that all schedulers, and all executors that are up, support.
+/// Raises the cluster version to the highest that all schedulers and all registered executors support.
 ///
 /// # Errors
 /// `Conflict`, naming the nodes that prevent it; `Unavailable` without a majority of schedulers.
@@ -162,11 +159,18 @@ mod tests {
     }
 
     #[test]
-    fn the_version_rises_to_what_all_schedulers_and_live_executors_support() {
+    fn the_version_rises_to_what_all_nodes_support() {
         let with = |other: Node| decide(ClusterVersion::V1, &[node(Scheduler, "1", Some(3), true), other]);
         assert_eq!(with(node(Executor, "a", Some(2), true)), Verdict::Raise(ClusterVersion::V2));
-        assert_eq!(with(node(Executor, "a", Some(1), false)), Verdict::Raise(ClusterVersion(3)));
+        assert_eq!(with(node(Executor, "a", Some(3), false)), Verdict::Raise(ClusterVersion(3)));
         let blocked = |reason: &str| Verdict::Blocked(vec![reason.to_owned()]);
+        assert_eq!(
+            with(node(Executor, "a", Some(1), false)),
+            blocked(
+                "executor a at http://a is down and supports cluster versions 1 to 1: start it on the new binary, or \
+                 run `ancho cluster remove a`"
+            )
+        );
         assert_eq!(
             with(node(Executor, "a", Some(1), true)),
             blocked("executor a at http://a supports cluster versions 1 to 1: upgrade it")

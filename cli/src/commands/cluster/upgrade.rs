@@ -21,7 +21,7 @@ pub enum UpgradeCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Raise the cluster version to the highest that all nodes support; older releases are refused from then on
+    /// Raise the cluster version to the highest that all nodes support, including those that are down; older releases are refused from then on
     Finalize {
         #[command(flatten)]
         target: Target,

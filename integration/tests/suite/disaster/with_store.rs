@@ -81,7 +81,16 @@ fn neither_a_write_nor_its_repeat_is_acknowledged_before_the_catalog_has_it() {
         ensure!(named("journaled")?.update(write).await? == 1);
         check_rows(&client, "a", 11).await?;
         check_rows(&client, "unprotected", 5).await?;
-        cluster.stop().await
+
+        // A graceful stop saves a write that did not wait for the catalog.
+        let saved = || -> anyhow::Result<Vec<String>> {
+            entries(&catalog.join(entries(&catalog)?.first().context("the cluster's folder")?))
+        };
+        let before = saved()?;
+        insert(&client, "unprotected", 6, 7).await?;
+        cluster.stop().await?;
+        ensure!(saved()? != before, "the catalog lacks the last write");
+        Ok(())
     });
 }
 

@@ -31,6 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 const PRUNE_EVERY: Duration = Duration::from_secs(10 * 60);
 /// How long a statement that can do without the store waits for it.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a scheduler that stops waits for the store.
+const STOP_PATIENCE: Duration = Duration::from_secs(2);
 
 /// A scheduler's part in keeping the catalog.
 #[derive(Debug, Default)]
@@ -104,6 +106,37 @@ impl RaftNode {
     /// `Conflict` if the store has a newer catalog; those of the store.
     pub async fn save_catalog(&self) -> Result<()> {
         self.save_revision(self.state().revision).await
+    }
+
+    /// Transfers leadership before a stop, then saves what was committed until then. A follower leaves that to its leader.
+    pub async fn step_down(&self) {
+        let follows = || self.leadership().borrow().leader_id.is_some_and(|id| id != self.node_id());
+        let followed = follows();
+        self.transfer_leadership().await;
+        if followed && follows() {
+            return;
+        }
+        let outcome = timeout(STOP_PATIENCE, Box::pin(self.save_without_majority())).await;
+        let late = |_| Err(Error::unavailable(format!("no answer within {STOP_PATIENCE:?}")));
+        if let Err(error) = outcome.unwrap_or_else(late) {
+            tracing::warn!(%error, "the catalog in the object store may lack the last changes");
+        }
+    }
+
+    /// The other schedulers may have stopped already, so the store is compared with the local state.
+    async fn save_without_majority(&self) -> Result<()> {
+        let state = self.state();
+        let Some(scope) = Scope::of(&state) else { return Ok(()) };
+        let is_checked = self.inner.archive.checked.lock().as_ref().is_some_and(|(known, _)| *known == scope);
+        if !is_checked {
+            let store = scope.location.open()?;
+            let newest = archive::newest(&store, &state.cluster_id).await?;
+            if newest.is_some_and(|newest| !newest.is_known_to(&state)) {
+                return Ok(());
+            }
+            *self.inner.archive.checked.lock() = Some((scope, store));
+        }
+        self.save_catalog().await
     }
 
     /// Waits for the catalog before a repeated request is acknowledged: the first attempt may not have saved it.

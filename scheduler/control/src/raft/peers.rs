@@ -121,7 +121,10 @@ impl Peers {
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, client.raft(question))
             .await
             .map_err(|_| Error::Unavailable(format!("no answer within {ANSWER_TIMEOUT:?}")))?
-            .map_err(|status| Error::Unavailable(status.message().to_owned()))?;
+            .map_err(|status| match status.message() {
+                "" => Error::Unavailable(format!("gRPC status {:?}", status.code())),
+                message => Error::Unavailable(message.to_owned()),
+            })?;
         wire::decode(&answer.into_inner())
     }
 }

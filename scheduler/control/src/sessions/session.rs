@@ -309,7 +309,7 @@ impl Session {
 
     /// Sends the cluster version and the schedulers' addresses if they changed.
     async fn tell_cluster(&mut self, held: &mut Held, state: &ClusterState) -> Ended<()> {
-        // An executor that was marked down by mistake keeps its session, and does not prevent a finalization.
+        // An executor that was marked down by mistake keeps its session, and `apply` checks only those that are up.
         check_release(&held.claims.hello, state)?;
         // Release 0.1.0 does not know the message.
         if VersionRange::untag(&held.claims.hello.version).1 == VersionRange::default() {

@@ -107,8 +107,8 @@ impl RaftNode {
                 Err(error @ RaftError::Config(_)) => return Err(error.into()),
                 Err(error) if late => {
                     return Err(Error::unavailable(format!(
-                        "no scheduler answers at {url} ({error}); start it with --join, and give the URL of its \
-                         internal service"
+                        "no scheduler answers at {url} ({error}); start it with --join. The URL must be that of its \
+                         internal service, not its Flight SQL or HTTP port"
                     )));
                 }
                 _ => sleep(PAUSE).await,
