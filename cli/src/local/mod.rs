@@ -18,6 +18,7 @@ pub mod file;
 mod health;
 mod launch;
 mod logs;
+mod membership;
 mod ports;
 mod process;
 mod ready;

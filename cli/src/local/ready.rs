@@ -1,9 +1,9 @@
 //! Waits until a started cluster serves.
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{StartFailure, file::ClusterFile, start::Spawned};
+use super::{StartFailure, file::ClusterFile, membership, start::Spawned};
 use crate::{connection::Connection, output::counted};
 
 const PAUSE: Duration = Duration::from_millis(100);
@@ -21,30 +21,55 @@ pub(super) enum Missing {
 }
 
 /// Until every started process has said that it is up, and every scheduler knows a leader, all executors of the file
-/// as up, and an owner that serves each partition.
+/// as up, and an owner that serves each partition. Returns the names of the removed schedulers, which it skips.
 pub(super) async fn wait(
+    dir: &Path,
     cluster: &ClusterFile,
     spawned: &[Spawned],
     timeout: Duration,
     tell: &(dyn Fn(&str) + Sync),
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     let end = Instant::now() + timeout;
     let mut told = String::new();
     let mut loading_since = None;
+    let mut removed: Vec<String> = Vec::new();
     loop {
-        if let Some(dead) = spawned.iter().find(|s| !s.process.is_alive()) {
+        if let Some(dead) = spawned.iter().find(|s| !removed.contains(&s.name) && !s.process.is_alive()) {
+            // A removed scheduler ends at once, and only a majority of the others can tell that from a failure.
+            if cluster.schedulers.iter().any(|s| s.name == dead.name) {
+                let running = cluster.schedulers.iter().any(|s| s.process.is_alive());
+                match membership::removed_schedulers(cluster).await {
+                    Some(names) if names.contains(&dead.name) => {
+                        tell(&format!("skipping {}: it was removed from the cluster", dead.name));
+                        removed.push(dead.name.clone());
+                        continue;
+                    }
+                    None if running && Instant::now() < end => {
+                        tokio::time::sleep(PAUSE).await;
+                        continue;
+                    }
+                    _ => {}
+                }
+            }
             return Err(dead.failure(format!("{} ended before it was ready", dead.name)).into());
         }
-        let missing = match spawned.iter().find(|s| !s.ready_file.exists()) {
+        let members = membership::without(cluster, &removed);
+        let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
+        if starting.is_none()
+            && let Some(needed) = membership::needs_restore(dir, &members).await
+        {
+            return Err(needed.into());
+        }
+        let missing = match starting {
             Some(slow) => format!("{} is starting", slow.name),
-            None => match first_missing(cluster).await {
-                None => return Ok(()),
+            None => match first_missing(&members).await {
+                None => return Ok(removed),
                 Some(Missing::Part(part)) => part,
                 Some(Missing::Owners(partitions)) => {
                     let text = format!("{} without an owner that serves it", counted(partitions, "partition"));
                     if loading_since.get_or_insert_with(Instant::now).elapsed() >= LOADING_PATIENCE {
                         tell(&format!("warning: {text}; `ancho cluster status` names the tables"));
-                        return Ok(());
+                        return Ok(removed);
                     }
                     text
                 }

@@ -14,6 +14,7 @@ use super::{
     DirectoryLock, StartFailure,
     file::{ClusterFile, ExecutorEntry, ProcessMark, SchedulerEntry},
     launch::{Binary, Launch, Launches},
+    membership::{self, NeedsRestore},
     ports::{self, Ports},
     process, ready, stop,
 };
@@ -57,7 +58,8 @@ pub(super) struct Spawned {
     pub(super) ready_file: PathBuf,
 }
 
-/// Starts what does not run and waits until the cluster serves. On failure, what was started is stopped again.
+/// Starts what does not run and waits until the cluster serves. On failure, what was started is stopped again,
+/// unless the cluster only waits for `ancho cluster restore`.
 ///
 /// # Errors
 /// A [`StartFailure`] with the end of a log when a process does not come up; other errors when the options contradict
@@ -105,18 +107,23 @@ pub(crate) async fn up_with(
                 let number = spawned.len();
                 tell(&format!("started {number} process{}", if number == 1 { "" } else { "es" }));
             }
-            ready::wait(&cluster, &spawned, options.timeout, tell).await
+            ready::wait(dir, &cluster, &spawned, options.timeout, tell).await
         }
         Err(error) => Err(error),
     };
-    if let Err(error) = outcome {
-        let names: Vec<&str> = spawned.iter().map(|s| s.name.as_str()).collect();
-        stop::stop(&mut cluster, Some(&names), false).await;
-        cluster.write(dir)?;
-        before.write(dir)?;
-        return Err(error);
-    }
-    Ok(Started { cluster, started: spawned.into_iter().map(|s| s.name).collect() })
+    let removed = match outcome {
+        Ok(removed) => removed,
+        Err(error) if error.is::<NeedsRestore>() => return Err(error),
+        Err(error) => {
+            let names: Vec<&str> = spawned.iter().map(|s| s.name.as_str()).collect();
+            stop::stop(&mut cluster, Some(&names), false).await;
+            cluster.write(dir)?;
+            before.write(dir)?;
+            return Err(error);
+        }
+    };
+    let started = spawned.into_iter().map(|s| s.name).filter(|name| !removed.contains(name)).collect();
+    Ok(Started { cluster: membership::without(&cluster, &removed), started })
 }
 
 /// The cluster of the directory, with the executors that the options add; or a new one.

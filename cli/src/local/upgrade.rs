@@ -17,6 +17,7 @@ use super::{
     file::ClusterFile,
     health::{connect, wait_healthy, wait_known_down},
     launch::{Binary, Launches},
+    membership,
     start::{spawn_all, spawn_one},
     stop,
 };
@@ -53,7 +54,8 @@ pub(crate) async fn upgrade(
     let _lock = DirectoryLock::take(&dir)?;
     let cluster =
         ClusterFile::read(&dir)?.with_context(|| format!("{} holds no cluster of `ancho up`", dir.display()))?;
-    let mut roll = Roll { launches: Launches::read(&dir)?, dir, cluster, timeout, tell };
+    let removed = membership::removed_schedulers(&cluster).await.unwrap_or_default();
+    let mut roll = Roll { launches: Launches::read(&dir)?, dir, cluster, removed, timeout, tell };
     roll.check_can_roll(binary)?;
     for lost in roll.launches.save_replaced_binaries(&roll.dir) {
         tell(&format!("warning: {} was replaced and cannot be saved; a failed node cannot go back", lost.display()));
@@ -61,7 +63,7 @@ pub(crate) async fn upgrade(
     roll.launches.write(&roll.dir)?;
     roll.restore().await?;
 
-    let mut connection = connect(&roll.cluster).await?;
+    let mut connection = connect(&roll.members()).await?;
     let reply = connection.act("ancho.upgrade_status", Vec::new()).await?;
     let UpgradeStatus { cluster_version } = serde_json::from_slice(&reply).context("read the upgrade status")?;
     let url = connection.url().to_owned();
@@ -69,6 +71,12 @@ pub(crate) async fn upgrade(
     version.cluster_versions.check(&binary.display().to_string(), cluster_version)?;
 
     roll.launches.pinned = true;
+    // Removed schedulers are not restarted, and a later `up` must not need their former binary.
+    for name in &roll.removed {
+        if let Some(launch) = roll.launches.nodes.get_mut(name) {
+            launch.binary = target.clone();
+        }
+    }
     roll.launches.write(&roll.dir)?;
     let mut restarted = 0;
     while let Some(name) = roll.next(&target).await? {
@@ -84,12 +92,18 @@ pub(crate) async fn upgrade(
 struct Roll<'a> {
     dir: PathBuf,
     cluster: ClusterFile,
+    /// Names of the schedulers that are no longer members.
+    removed: Vec<String>,
     launches: Launches,
     timeout: Duration,
     tell: &'a (dyn Fn(&str) + Sync),
 }
 
 impl Roll<'_> {
+    fn members(&self) -> ClusterFile {
+        membership::without(&self.cluster, &self.removed)
+    }
+
     fn check_can_roll(&mut self, binary: &Path) -> anyhow::Result<()> {
         let (dir, binary) = (self.dir.display(), binary.display());
         let up = format!("`ancho up --data-dir {dir} --binary {binary}`");
@@ -115,13 +129,14 @@ impl Roll<'_> {
             self.stop(name).await?;
         }
         let down = self.cluster.processes_mut().filter(|(_, mark)| !mark.is_alive());
-        let down: Vec<String> = down.map(|(name, _)| name.to_owned()).collect();
+        let down: Vec<String> =
+            down.map(|(name, _)| name.to_owned()).filter(|name| !self.removed.contains(name)).collect();
         for name in &down {
             (self.tell)(&format!("starting {name} on its former binary"));
         }
         let mut spawned = Vec::new();
         spawn_all(&self.dir, &down, &mut self.cluster, &mut self.launches, &mut spawned)?;
-        wait_healthy(&self.cluster, &spawned, self.timeout).await
+        wait_healthy(&self.members(), &spawned, self.timeout).await
     }
 
     /// The next node to restart. The leader comes last, so that leadership moves once.
@@ -130,7 +145,7 @@ impl Roll<'_> {
         if let Some(executor) = self.cluster.executors.iter().find(|e| is_due(&e.name)) {
             return Ok(Some(executor.name.clone()));
         }
-        let status = connect(&self.cluster).await?.cluster_status().await?;
+        let status = connect(&self.members()).await?.cluster_status().await?;
         let leader = status.schedulers.iter().find(|s| s.role.as_deref() == Some("leader")).map(|s| s.node_id);
         let due = self.cluster.schedulers.iter().filter(|s| is_due(&s.name));
         Ok(due.min_by_key(|s| Some(s.node_id) == leader).map(|s| s.name.clone()))
@@ -143,9 +158,9 @@ impl Roll<'_> {
         }
         self.launches.write(&self.dir)?;
         self.stop(name).await?;
-        wait_known_down(&self.cluster, name, self.timeout).await?;
+        wait_known_down(&self.members(), name, self.timeout).await?;
         let spawned = spawn_one(&self.dir, name, Some(&target.path), &mut self.cluster, &mut self.launches)?;
-        wait_healthy(&self.cluster, &[spawned], self.timeout).await?;
+        wait_healthy(&self.members(), &[spawned], self.timeout).await?;
         if let Some(launch) = self.launches.nodes.get_mut(name) {
             launch.binary = target.clone();
             launch.on_trial = false;

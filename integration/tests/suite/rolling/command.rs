@@ -63,6 +63,42 @@ fn a_local_cluster_is_rolled_and_survives_bad_binaries_and_interruptions() {
     });
 }
 
+#[test]
+fn a_removed_scheduler_is_skipped() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
+        local.succeeds(&["up", "--schedulers", "3", "--executors", "1"]).await?;
+        let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
+        client.action("ancho.remove_scheduler", r#"{"node_id":3}"#).await?;
+        let said = local.upgrade(&next_binary()?).await?;
+        ensure!(said.contains("restarted 3 nodes"), "{said}");
+        local.succeeds(&["down", "--kill"]).await?;
+        let said = local.succeeds(&["up"]).await?;
+        ensure!(said.contains("scheduler-2") && !said.contains("scheduler-3"), "{said}");
+        Ok(())
+    });
+}
+
+#[test]
+fn up_leaves_a_cluster_running_that_waits_for_a_restore() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
+        local.succeeds(&["up", "--executors", "1"]).await?;
+        let url = ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0].clone();
+        Client::new(&url)?.update("CREATE TABLE t AS SELECT 1 AS k").await?;
+        local.succeeds(&["down", "--kill"]).await?;
+        fs::remove_dir_all(local.dir.path().join("scheduler-1"))?;
+        let output = local.command(&["up"]).output().await?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.code() == Some(1) && said.contains(&format!("cluster restore --url {url}")), "{said}");
+        let cluster = ClusterFile::read(local.dir.path())?.context("cluster.json")?;
+        ensure!(cluster.running() == ["scheduler-1", "executor-1"], "{cluster:?}");
+        Ok(())
+    });
+}
+
 /// A cluster's directory. Its processes are killed when it is dropped.
 struct Local {
     dir: TempDir,
