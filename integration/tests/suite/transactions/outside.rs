@@ -50,7 +50,8 @@ fn nodes_that_die_take_their_share_of_it_with_them() {
         ensure!(lost.update("INSERT INTO t SELECT k + 100, v FROM t").await? == 100);
         cluster.kill_executor(0)?;
         cluster.start_executor(0)?;
-        cluster.wait_ready().await?;
+        // Until it has registered again, the commit would succeed.
+        cluster.wait_executors_ready().await?;
         let outcome = lost.commit().await;
         ensure!(outcome.as_ref().is_err_and(|f| f.kind() == ErrorKind::Conflict), "{outcome:?}");
         ensure!(count(&clients[2]).await? == 100);
