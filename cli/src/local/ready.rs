@@ -1,5 +1,5 @@
 //! Waits until a started cluster serves.
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -7,6 +7,8 @@ use super::{StartFailure, file::ClusterFile, membership, start::Spawned};
 use crate::{connection::Connection, output::counted};
 
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long the other schedulers get to confirm that one which ended was removed.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(20);
 
 /// How long partitions may be without an owner that serves them before the cluster counts as up all the same: one
 /// that is damaged stays unserved, and the others must not wait for it.
@@ -23,13 +25,13 @@ pub(super) enum Missing {
 /// Until every started process has said that it is up, and every scheduler knows a leader, all executors of the file
 /// as up, and an owner that serves each partition. Returns the names of the removed schedulers, which it skips.
 pub(super) async fn wait(
-    dir: &Path,
     cluster: &ClusterFile,
     spawned: &[Spawned],
     timeout: Duration,
     tell: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Vec<String>> {
     let end = Instant::now() + timeout;
+    let election_end = end.min(Instant::now() + ELECTION_PATIENCE);
     let mut told = String::new();
     let mut loading_since = None;
     let mut removed: Vec<String> = Vec::new();
@@ -44,7 +46,7 @@ pub(super) async fn wait(
                         removed.push(dead.name.clone());
                         continue;
                     }
-                    None if running && Instant::now() < end => {
+                    None if running && Instant::now() < election_end => {
                         tokio::time::sleep(PAUSE).await;
                         continue;
                     }
@@ -56,7 +58,7 @@ pub(super) async fn wait(
         let members = membership::without(cluster, &removed);
         let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
         if starting.is_none()
-            && let Some(needed) = membership::needs_restore(dir, &members).await
+            && let Some(needed) = membership::needs_restore(&members).await
         {
             return Err(needed.into());
         }

@@ -107,7 +107,7 @@ pub(crate) async fn up_with(
                 let number = spawned.len();
                 tell(&format!("started {number} process{}", if number == 1 { "" } else { "es" }));
             }
-            ready::wait(dir, &cluster, &spawned, options.timeout, tell).await
+            ready::wait(&cluster, &spawned, options.timeout, tell).await
         }
         Err(error) => Err(error),
     };

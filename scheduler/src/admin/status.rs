@@ -55,6 +55,9 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
         "unserved": unserved(&state),
         "tables": state.listed().map(|t| table(&state, t)).collect::<Vec<_>>(),
     });
+    if !state.waiting().is_empty() {
+        answer["awaiting_restore"] = state.waiting().values().map(|executor| executor.url.as_str()).collect();
+    }
     if let Some(problem) = problem {
         answer["problem"] = problem.into();
     }
