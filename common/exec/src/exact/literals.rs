@@ -8,6 +8,8 @@
 //!   few for `1 / 3.0` (DuckDB, too, divides decimals as doubles);
 //! * arguments of functions that approximate anyway, several of which take no decimals;
 //! * numbers in a column of `VALUES` that also has a float, which would otherwise become a decimal.
+//!
+//! A `GROUP BY` key must read alike wherever it is repeated, so its numbers do not depend on what surrounds it.
 use std::ops::ControlFlow;
 
 use ancho_core::{
@@ -15,8 +17,8 @@ use ancho_core::{
     walk::{Walk, walk_any_mut},
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, ValueWithSpan, VisitMut,
-    VisitorMut,
+    BinaryOperator, CastKind, DataType, ExactNumberInfo, Expr, GroupByExpr, Query, SetExpr, Value, ValueWithSpan,
+    VisitMut, VisitorMut,
 };
 
 /// Digits that a decimal holds.
@@ -41,7 +43,7 @@ const APPROXIMATE: &[&str] = &[
 /// Marks the numbers of a query or statement that are DOUBLE, for a planner that takes all others for decimals.
 pub fn mark_doubles(query: &mut impl VisitMut) {
     // Nothing breaks off the walk.
-    let _: ControlFlow<()> = walk_any_mut(query, &mut MarkDoubles { is_nested: false });
+    let _: ControlFlow<()> = walk_any_mut(query, &mut MarkDoubles::default());
 }
 
 /// Marks the numbers in those columns of a `VALUES` list that also have a float. [`mark_doubles`] does so for all but the
@@ -51,7 +53,8 @@ pub fn mark_double_columns(query: &mut Query) {
     let width = values.rows.first().map_or(0, |row| row.content.len());
     for column in 0..width {
         if values.rows.iter().filter_map(|row| row.content.get(column)).any(is_float) {
-            values.rows.iter_mut().filter_map(|row| row.content.get_mut(column)).for_each(make_operand_double);
+            let cells = values.rows.iter_mut().filter_map(|row| row.content.get_mut(column));
+            cells.for_each(|cell| make_operand_double(cell, &[]));
         }
     }
 }
@@ -68,8 +71,11 @@ fn is_float(expr: &Expr) -> bool {
     }
 }
 
+#[derive(Default)]
 struct MarkDoubles {
     is_nested: bool,
+    /// The computed `GROUP BY` keys of each enclosing query.
+    keys: Vec<Vec<Expr>>,
 }
 
 impl VisitorMut for MarkDoubles {
@@ -79,19 +85,26 @@ impl VisitorMut for MarkDoubles {
         if std::mem::replace(&mut self.is_nested, true) {
             mark_double_columns(query);
         }
+        self.keys.push(computed_keys(&query.body));
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.keys.pop();
         ControlFlow::Continue(())
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        let keys = self.keys.last().map_or(&[][..], Vec::as_slice);
         match expr {
             Expr::BinaryOp { left, op: BinaryOperator::Divide, right } => {
-                make_operand_double(left);
-                make_operand_double(right);
+                make_operand_double(left, keys);
+                make_operand_double(right, keys);
             }
             Expr::Function(function) if is_approximate(&function.name.to_string()) => {
-                let _: ControlFlow<()> = function.args.walk_mut(&mut AllDoubles);
+                let _: ControlFlow<()> = function.args.walk_mut(&mut AllDoubles { keys, depth_in_key: 0 });
             }
-            Expr::Function(_) => divided_operands(expr, false).into_iter().for_each(make_operand_double),
+            Expr::Function(_) => divided_operands(expr, false).into_iter().for_each(|e| make_operand_double(e, keys)),
             _ if number(expr).is_some_and(|digits| !fits_decimal(digits)) => make_double(expr),
             _ => {}
         }
@@ -99,14 +112,51 @@ impl VisitorMut for MarkDoubles {
     }
 }
 
-/// For arguments, where every number that is no integer is DOUBLE.
-struct AllDoubles;
+fn computed_keys(body: &SetExpr) -> Vec<Expr> {
+    let (mut bodies, mut pending, mut keys) = (vec![body], Vec::new(), Vec::new());
+    while let Some(body) = bodies.pop() {
+        match body {
+            SetExpr::SetOperation { left, right, .. } => bodies.extend([left.as_ref(), right.as_ref()]),
+            SetExpr::Select(select) => {
+                if let GroupByExpr::Expressions(listed, _) = &select.group_by {
+                    pending.extend(listed);
+                }
+            }
+            _ => {}
+        }
+    }
+    while let Some(key) = pending.pop() {
+        match key {
+            Expr::Nested(inner) => pending.push(inner),
+            Expr::Tuple(listed) => pending.extend(listed),
+            Expr::Rollup(sets) | Expr::Cube(sets) | Expr::GroupingSets(sets) => pending.extend(sets.iter().flatten()),
+            Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Value(_) => {}
+            _ => keys.push(key.clone()),
+        }
+    }
+    keys
+}
 
-impl VisitorMut for AllDoubles {
+/// For arguments, where every number that is no integer is DOUBLE.
+struct AllDoubles<'a> {
+    keys: &'a [Expr],
+    depth_in_key: usize,
+}
+
+impl VisitorMut for AllDoubles<'_> {
     type Break = ();
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        make_operand_double(expr);
+        if self.depth_in_key > 0 || self.keys.contains(expr) {
+            self.depth_in_key += 1;
+        } else if number(expr).is_some_and(|digits| !is_integer(digits)) {
+            make_double(expr);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, _: &mut Expr) -> ControlFlow<()> {
+        self.depth_in_key = self.depth_in_key.saturating_sub(1);
         ControlFlow::Continue(())
     }
 }
@@ -115,15 +165,23 @@ fn is_approximate(name: &str) -> bool {
     APPROXIMATE.iter().any(|function| function.eq_ignore_ascii_case(name))
 }
 
-/// Numbers in the sums and products that an operand of a division consists of.
-fn make_operand_double(operand: &mut Expr) {
-    match operand {
-        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => make_operand_double(inner),
-        Expr::BinaryOp { left, op: BinaryOperator::Plus | BinaryOperator::Minus | BinaryOperator::Multiply, right } => {
-            make_operand_double(left);
-            make_operand_double(right);
+/// Numbers in the sums and products that an operand of a division consists of. One of the `keys` is cast as a whole.
+fn make_operand_double(operand: &mut Expr, keys: &[Expr]) {
+    if keys.contains(operand) {
+        let mut marked = operand.clone();
+        make_operand_double(&mut marked, &[]);
+        if marked != *operand {
+            *operand = as_double(operand.clone());
         }
-        Expr::Function(_) => divided_operands(operand, true).into_iter().for_each(make_operand_double),
+        return;
+    }
+    match operand {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => make_operand_double(inner, keys),
+        Expr::BinaryOp { left, op: BinaryOperator::Plus | BinaryOperator::Minus | BinaryOperator::Multiply, right } => {
+            make_operand_double(left, keys);
+            make_operand_double(right, keys);
+        }
+        Expr::Function(_) => divided_operands(operand, true).into_iter().for_each(|e| make_operand_double(e, keys)),
         _ if number(operand).is_some_and(|digits| !is_integer(digits)) => make_double(operand),
         _ => {}
     }
@@ -150,14 +208,17 @@ fn make_double(expr: &mut Expr) {
     let Expr::Value(value) = expr else { return };
     let Value::Number(digits, _) = &value.value else { return };
     let text = Value::SingleQuotedString(digits.replace('_', ""));
-    let text = Expr::Value(ValueWithSpan { value: text, span: value.span });
-    *expr = Expr::Cast {
+    *expr = as_double(Expr::Value(ValueWithSpan { value: text, span: value.span }));
+}
+
+fn as_double(expr: Expr) -> Expr {
+    Expr::Cast {
         kind: CastKind::Cast,
-        expr: Box::new(text),
+        expr: Box::new(expr),
         data_type: DataType::Double(ExactNumberInfo::None),
         array: false,
         format: None,
-    };
+    }
 }
 
 #[cfg(test)]
@@ -186,5 +247,17 @@ mod tests {
             mark_doubles(&mut expr);
             assert_eq!(expr.to_string(), expected);
         }
+    }
+
+    #[test]
+    fn a_group_key_reads_alike_wherever_it_is_repeated() {
+        let sql = "SELECT (k * 1.5) / 2.0, sqrt(k * 1.5 + 0.5), (k + 1) / 2 FROM t GROUP BY ROLLUP ((k * 1.5), k + 1)";
+        let mut query = Parser::new(&GenericDialect {}).try_with_sql(sql).unwrap().parse_query().unwrap();
+        mark_doubles(&mut query);
+        assert_eq!(
+            query.to_string(),
+            "SELECT (CAST(k * 1.5 AS DOUBLE)) / CAST('2.0' AS DOUBLE), sqrt(k * 1.5 + CAST('0.5' AS DOUBLE)), \
+             (k + 1) / 2 FROM t GROUP BY ROLLUP (k * 1.5, k + 1)"
+        );
     }
 }
