@@ -111,13 +111,11 @@ impl Catalog {
             if old.is_some_and(|old| Arc::ptr_eq(old, table) || old == table) {
                 continue;
             }
-            let mut changed = Table::clone(table);
             if let Some(old) = old {
-                changed.partitions.retain(|id, partition| old.partitions.get(id) != Some(&*partition));
                 let dropped = old.partitions.keys().filter(|partition| !table.partitions.contains_key(partition));
                 change.dropped_partitions.extend(dropped.map(|partition| (*id, *partition)));
             }
-            change.tables.push(changed);
+            change.tables.push(with_changed_partitions(table, old.map(Arc::as_ref)));
         }
         change
     }
@@ -138,6 +136,23 @@ impl Catalog {
             }
             self.tables.insert(table.id, Arc::new(table));
         }
+    }
+}
+
+/// A copy of a table with only the partitions that differ from those of `old`.
+fn with_changed_partitions(table: &Table, old: Option<&Table>) -> Table {
+    let changed = table.partitions.values().filter(|&new| old.and_then(|old| old.partitions.get(&new.id)) != Some(new));
+    Table {
+        name: table.name.clone(),
+        schema: table.schema.clone(),
+        partition_spec: table.partition_spec.clone(),
+        primary_key: table.primary_key.clone(),
+        params: table.params.clone(),
+        dataset: table.dataset.clone(),
+        alterations: table.alterations.clone(),
+        partitions: changed.map(|partition| (partition.id, partition.clone())).collect(),
+        columns: table.columns.clone(),
+        ..*table
     }
 }
 
