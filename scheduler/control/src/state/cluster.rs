@@ -13,7 +13,8 @@ use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    alter::Alteration, answered::Answered, journal::Journal, moves::Move, snapshots::Snapshots, written::Written,
+    alter::Alteration, answered::Answered, journal::Journal, moves::Move, snapshots::Snapshots,
+    statistics::empty_columns, written::Written,
 };
 
 /// The whole replicated state. Cloned on write only while a reader holds the former one.
@@ -244,6 +245,26 @@ pub struct Partition {
     pub commits: Vec<CommitRecord>,
     /// Statistics at `version`, one per column.
     pub columns: Vec<ColumnSummary>,
+}
+
+impl Partition {
+    /// A partition that never held rows, in its first epoch.
+    pub(super) fn empty(id: PartitionId, key: PartitionKey, owners: Vec<ExecutorId>, schema: &Schema) -> Self {
+        Self {
+            id,
+            key,
+            epoch: 1,
+            owners,
+            eligible: Vec::new(),
+            joined_at: BTreeMap::new(),
+            journal: None,
+            version: 0,
+            rows: 0,
+            bytes: 0,
+            commits: Vec::new(),
+            columns: empty_columns(&schema.0),
+        }
+    }
 }
 
 /// A write that was committed.

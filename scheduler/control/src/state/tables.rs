@@ -435,20 +435,7 @@ impl ClusterState {
     fn add_partition(&mut self, table: &mut Table, new: NewPartition) -> PartitionId {
         self.next_partition += 1;
         let id = PartitionId(self.next_partition);
-        let partition = Partition {
-            id,
-            key: new.key,
-            epoch: 1,
-            owners: self.known_owners(new.owners),
-            eligible: Vec::new(),
-            joined_at: BTreeMap::new(),
-            journal: None,
-            version: 0,
-            rows: 0,
-            bytes: 0,
-            commits: Vec::new(),
-            columns: empty_columns(&table.schema.0),
-        };
+        let partition = Partition::empty(id, new.key, self.known_owners(new.owners), &table.schema);
         table.partitions.insert(id, partition);
         id
     }

@@ -129,20 +129,7 @@ impl<'a> Reconciler<'a> {
                 }
                 continue;
             };
-            let partition = Partition {
-                id: *id,
-                key,
-                epoch: 1,
-                owners: Vec::new(),
-                eligible: Vec::new(),
-                joined_at: BTreeMap::new(),
-                journal: None,
-                version: 0,
-                rows: 0,
-                bytes: 0,
-                commits: Vec::new(),
-                columns: empty_columns(&table.schema.0),
-            };
+            let partition = Partition::empty(*id, key, Vec::new(), &table.schema);
             table.partitions.insert(*id, partition);
             found.iter_mut().for_each(|f| f.fork = None);
         }
