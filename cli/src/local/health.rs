@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     StartFailure,
     file::ClusterFile,
-    ready::{Missing, first_missing},
+    ready::{Missing, readiness},
     start::Spawned,
 };
 use crate::{
@@ -64,7 +64,7 @@ async fn check(cluster: &ClusterFile, spawned: &[Spawned]) -> anyhow::Result<()>
     for executor in &cluster.executors {
         ensure!(running.contains(&executor.name.as_str()), "{} does not run", executor.name);
     }
-    match first_missing(cluster).await {
+    match readiness(cluster).await.missing {
         Some(Missing::Part(part)) => anyhow::bail!(part),
         Some(Missing::Owners(partitions)) => anyhow::bail!("{} without an owner", counted(partitions, "partition")),
         None => {}

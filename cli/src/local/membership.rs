@@ -1,14 +1,12 @@
 //! Which nodes of `cluster.json` the cluster does not admit: removed schedulers, and executors that wait for a restore.
 use std::fmt;
 
-use serde_json::Value;
-
 use super::file::ClusterFile;
 use crate::{cluster_status::ClusterStatus, connection::Connection, output::program};
 
 /// The nodes run, but serve nothing until the cluster is restored through this URL.
 #[derive(Debug)]
-pub(super) struct NeedsRestore(String);
+pub(super) struct NeedsRestore(pub(super) String);
 
 impl fmt::Display for NeedsRestore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -49,12 +47,4 @@ pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Option<Vec<Stri
 pub(super) fn without(cluster: &ClusterFile, removed: &[String]) -> ClusterFile {
     let members = cluster.schedulers.iter().filter(|s| !removed.contains(&s.name));
     ClusterFile::new(members.cloned().collect(), cluster.executors.clone())
-}
-
-/// Whether executors wait for `ancho cluster restore`.
-pub(super) async fn needs_restore(cluster: &ClusterFile) -> Option<NeedsRestore> {
-    let url = format!("grpc://{}", cluster.schedulers.iter().find(|s| s.process.is_alive())?.flight);
-    let reply = Connection::open(&url).await.ok()?.act("ancho.cluster_status", Vec::new()).await.ok()?;
-    let status: Value = serde_json::from_slice(&reply).ok()?;
-    (status.get("problem").is_none() && status.get("awaiting_restore").is_some()).then_some(NeedsRestore(url))
 }

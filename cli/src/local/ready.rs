@@ -1,10 +1,17 @@
 //! Waits until a started cluster serves.
 use std::time::Duration;
 
+use ancho_common::error::{Error, Result};
+use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{StartFailure, file::ClusterFile, membership, start::Spawned};
-use crate::{connection::Connection, output::counted};
+use super::{
+    StartFailure,
+    file::ClusterFile,
+    membership::{self, NeedsRestore},
+    start::Spawned,
+};
+use crate::{cluster_status::ClusterStatus, connection::Connection, output::counted};
 
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long the other schedulers get to confirm that one which ended was removed.
@@ -20,6 +27,14 @@ pub(super) enum Missing {
     Part(String),
     /// Partitions that nobody serves.
     Owners(u64),
+}
+
+/// What one round of asking the schedulers found.
+#[derive(Default)]
+pub(super) struct Readiness {
+    /// The first thing that is missing; `None` when nothing is.
+    pub(super) missing: Option<Missing>,
+    needs_restore: Option<NeedsRestore>,
 }
 
 /// Until every started process has said that it is up, and every scheduler knows a leader, all executors of the file
@@ -57,14 +72,13 @@ pub(super) async fn wait(
         }
         let members = membership::without(cluster, &removed);
         let starting = spawned.iter().find(|s| !removed.contains(&s.name) && !s.ready_file.exists());
-        if starting.is_none()
-            && let Some(needed) = membership::needs_restore(&members).await
-        {
+        let found = if starting.is_none() { readiness(&members).await } else { Readiness::default() };
+        if let Some(needed) = found.needs_restore {
             return Err(needed.into());
         }
         let missing = match starting {
             Some(slow) => format!("{} is starting", slow.name),
-            None => match first_missing(&members).await {
+            None => match found.missing {
                 None => return Ok(removed),
                 Some(Missing::Part(part)) => part,
                 Some(Missing::Owners(partitions)) => {
@@ -92,31 +106,52 @@ pub(super) async fn wait(
     }
 }
 
-/// What is still missing; `None` when nothing is.
-pub(super) async fn first_missing(cluster: &ClusterFile) -> Option<Missing> {
+/// Asks each scheduler once, up to the first that finds something missing.
+pub(super) async fn readiness(cluster: &ClusterFile) -> Readiness {
+    let mut found = Readiness::default();
     for scheduler in &cluster.schedulers {
         let name = &scheduler.name;
         let url = format!("grpc://{}", scheduler.flight);
-        let status = match Connection::open(&url).await {
-            Ok(mut connection) => connection.cluster_status().await,
-            Err(error) => Err(error),
-        };
-        let status = match status {
-            Ok(status) => status,
-            Err(error) => return Some(Missing::Part(format!("{name} does not answer: {}", error.message))),
-        };
-        if !status.has_leader() {
-            return Some(Missing::Part(format!("{name} knows no leader yet")));
-        }
-        for executor in &cluster.executors {
-            let url = format!("http://{}", executor.address);
-            if !status.up_executors().any(|up| up.url.trim_end_matches('/') == url) {
-                return Some(Missing::Part(format!("{} is not known to {name} yet", executor.name)));
+        found.missing = match status_at(&url).await {
+            Ok((status, awaits_restore)) => {
+                if awaits_restore {
+                    found.needs_restore.get_or_insert(NeedsRestore(url));
+                }
+                first_missing(cluster, name, &status)
             }
-        }
-        if status.unassigned() > 0 {
-            return Some(Missing::Owners(status.unassigned()));
+            Err(error) => Some(Missing::Part(format!("{name} does not answer: {}", error.message))),
+        };
+        if found.missing.is_some() {
+            break;
         }
     }
-    None
+    found
+}
+
+/// The status that a majority confirms, and whether executors wait for a restore, for which the status has no field.
+async fn status_at(url: &str) -> Result<(ClusterStatus, bool)> {
+    let reply = Connection::open(url).await?.act("ancho.cluster_status", Vec::new()).await?;
+    let unreadable =
+        |e: serde_json::Error| Error::internal(format!("{url} answers the cluster's status in another form: {e}"));
+    let reply: Value = serde_json::from_slice(&reply).map_err(unreadable)?;
+    let awaits_restore = reply.get("awaiting_restore").is_some();
+    let status: ClusterStatus = serde_json::from_value(reply).map_err(unreadable)?;
+    match status.problem {
+        Some(problem) => Err(Error::unavailable(problem)),
+        None => Ok((status, awaits_restore)),
+    }
+}
+
+/// What is missing in the status of the scheduler `name`.
+fn first_missing(cluster: &ClusterFile, name: &str, status: &ClusterStatus) -> Option<Missing> {
+    if !status.has_leader() {
+        return Some(Missing::Part(format!("{name} knows no leader yet")));
+    }
+    for executor in &cluster.executors {
+        let url = format!("http://{}", executor.address);
+        if !status.up_executors().any(|up| up.url.trim_end_matches('/') == url) {
+            return Some(Missing::Part(format!("{} is not known to {name} yet", executor.name)));
+        }
+    }
+    (status.unassigned() > 0).then(|| Missing::Owners(status.unassigned()))
 }
