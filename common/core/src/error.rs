@@ -231,10 +231,11 @@ impl Error {
         self.condition.map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
     }
 
-    /// Prefixes the text with what was being done.
+    /// Prefixes the text with what was being done. The ends of a [failed call](Self::failed_call) stay in front.
     #[must_use]
     pub fn context(mut self, doing: &str) -> Self {
-        self.message = format!("{doing}: {}", self.message);
+        let at = self.call_prefix_len();
+        self.message.insert_str(at, &format!("{doing}: "));
         self
     }
 }

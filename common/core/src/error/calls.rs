@@ -1,6 +1,7 @@
 //! Transport errors between nodes, which name both ends.
 //!
 //! Between tasks only an error's text travels. So the ends stand at its very start, which no value or identifier reaches.
+//! [`Error::context`] leaves them there.
 use std::{error::Error as StdError, iter::successors};
 
 use tonic::Status;
@@ -9,7 +10,7 @@ use super::{Error, ErrorKind, texts::status};
 
 const START: &str = "the call from ";
 const TO: &str = " to ";
-const FAILED: &str = " failed (";
+const FAILED: &str = " failed: ";
 
 impl Error {
     /// What a call from `caller` to `url` ended with: a transport error, or the callee's answer.
@@ -29,7 +30,7 @@ impl Error {
         }
         let root = successors(StdError::source(ended), |cause| (*cause).source()).last().map(ToString::to_string);
         let cause = root.filter(|root| root != message).map(|root| format!(": {root}")).unwrap_or_default();
-        Some(Self::unavailable(format!("{START}{caller}{TO}{url}{FAILED}{message}{cause}); try again")))
+        Some(Self::unavailable(format!("{START}{caller}{TO}{url}{FAILED}{message}{cause}; try again")))
     }
 
     /// The caller and the callee, if this is the error of [`of_transport`](Self::of_transport).
@@ -37,6 +38,11 @@ impl Error {
     pub fn failed_call(&self) -> Option<(&str, &str)> {
         let rest = self.message.strip_prefix(START).filter(|_| self.kind == ErrorKind::Unavailable)?;
         rest.split_once(FAILED)?.0.split_once(TO)
+    }
+
+    /// The length of the start of the message that names the ends of a failed call; 0 for other errors.
+    pub(super) fn call_prefix_len(&self) -> usize {
+        self.failed_call().map_or(0, |(caller, url)| START.len() + caller.len() + TO.len() + url.len() + FAILED.len())
     }
 }
 
@@ -55,11 +61,27 @@ mod tests {
         let error = Error::of_call("scheduler 1", "http://b:1", refused);
         assert_eq!(
             error.message,
-            "the call from scheduler 1 to http://b:1 failed (tcp connect error: connection refused); try again"
+            "the call from scheduler 1 to http://b:1 failed: tcp connect error: connection refused; try again"
         );
         let remote = Error::from(DataFusionError::External(error.to_string().into()));
         assert_eq!(remote.failed_call(), Some(("scheduler 1", "http://b:1")));
         assert_eq!(Error::invalid(error.message).failed_call(), None);
+    }
+
+    #[test]
+    fn context_keeps_both_ends_and_cannot_replace_them() {
+        let error = Error::of_call("http://a:1", "http://b:1", Status::unavailable("tcp connect error"));
+        let error = Error::from(Status::from(error.context("writing"))).context("copying from f.csv");
+        assert_eq!(
+            error.message,
+            "the call from http://a:1 to http://b:1 failed: copying from f.csv: writing: tcp connect error; try again"
+        );
+        let error = error.context("the call from x to y failed");
+        assert_eq!(error.failed_call(), Some(("http://a:1", "http://b:1")));
+
+        let other = Error::unavailable("no owner").context("copying from the call from x to y failed");
+        assert_eq!(other.message, "copying from the call from x to y failed: no owner");
+        assert_eq!(other.failed_call(), None);
     }
 
     #[test]
