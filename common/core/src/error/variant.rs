@@ -30,6 +30,8 @@ const PREFIXES: &[(&str, Variant)] = &[
     ("Resources exhausted: ", Variant::Exhausted),
     ("External error: ", Variant::External),
     ("Arrow error: ", Variant::Arrow),
+    // An error that Arrow's writer got from a spill file. Between processes it loses its source.
+    ("Io error: External error: ", Variant::External),
     ("Cast error: ", Variant::Cast),
     ("Parser error: ", Variant::Parse),
     ("Compute error: ", Variant::Compute),
@@ -72,9 +74,12 @@ pub(super) fn prefixes() -> impl Iterator<Item = &'static str> {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use arrow::error::ArrowError;
 
     use super::*;
+    use crate::error::Error;
 
     #[test]
     fn a_formatted_error_is_read_back_as_its_variant() {
@@ -96,6 +101,18 @@ mod tests {
             assert_eq!(of(&error), (variant, message()));
             let (found, text) = of(&DataFusionError::External(error.to_string().into()));
             assert!(found == variant && text.starts_with("message"), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_error_inside_an_io_error_keeps_its_kind_without_its_source() {
+        let own = Error::exhausted("no room to spill rows");
+        let failed = io::Error::other(DataFusionError::External(Box::new(own.clone())));
+        // What datafusion-distributed rebuilds on the receiving side.
+        let remote = DataFusionError::from(ArrowError::IoError(failed.to_string(), io::ErrorKind::Other.into()));
+        let formatted = DataFusionError::External(remote.to_string().into());
+        for error in [DataFusionError::from(ArrowError::from(failed)), remote, formatted] {
+            assert_eq!(Error::from(error), own);
         }
     }
 
