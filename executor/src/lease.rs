@@ -51,7 +51,7 @@ impl Lease {
         self.until.store(0, Ordering::Release);
     }
 
-    /// Lets scans go on after a lease that is held now is given up, so that running queries can end. A scan names a
+    /// Lets scans go on after a lease that is held now is released, so that running queries can end. A scan names a
     /// committed version, whose rows are the same whoever owns the partition by then.
     pub(crate) fn keep_reading(&self) {
         self.keeps_reading.store(self.is_held(), Ordering::Release);

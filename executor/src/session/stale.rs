@@ -27,7 +27,7 @@ impl Session {
         }
     }
 
-    /// Hands assignments to the host, or gives up the lease.
+    /// Hands assignments to the host, or releases the lease.
     pub(super) fn hand_on(&self, assignments: proto::Assignments) -> Option<Ended> {
         let told = Told { assignments, lineage: self.lineage.clone() };
         if self.links.seen.verdict(&told) == Verdict::Stale {
