@@ -240,8 +240,9 @@ fn a_node_that_was_away_catches_up_from_a_snapshot() {
 #[test]
 fn without_a_majority_nothing_is_claimed() {
     let group = Group::started(3);
+    // No waiting for their files: the leader appends the request only while its lease lasts.
     for id in group.followers() {
-        group.kill(id);
+        group.halt(id);
     }
     let left = group.ids()[0];
     let request = create_table("limbo");

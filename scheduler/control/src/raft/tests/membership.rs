@@ -57,11 +57,6 @@ impl Group {
         self.on(id, |n| async move { n.stopped().await }).expect("it stops").to_string()
     }
 
-    fn give_new_port(&mut self, id: u64) {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").expect("port").local_addr().expect("address");
-        self.addresses.insert(id, free);
-    }
-
     /// Stops a node and returns its `raft.db`.
     fn back_up(&self, id: u64) -> Vec<u8> {
         self.stop(id);

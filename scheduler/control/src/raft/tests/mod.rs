@@ -1,5 +1,5 @@
 //! Groups of schedulers on loopback: each node in a runtime of its own, so that dropping the runtime ends it the way
-//! a kill does, with nothing flushed or said goodbye.
+//! a kill does, without a goodbye.
 mod elections;
 mod group;
 mod membership;
@@ -21,11 +21,14 @@ use ancho_proto::v1::SessionUp;
 use arrow::datatypes::{DataType, Field, Schema as ArrowSchema};
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::{
+    net::TcpSocket,
+    runtime::{Builder, Handle, Runtime},
+};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Response, Status, Streaming, transport::Server};
 
-use super::{Error, RaftNode, RaftOptions, SchedulerService, SessionHandler, SessionStream};
+use super::{Error, RaftNode, RaftOptions, SchedulerService, SessionHandler, SessionStream, database::Database};
 use crate::state::{Command, NewTable, Request, Schema, TableName};
 
 /// No executors take part here.
@@ -47,6 +50,8 @@ struct Running {
 struct Group {
     root: TempDir,
     addresses: BTreeMap<u64, SocketAddr>,
+    /// Bound but not listening: they refuse connections, and keep the port of a node that is down from other tests.
+    reserved: Vec<TcpSocket>,
     running: Mutex<BTreeMap<u64, Running>>,
     snapshot_every: u64,
 }
@@ -54,10 +59,19 @@ struct Group {
 impl Group {
     fn new(size: u64) -> Self {
         let root = tempfile::tempdir().expect("directory");
-        // All at once, so that no two nodes get the same port.
-        let listeners: Vec<_> = (0..size).map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("port")).collect();
-        let addresses = (1..=size).zip(&listeners).map(|(id, l)| (id, l.local_addr().expect("address"))).collect();
-        Self { root, addresses, running: Mutex::default(), snapshot_every: 5000 }
+        let (addresses, reserved) = (BTreeMap::new(), Vec::new());
+        let mut group = Self { root, addresses, reserved, running: Mutex::default(), snapshot_every: 5000 };
+        (1..=size).for_each(|id| group.give_new_port(id));
+        group
+    }
+
+    fn give_new_port(&mut self, id: u64) {
+        let socket = TcpSocket::new_v4().expect("socket");
+        // So that the node can listen on the same port.
+        socket.set_reuseaddr(true).expect("reuse");
+        socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("port");
+        self.addresses.insert(id, socket.local_addr().expect("address"));
+        self.reserved.push(socket);
     }
 
     /// A group that runs and has a leader.
@@ -118,18 +132,24 @@ impl Group {
         }
     }
 
-    /// Ends a node without a goodbye.
+    /// Ends a node without a goodbye. Its `raft-db` thread outlives it until the result is closed or dropped.
+    fn halt(&self, id: u64) -> Option<Database> {
+        let Running { runtime, node } = self.running.lock().remove(&id)?;
+        let db = node.inner.db.clone();
+        drop(node);
+        runtime.shutdown_timeout(Duration::from_secs(5));
+        Some(db)
+    }
+
+    /// Ends a node without a goodbye, and waits until nothing touches its directory any more.
     fn kill(&self, id: u64) {
-        if let Some(Running { runtime, node }) = self.running.lock().remove(&id) {
-            drop(node);
-            runtime.shutdown_timeout(Duration::from_secs(5));
-        }
+        close(self.halt(id));
     }
 
     fn kill_all(&self) {
-        for id in self.ids() {
-            self.kill(id);
-        }
+        // All end first, so that none holds an election meanwhile.
+        let halted: Vec<Database> = self.ids().into_iter().filter_map(|id| self.halt(id)).collect();
+        close(halted);
     }
 
     fn ids(&self) -> Vec<u64> {
@@ -178,6 +198,14 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         self.kill_all();
+    }
+}
+
+/// Waits until the files are closed. SQLite unlinks `raft.db-wal` by path then, even if another directory is there by now.
+fn close(databases: impl IntoIterator<Item = Database>) {
+    let runtime = Builder::new_current_thread().build().expect("runtime");
+    for db in databases {
+        runtime.block_on(db.close());
     }
 }
 
