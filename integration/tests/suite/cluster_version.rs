@@ -166,6 +166,8 @@ fn an_executor_asks_a_learned_scheduler_for_new_partitions() {
         cluster.stop_executor(0).await?;
         let follower = (cluster.wait_leader(LIMIT).await? + 1) % 3;
         let (client, dir) = (cluster.client((follower + 1) % 3)?, tempfile::tempdir()?);
+        // Otherwise the stopped executor could pass for the new one.
+        wait_up(&client, 0).await?;
         let executor = Executor::start(ExecutorOptions::new(dir.path(), vec![cluster.scheduler_url(follower)])).await?;
         wait_up(&client, 1).await?;
         client.update("CREATE TABLE numbers (k BIGINT)").await?;

@@ -11,6 +11,7 @@ use ancho_integration::{
     Client,
     client::single_integer,
     cluster::{next_binary, processes::binary},
+    ports::free_port,
     run, turns,
 };
 use anyhow::{Context, ensure};
@@ -23,6 +24,8 @@ use tokio::{
 use super::{all_nodes_run, upgrade_status};
 
 const NODES: usize = 5;
+/// Four for each of three schedulers, and one for each of two executors.
+const PORTS: u16 = 14;
 
 #[test]
 fn a_local_cluster_is_rolled_and_survives_bad_binaries_and_interruptions() {
@@ -30,7 +33,7 @@ fn a_local_cluster_is_rolled_and_survives_bad_binaries_and_interruptions() {
         let _turn = turns::shared().await?;
         let (old, new) = (binary()?, next_binary()?);
         let local = Local { dir: tempfile::tempdir()?, cli: old.clone() };
-        local.succeeds(&["up", "--schedulers", "3", "--executors", "2", "--streams", "3"]).await?;
+        local.create(&["--schedulers", "3", "--executors", "2", "--streams", "3"]).await?;
         let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
         client.update("CREATE TABLE t (k BIGINT) WITH (replicas = 2) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t SELECT value FROM range(100)").await?;
@@ -68,7 +71,7 @@ fn a_removed_scheduler_is_skipped() {
     run(async {
         let _turn = turns::shared().await?;
         let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
-        local.succeeds(&["up", "--schedulers", "3", "--executors", "1"]).await?;
+        local.create(&["--schedulers", "3", "--executors", "1"]).await?;
         let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
         client.action("ancho.remove_scheduler", r#"{"node_id":3}"#).await?;
         let said = local.upgrade(&next_binary()?).await?;
@@ -85,7 +88,7 @@ fn up_leaves_a_cluster_running_that_waits_for_a_restore() {
     run(async {
         let _turn = turns::shared().await?;
         let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
-        local.succeeds(&["up", "--executors", "1"]).await?;
+        local.create(&["--executors", "1"]).await?;
         let url = ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0].clone();
         Client::new(&url)?.update("CREATE TABLE t AS SELECT 1 AS k").await?;
         local.succeeds(&["down", "--kill"]).await?;
@@ -116,6 +119,19 @@ impl Local {
         let output = self.command(arguments).output().await?;
         ensure!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?)
+    }
+
+    /// The first `up`, on a row of ports that no other test takes while a node is down.
+    async fn create(&self, flags: &[&str]) -> anyhow::Result<String> {
+        let (mut base, mut count) = (free_port()?, 1);
+        while count < PORTS {
+            let port = free_port()?;
+            (base, count) = if port == base + count { (base, count + 1) } else { (port, 1) };
+        }
+        let base = base.to_string();
+        let mut arguments = vec!["up", "--base-port", base.as_str()];
+        arguments.extend_from_slice(flags);
+        self.succeeds(&arguments).await
     }
 
     async fn upgrade(&self, binary: &Path) -> anyhow::Result<String> {
