@@ -66,6 +66,10 @@ impl SeenFile {
     }
 
     /// Records assignments before they are applied.
+    ///
+    /// A new revision alone must be durable too: after a restart, only it tells a backup of the same timeline from the
+    /// current state. Commits do not wait for this: they are published by their own call, and the leader batches the
+    /// assignments that differ only in versions.
     pub(super) async fn note(&self, Told { assignments, lineage }: &Told) {
         let seen = Some(Seen { timelines: lineage.history.ids(), revision: assignments.state_index });
         let tables = assignments.partitions.iter().map(|p| (PartitionId(p.partition_id), TableId(p.table_id)));
