@@ -31,6 +31,7 @@ use vortex::session::VortexSession;
 use vortex_datafusion::convert::{DefaultExpressionConverter, ExpressionConverter, ProcessedProjection};
 
 use crate::format::row_id::ROW_COLUMN;
+use crate::scan::join_keys::JoinKeyHint;
 use crate::scan::{row_ids, timestamps};
 
 /// A list in a dynamic filter longer than this is left to the join it comes from.
@@ -59,12 +60,24 @@ impl ExactConverter {
         }
         Ok(and_collect(parts).unwrap_or_else(|| lit(true)))
     }
+
+    /// Membership comes first, so that the bounds are compared for few rows. Zones are skipped before either.
+    fn convert_join_keys(&self, hint: &JoinKeyHint, schema: &Schema) -> Expression {
+        let mut parts: Vec<Expression> = hint.membership(schema).into_iter().collect();
+        for comparison in hint.comparisons(schema) {
+            parts.extend(self.inner.try_convert(&comparison, schema).ok().flatten());
+        }
+        and_collect(parts).unwrap_or_else(|| lit(true))
+    }
 }
 
 impl ExpressionConverter for ExactConverter {
     fn try_convert(&self, expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> DFResult<Option<Expression>> {
         if expr.downcast_ref::<DynamicFilterPhysicalExpr>().is_some() {
             return self.convert_hint(expr, schema).map(Some);
+        }
+        if let Some(hint) = expr.downcast_ref::<JoinKeyHint>() {
+            return Ok(Some(self.convert_join_keys(hint, schema)));
         }
         if DynamicFilterTracking::classify(expr).contains_dynamic_filter() {
             return Ok(None);

@@ -7,6 +7,7 @@
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
 //! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
+//! * [`join_keys`]: leaves out rows that have no partner in a join;
 //! * [`evolve`]: reads files of older schemas as if they had today's columns, [`mixed`] partitions that store them differently;
 //! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
 //! * `memory`: charges what is decoded ahead to a pool;
@@ -19,6 +20,7 @@ pub(crate) mod by_key;
 mod cached;
 pub(crate) mod convert;
 pub(crate) mod evolve;
+pub(crate) mod join_keys;
 pub(crate) mod memory;
 pub(crate) mod mixed;
 pub(crate) mod prune;
@@ -68,6 +70,7 @@ use crate::stats::DataSummary;
 use by_key::KeyFacts;
 use convert::ExactConverter;
 use evolve::{FileAdapters, over_files, under_table_names};
+use join_keys::JoinKeyHint;
 use memory::ReadAhead;
 use reader::{LocalReaderFactory, PinnedFile};
 use source::{CayenneSource, Pruning, Stored};
@@ -79,7 +82,8 @@ pub struct ScanRequest {
     pub projection: Option<Vec<usize>>,
     /// Conditions, bound to the *whole* table schema (not to the projected one). Exactly the rows are returned that
     /// satisfy all of them. A [`DynamicFilterPhysicalExpr`] at the top of a predicate is different: it is used to skip
-    /// what can be skipped cheaply, and rows that it excludes may still be returned.
+    /// what can be skipped cheaply, and rows that it excludes may still be returned. The same holds for a
+    /// [`join_key_hint`](crate::join_key_hint).
     pub predicates: Vec<Arc<dyn PhysicalExpr>>,
     /// Return at least this many rows (per stream), or all there are. More may come.
     pub limit: Option<usize>,
@@ -351,7 +355,7 @@ struct Predicates {
 impl Predicates {
     fn split(predicates: &[Arc<dyn PhysicalExpr>]) -> Self {
         let parts = predicates.iter().flat_map(split_conjunction).cloned();
-        let (hints, exact) = parts.partition(|part| part.downcast_ref::<DynamicFilterPhysicalExpr>().is_some());
+        let (hints, exact) = parts.partition(|part| part.is::<DynamicFilterPhysicalExpr>() || part.is::<JoinKeyHint>());
         Self { exact, hints }
     }
 }

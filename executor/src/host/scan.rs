@@ -3,14 +3,18 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    plan::host::{LocalScan, ScanHost, StoredScan},
+    plan::{
+        host::{LocalScan, ScanHost, StoredScan},
+        join_filters::ScanFilter,
+    },
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use cayenne::{PinnedVersion, ScanRequest};
+use cayenne::{PinnedVersion, ScanRequest, join_key_hint};
 use datafusion::{
     error::DataFusionError,
     execution::{SendableRecordBatchStream, TaskContext},
+    physical_expr::expressions::Column,
     physical_plan::{ExecutionPlan, empty::EmptyExec, union::UnionExec},
 };
 
@@ -30,6 +34,10 @@ impl ScanHost for PartitionHost {
     }
 
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>> {
+        self.scan_filtered(request, Vec::new()).await
+    }
+
+    async fn scan_filtered(&self, request: LocalScan, filters: Vec<ScanFilter>) -> Result<Arc<dyn ExecutionPlan>> {
         self.lease.check_read(&self.executor_id.0)?;
         if request.streams == 0 {
             return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
@@ -55,8 +63,8 @@ impl ScanHost for PartitionHost {
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
         let scanned = wanted.scanned(&request.schema)?;
         let rows = match &request.stream_of {
-            None => one_plan(&request, &versions, &scan, &scanned),
-            Some(stream_of) => fixed_streams(&request, &versions, &scan, stream_of, &scanned),
+            None => one_plan(&request, &versions, &with_filters(&request, &scan, &filters, None), &scanned),
+            Some(stream_of) => fixed_streams(&request, &versions, &scan, &filters, stream_of, &scanned),
         }?;
         let schema = projected(&request.schema, request.projection.as_deref())?;
         Ok(wanted.complete(rows, schema, &pins))
@@ -69,6 +77,16 @@ impl ScanHost for PartitionHost {
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError {
         failure_as(table, error, |error| self.excuse(error))
     }
+}
+
+/// The scan with the join filters that hold for all streams, or for this one. They go before the dynamic filters, whose
+/// lists cost more for each row.
+fn with_filters(request: &LocalScan, scan: &ScanRequest, filters: &[ScanFilter], stream: Option<usize>) -> ScanRequest {
+    let hints = filters.iter().filter(|filter| filter.stream.is_none() || filter.stream == stream).map(|filter| {
+        let column = Column::new(request.schema.field(filter.column).name(), filter.column);
+        join_key_hint(column, Arc::clone(&filter.keys), filter.bounds)
+    });
+    ScanRequest { predicates: hints.chain(scan.predicates.iter().cloned()).collect(), ..scan.clone() }
 }
 
 /// Files spread freely over all streams.
@@ -89,6 +107,7 @@ fn fixed_streams(
     request: &LocalScan,
     pins: &[PinnedVersion],
     scan: &ScanRequest,
+    filters: &[ScanFilter],
     stream_of: &[usize],
     schema: &SchemaRef,
 ) -> Result<Arc<dyn ExecutionPlan>> {
@@ -105,7 +124,7 @@ fn fixed_streams(
         .map(|stream| {
             let mine: Vec<PinnedVersion> =
                 pins.iter().zip(stream_of).filter(|(_, of)| **of == stream).map(|(pin, _)| pin.clone()).collect();
-            one_plan(request, &mine, &single, schema)
+            one_plan(request, &mine, &with_filters(request, &single, filters, Some(stream)), schema)
         })
         .collect::<Result<_>>()?;
     Ok(UnionExec::try_new(streams)?)

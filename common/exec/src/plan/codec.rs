@@ -28,6 +28,7 @@ use super::{
     csv::WholeCsvSource,
     file_scan::FileScanExec,
     host::{ScanHost, ScanPartition},
+    join_filters::JoinKeysExec,
     pace::{Pace, PacedExec},
     scan::{CayenneScanExec, Slot, VariantParts},
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
@@ -51,10 +52,11 @@ const FULL_BARRIER: u8 = 9;
 const POLLED: u8 = 11;
 const FILES: u8 = 12;
 const STABLE_SCAN: u8 = 13;
+const JOIN_KEYS: u8 = 14;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 13] = [
+pub(super) const TAGS: [(&str, u8); 14] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -68,10 +70,11 @@ pub(super) const TAGS: [(&str, u8); 13] = [
     ("polled", POLLED),
     ("files", FILES),
     ("stable scan", STABLE_SCAN),
+    ("join keys", JOIN_KEYS),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
-/// [`StableScanExec`], [`PacedExec`] and scans of [`WholeCsvSource`].
+/// [`StableScanExec`], [`PacedExec`], [`JoinKeysExec`] and scans of [`WholeCsvSource`].
 #[derive(Debug, Default, Clone)]
 pub struct AnchoCodec {
     host: Option<Arc<dyn ScanHost>>,
@@ -291,6 +294,11 @@ fn decode_barrier(hides: Hides, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc
     Ok(Arc::new(BarrierExec::new(Arc::clone(input), hides)))
 }
 
+fn decode_join_keys(inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
+    let [input] = inputs else { return Err(Error::internal("JoinKeysExec needs one input").into()) };
+    Ok(Arc::new(JoinKeysExec::new(Arc::clone(input))))
+}
+
 fn decode_pace(pace: Pace, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
     let [input] = inputs else {
         return Err(Error::internal(format!("a pace has {} inputs, not one", inputs.len())).into());
@@ -328,6 +336,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
             Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
             Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
+            Some((&JOIN_KEYS, _)) => decode_join_keys(inputs),
             Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
             Some((&SLICES, _)) => decode_pace(Pace::Slices, inputs),
             Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
@@ -363,6 +372,8 @@ impl PhysicalExtensionCodec for AnchoCodec {
                 Pace::Slices => SLICES,
                 Pace::Polled => POLLED,
             });
+        } else if node.is::<JoinKeysExec>() {
+            out.push(JOIN_KEYS);
         } else if let Some(barrier) = node.downcast_ref::<BarrierExec>() {
             out.push(match barrier.hides() {
                 Hides::Order => ORDER_BARRIER,

@@ -14,7 +14,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::snapshot_scan::SnapshotPart;
+use super::{join_filters::ScanFilter, snapshot_scan::SnapshotPart};
 
 /// How long owners keep a version that a newer one has superseded.
 pub const VERSION_RETENTION: Duration = Duration::from_secs(600);
@@ -86,6 +86,14 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `StaleRoute` where a partition is not held at that epoch or version, `Unavailable` while the session has lapsed,
     /// `Corrupt` where a file is damaged or missing.
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>>;
+
+    /// As [`scan`](Self::scan), but rows that a join filter rejects may be left out.
+    ///
+    /// # Errors
+    /// Those of `scan`.
+    async fn scan_filtered(&self, request: LocalScan, _filters: Vec<ScanFilter>) -> Result<Arc<dyn ExecutionPlan>> {
+        self.scan(request).await
+    }
 
     /// The rows of a partition of a snapshot: all of them, or an error.
     ///

@@ -7,6 +7,7 @@
 //! * [`changes`] – what the rows that a write is given stand for
 //! * [`row_ids`] – hidden columns that name stored rows
 //! * [`pace`], [`pacing`] – what keeps operators from holding a thread for long, and where it goes
+//! * [`join_filters`] – the keys of a join's build side filter the scans on its probe side
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
 //! * [`csv`] – the CSV source of release 0.1.0, kept for its public items
@@ -27,6 +28,7 @@ pub mod csv;
 mod deep_plans;
 pub mod file_scan;
 pub mod host;
+pub mod join_filters;
 mod keep_alive;
 pub mod pace;
 pub mod pacing;

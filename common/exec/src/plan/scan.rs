@@ -36,10 +36,12 @@ use datafusion::{
     },
 };
 use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::{
     host::{HostExtension, LocalScan, ScanHost, ScanPartition},
+    join_filters::ScanFilter,
     pacing::pace,
 };
 use crate::{
@@ -123,6 +125,8 @@ pub struct CayenneScanExec {
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
     local: Arc<OnceCell<Arc<dyn ExecutionPlan>>>,
+    /// Added by the joins above, where the task runs. They do not travel.
+    join_filters: Arc<Mutex<Vec<ScanFilter>>>,
 }
 
 /// The fields that travel; see [`CayenneScanExec::encode_parts`].
@@ -200,6 +204,7 @@ impl CayenneScanExec {
             host: None,
             metrics: ExecutionPlanMetricsSet::new(),
             local: Arc::default(),
+            join_filters: Arc::default(),
         })
     }
 
@@ -357,8 +362,20 @@ impl CayenneScanExec {
             variant: Some(Variant { slot, partitions, stream_of }),
             metrics: ExecutionPlanMetricsSet::new(),
             local: Arc::default(),
+            join_filters: Arc::default(),
             ..self.clone()
         })
+    }
+
+    /// The table's column behind an output column, if a join may filter on it.
+    pub(super) fn filterable_column(&self, output: usize) -> Option<usize> {
+        let column = *self.projection.get(output)?;
+        (self.limit.is_none() && column < row_ids::own_columns(&self.source.schema)).then_some(column)
+    }
+
+    /// Has no effect once the scan is executed.
+    pub(super) fn add_join_filter(&self, filter: ScanFilter) {
+        self.join_filters.lock().push(filter);
     }
 
     /// Whether a condition is about the names of rows.
@@ -512,9 +529,10 @@ impl ExecutionPlan for CayenneScanExec {
         let figures = Figures::of_source(&self.metrics, stream);
         let request = self.request(variant, &context);
         let local = Arc::clone(&self.local);
+        let filters = self.join_filters.lock().clone();
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
         let opened = async move {
-            let open = || async { pace(opener.scan(request).await?) };
+            let open = || async { pace(opener.scan_filtered(request, filters).await?) };
             let plan = local.get_or_try_init(open).await?;
             plan.execute(stream, context)
         };

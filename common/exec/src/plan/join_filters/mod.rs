@@ -1,0 +1,82 @@
+//! Join filters: the integer and date keys of a hash join's build side filter the scans on its probe side.
+//!
+//! [`insert`] puts a [`JoinKeysExec`] above the build side of each join that has such a scan in its own stage. Only that
+//! node travels. Where the task runs, `link` finds the scans again and gives them empty filters, which the node fills
+//! when its input ends. A join polls its probe side only after that. Nothing waits for a filter: a file that is opened
+//! earlier is read in full.
+//!
+//! A broadcast join has one set of keys for all streams. A co-located join has one for each stream.
+mod collect;
+mod targets;
+
+use std::sync::Arc;
+
+use ancho_core::key_filter::KeyFilter;
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNode},
+    error::Result,
+    physical_plan::{
+        ChildrenPropertiesMode, ExecutionPlan, ExecutionPlanProperties, ReplaceChildrenOptions, joins::HashJoinExec,
+    },
+};
+
+pub use self::collect::JoinKeysExec;
+use self::collect::Subscription;
+use super::pace::PacedExec;
+
+/// A join's filter on one column of a scan. Rows that it rejects may be left out.
+#[derive(Debug, Clone)]
+pub struct ScanFilter {
+    /// The column, by its index in the table.
+    pub column: usize,
+    /// The only stream that it holds for, in a scan whose streams read fixed partitions; `None` for all streams.
+    pub stream: Option<usize>,
+    /// Whether the scan needs the smallest and largest key. Otherwise the join's dynamic filter brings them.
+    pub bounds: bool,
+    /// The keys, once the build side is complete.
+    pub keys: Arc<KeyFilter>,
+}
+
+/// The distributed plan, with a [`JoinKeysExec`] wherever a scan can use the keys.
+///
+/// # Errors
+/// Only what rebuilding a join can raise.
+pub fn insert(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+    plan.transform_up(|node| {
+        let Some(join) = node.downcast_ref::<HashJoinExec>().filter(|join| !targets::of(join).is_empty()) else {
+            return Ok(Transformed::no(node));
+        };
+        let build: Arc<dyn ExecutionPlan> = Arc::new(JoinKeysExec::new(Arc::clone(join.left())));
+        let children = vec![build, Arc::clone(join.right())];
+        node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+            .map(Transformed::yes)
+    })
+    .data()
+}
+
+/// Connects a join's [`JoinKeysExec`] to the scans. Call it before each stream of the join is executed; it acts once.
+pub(super) fn link(node: &Arc<dyn ExecutionPlan>) {
+    let Some(join) = node.downcast_ref::<HashJoinExec>() else { return };
+    let mut build = join.left();
+    while let (true, Some(input)) = (build.is::<PacedExec>(), build.children().pop()) {
+        build = input;
+    }
+    if let Some(collector) = build.downcast_ref::<JoinKeysExec>() {
+        collector.subscribe_once(|| subscribe(join));
+    }
+}
+
+fn subscribe(join: &HashJoinExec) -> Vec<Subscription> {
+    let bounds = join.dynamic_expressions_produced().is_empty();
+    let per_stream = targets::is_per_stream(join);
+    let mut subscriptions = Vec::new();
+    for target in targets::of(join) {
+        for stream in 0..join.left().output_partitioning().partition_count() {
+            let keys = Arc::new(KeyFilter::default());
+            subscriptions.push(Subscription { stream, column: target.build_column, keys: Arc::clone(&keys) });
+            let stream = per_stream.then_some(stream);
+            target.scan.add_join_filter(ScanFilter { column: target.table_column, stream, bounds, keys });
+        }
+    }
+    subscriptions
+}

@@ -1,0 +1,165 @@
+//! Which scans the keys of a hash join may filter.
+//!
+//! A key is followed down from the probe side through operators where removing the input rows with some value of it
+//! removes only output rows with that value. An operator that is not known here ends the search, as does a stage boundary.
+use std::sync::Arc;
+
+use ancho_core::key_filter::{is_filter_type, keeps_keys};
+use datafusion::{
+    common::{JoinSide, JoinType, NullEquality},
+    physical_expr::{
+        PhysicalExpr,
+        expressions::{CastExpr, Column},
+    },
+    physical_plan::{
+        ExecutionPlan, ExecutionPlanProperties,
+        aggregates::AggregateExec,
+        coalesce_partitions::CoalescePartitionsExec,
+        coop::CooperativeExec,
+        filter::FilterExec,
+        joins::{HashJoinExec, PartitionMode},
+        projection::ProjectionExec,
+        repartition::RepartitionExec,
+        union::UnionExec,
+    },
+};
+use datafusion_distributed::DistributedLeafExec;
+
+use super::JoinKeysExec;
+use crate::{
+    plan::{pace::PacedExec, scan::CayenneScanExec},
+    workarounds::barrier::BarrierExec,
+};
+
+/// Operators that are visited for one join, so that a long chain of joins is planned in linear time.
+const MAX_VISITS: usize = 256;
+
+type Plan = Arc<dyn ExecutionPlan>;
+/// An operator and one of its output columns.
+type Output<'a> = (&'a Plan, usize);
+
+/// A column of a scan, and the column of the build side whose values it must have.
+pub(super) struct Target<'a> {
+    pub(super) build_column: usize,
+    pub(super) scan: &'a CayenneScanExec,
+    pub(super) table_column: usize,
+}
+
+/// Whether each stream of the join has a build side of its own.
+pub(super) fn is_per_stream(join: &HashJoinExec) -> bool {
+    join.left().output_partitioning().partition_count() > 1
+}
+
+/// The scans that a join may filter.
+pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
+    use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};
+    let ignores_unmatched = matches!(join.join_type(), Inner | Left | LeftSemi | LeftAnti | LeftMark | RightSemi);
+    if !ignores_unmatched || join.null_aware || join.null_equality() != NullEquality::NullEqualsNothing {
+        return Vec::new();
+    }
+    let per_stream = is_per_stream(join);
+    let keys =
+        join.on().iter().filter_map(|(build, probe)| Some((key(build, join.left())?.1, key(probe, join.right())?)));
+    let mut open: Vec<(usize, Output<'_>)> = keys.collect();
+    let mut targets = Vec::new();
+    for _ in 0..MAX_VISITS {
+        let Some((build_column, (node, column))) = open.pop() else { break };
+        let leaf = node.downcast_ref::<DistributedLeafExec>().map_or(node, DistributedLeafExec::original);
+        match leaf.downcast_ref::<CayenneScanExec>() {
+            Some(scan) if per_stream && scan.bucketed_columns().is_none() => {}
+            Some(scan) => {
+                let table_column = scan.filterable_column(column);
+                targets.extend(table_column.map(|table_column| Target { build_column, scan, table_column }));
+            }
+            None => open.extend(sources(node, column, per_stream).into_iter().map(|source| (build_column, source))),
+        }
+    }
+    targets
+}
+
+/// The column of `input` whose values an expression has, if it is of a type that can be filtered.
+fn key<'a>(expr: &Arc<dyn PhysicalExpr>, input: &'a Plan) -> Option<Output<'a>> {
+    let cast = expr.downcast_ref::<CastExpr>();
+    let index = cast.map_or(expr, CastExpr::expr).downcast_ref::<Column>()?.index();
+    let schema = input.schema();
+    let data_type = schema.fields().get(index)?.data_type();
+    let same_values = cast.is_none_or(|cast| keeps_keys(data_type, cast.cast_type()));
+    (same_values && is_filter_type(data_type)).then_some((input, index))
+}
+
+/// The input columns to which a filter on an output column may move. With `per_stream`, rows must stay in their stream.
+fn sources(node: &Plan, column: usize, per_stream: bool) -> Vec<Output<'_>> {
+    // A limit counts the rows that come before the filter.
+    if node.fetch().is_some() {
+        return Vec::new();
+    }
+    if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+        let mut sides = join_sources(join, column).unwrap_or_default();
+        // All streams share the build side of a broadcast join, and a left semi join emits it from any one of them.
+        if per_stream && *join.partition_mode() != PartitionMode::Partitioned {
+            sides.retain(|(side, _)| *side == JoinSide::Right && *join.join_type() != JoinType::LeftSemi);
+        }
+        return sides.into_iter().map(|(_, source)| source).collect();
+    }
+    let keeps_streams =
+        node.is::<PacedExec>() || node.is::<CooperativeExec>() || node.is::<BarrierExec>() || node.is::<JoinKeysExec>();
+    let mixes_streams = node.is::<RepartitionExec>()
+        || node.is::<CoalescePartitionsExec>()
+        || node.is::<UnionExec>()
+        || node.name() == "ChildrenIsolatorUnionExec";
+    if keeps_streams || (mixes_streams && !per_stream) {
+        return node.children().into_iter().map(|child| (child, column)).collect();
+    }
+    single_source(node, column).into_iter().collect()
+}
+
+fn single_source(node: &Plan, column: usize) -> Option<Output<'_>> {
+    if let Some(filter) = node.downcast_ref::<FilterExec>() {
+        return match filter.projection() {
+            Some(projection) => Some((filter.input(), *projection.get(column)?)),
+            None => Some((filter.input(), column)),
+        };
+    }
+    if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
+        return key(&projection.expr().get(column)?.expr, projection.input());
+    }
+    let aggregate = node.downcast_ref::<AggregateExec>()?;
+    if !aggregate.group_expr().is_single() || aggregate.limit_options().is_some() {
+        return None;
+    }
+    key(&aggregate.group_expr().expr().get(column)?.0, aggregate.input())
+}
+
+/// The side that a column comes from, unless that side is padded with NULLs; and the key that it equals on the other
+/// side, if every output row has a match.
+fn join_sources(join: &HashJoinExec, column: usize) -> Option<Vec<(JoinSide, Output<'_>)>> {
+    use JoinType::{Full, Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightMark, RightSemi};
+    if join.null_aware {
+        return None;
+    }
+    let column = match join.projection.as_ref() {
+        Some(projection) => *projection.get(column)?,
+        None => column,
+    };
+    let left_width = join.left().schema().fields().len();
+    let (side, column) = match join.join_type() {
+        Inner if column < left_width => (JoinSide::Left, column),
+        Inner | Right => (JoinSide::Right, column.checked_sub(left_width)?),
+        Left | LeftSemi | LeftAnti | LeftMark => (JoinSide::Left, column),
+        RightSemi | RightAnti | RightMark => (JoinSide::Right, column),
+        Full => return None,
+    };
+    let (own, other) = if side == JoinSide::Left { (join.left(), join.right()) } else { (join.right(), join.left()) };
+    if column >= own.schema().fields().len() {
+        return None;
+    }
+    let mut sources = vec![(side, (own, column))];
+    if matches!(join.join_type(), Inner | LeftSemi | RightSemi) {
+        let partner = join.on().iter().find_map(|(left, right)| {
+            let (own_key, other_key) = if side == JoinSide::Left { (left, right) } else { (right, left) };
+            key(own_key, own).filter(|(_, index)| *index == column).and_then(|_| key(other_key, other))
+        });
+        sources.extend(partner.map(|partner| (side.negate(), partner)));
+    }
+    Some(sources)
+}
