@@ -180,7 +180,10 @@ fn quotients(totals: &ArrayRef, counts: &UInt64Array, result: &DataType) -> Resu
         return Ok(if let DataType::Decimal256(..) = result {
             Arc::new(try_binary::<_, _, _, Decimal256Type>(totals, counts, average)?.with_data_type(result.clone()))
         } else {
-            let average = |total, count| narrowed(average(total, count)?);
+            let average = |total: i256, count: u64| match total.to_i128() {
+                Some(total) => division.of_128(total, count.into()),
+                None => narrowed(average(total, count)?),
+            };
             Arc::new(try_binary::<_, _, _, Decimal128Type>(totals, counts, average)?.with_data_type(result.clone()))
         });
     }

@@ -24,7 +24,7 @@ use datafusion::{
     },
 };
 
-use super::quotient::Division;
+use super::{kernels::fit_64_bits, quotient::Division};
 
 static DIVIDE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| function(Operation::Divide, 2));
 static CHECK: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| function(Operation::Check, 1));
@@ -96,7 +96,11 @@ pub(super) fn check_precision(values: &dyn Array) -> Result<(), ArrowError> {
         values.values().iter().copied().all(fits) || values.iter().flatten().all(fits)
     }
     let fit = match values.data_type() {
-        DataType::Decimal128(..) => all_fit(values.as_primitive::<Decimal128Type>()),
+        DataType::Decimal128(precision, _) => {
+            let values = values.as_primitive::<Decimal128Type>();
+            // 64 bits hold at most 19 digits.
+            (*precision >= 19 && fit_64_bits(values.values())) || all_fit(values)
+        }
         DataType::Decimal256(..) => all_fit(values.as_primitive::<Decimal256Type>()),
         _ => true,
     };

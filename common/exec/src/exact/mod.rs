@@ -8,6 +8,8 @@
 //! * [`rule`] puts the functions of [`operators`] in place of `+`, `-`, `*` and negation of integers, once types are
 //!   known. Functions travel to executors by name; a flag on the engine's operator would be lost on the way.
 //! * `decimals` rounds quotients of decimals and checks results against their precision; `average` does so for `avg`.
+//! * `kernels` skips the check per row where a batch cannot overflow. [`decimal_kernels`] puts it into physical plans, as
+//!   calls of `decimal_functions`.
 //! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
 //! * [`case`] computes the branches of a CASE for their own rows only.
 //! * [`named_cast`] is a cast that shows in names.
@@ -21,9 +23,14 @@
 pub(crate) mod average;
 pub mod case;
 mod checked_total;
+pub(crate) mod decimal_functions;
+pub mod decimal_kernels;
 pub(crate) mod decimals;
 pub mod floats;
 pub mod interval_length;
+#[cfg(test)]
+mod kernel_tests;
+mod kernels;
 pub mod literals;
 pub mod named_cast;
 pub(crate) mod narrow_decimals;

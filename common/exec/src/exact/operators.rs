@@ -12,12 +12,17 @@ use arrow::{
 use datafusion::{
     error::{DataFusionError, Result},
     logical_expr::{
-        ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+        Volatility,
         interval_arithmetic::Interval,
         sort_properties::{ExprProperties, SortProperties},
     },
     physical_expr_common::datum::apply,
 };
+
+use super::kernels::integers_cannot_overflow;
+
+type Kernel = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
 
 /// Which operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -59,11 +64,21 @@ impl Operation {
         }
     }
 
-    fn kernel(self) -> fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError> {
+    fn kernel(self) -> Kernel {
         match self {
             Self::Add | Self::Negate => numeric::add,
             Self::Subtract => numeric::sub,
             Self::Multiply => numeric::mul,
+        }
+    }
+
+    /// The wrapping kernel, which vectorises, where these operands cannot overflow.
+    fn kernel_for(self, a: &ColumnarValue, b: &ColumnarValue) -> Kernel {
+        match self {
+            Self::Add if integers_cannot_overflow(Operator::Plus, a, b) => numeric::add_wrapping,
+            Self::Subtract if integers_cannot_overflow(Operator::Minus, a, b) => numeric::sub_wrapping,
+            Self::Multiply if integers_cannot_overflow(Operator::Multiply, a, b) => numeric::mul_wrapping,
+            _ => self.kernel(),
         }
     }
 }
@@ -110,7 +125,7 @@ impl ScalarUDFImpl for CheckedOperator {
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let result = match args.args.as_slice() {
-            [a, b] => apply(a, b, self.operation.kernel()),
+            [a, b] => apply(a, b, self.operation.kernel_for(a, b)),
             [ColumnarValue::Scalar(a)] => {
                 return a.arithmetic_negate().map(ColumnarValue::Scalar).map_err(|_| self.out_of_range(&args));
             }

@@ -33,6 +33,7 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::accumu
 
 use super::{
     checked_total::{self, State},
+    kernels::excess_bits,
     narrow_decimals::widened,
     operators::sql_name,
 };
@@ -201,13 +202,14 @@ impl ExactTotal {
         Self { data_type, low: 0, wraps: 0, count: 0 }
     }
 
-    fn add(&mut self, value: i128) {
+    /// Adds the total of `rows` values.
+    fn add(&mut self, value: i128, rows: usize) {
         let (sum, wrapped) = self.low.overflowing_add(value);
         self.low = sum;
         if wrapped {
             self.wraps += if value < 0 { -1 } else { 1 };
         }
-        self.count += 1;
+        self.count += rows as i64;
     }
 
     fn subtract(&mut self, value: i128) {
@@ -235,10 +237,20 @@ where
     T::Native: Into<i128>,
 {
     let values = values.as_primitive::<T>();
-    if values.null_count() == 0 {
-        values.values().iter().for_each(|v| total.add((*v).into()));
+    let step = |(sum, excess): (i128, u64), value: T::Native| {
+        let value: i128 = value.into();
+        (sum.wrapping_add(value), excess | excess_bits(value))
+    };
+    let (sum, excess) = if values.null_count() == 0 {
+        values.values().iter().copied().fold((0, 0), step)
     } else {
-        values.iter().flatten().for_each(|v| total.add(v.into()));
+        values.iter().flatten().fold((0, 0), step)
+    };
+    // Values of 64 bits cannot have wrapped the sum of one batch.
+    if excess == 0 {
+        total.add(sum, values.len() - values.null_count());
+    } else {
+        values.iter().flatten().for_each(|v| total.add(v.into(), 1));
     }
     Ok(())
 }
@@ -371,10 +383,14 @@ where
 {
     let ExactGroups { totals, nulls, overflowed, .. } = groups;
     totals.resize(group_count, 0);
-    nulls.accumulate(group_indices, values.as_primitive::<T>(), filter, group_count, |group, value| {
+    // With a slice, and a flag that is written only on overflow, the loop stores nothing but the total.
+    let totals = totals.as_mut_slice();
+    nulls.accumulate(group_indices, values.as_primitive::<T>(), filter, group_count, move |group, value| {
         let (sum, wrapped) = totals[group].overflowing_add(value.into());
         totals[group] = sum;
-        *overflowed |= wrapped;
+        if wrapped {
+            *overflowed = true;
+        }
     });
     if groups.overflowed { Err(out_of_range(&groups.data_type)) } else { Ok(()) }
 }
@@ -405,8 +421,13 @@ fn fitted(totals: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
         return Ok(Arc::clone(totals));
     }
     let strict = CastOptions { safe: false, ..CastOptions::default() };
-    let integers = if matches!(data_type, DataType::Duration(_)) { &DataType::Int64 } else { data_type };
-    let fitting = cast_with_options(totals, integers, &strict).map_err(|_| out_of_range(data_type))?;
+    let fitting: ArrayRef = if matches!(data_type, DataType::Int64 | DataType::Duration(_)) {
+        // Arrow's cast would divide each total by 1.
+        let integers = totals.as_primitive::<Decimal128Type>().try_unary::<_, Int64Type, _>(i64::try_from);
+        Arc::new(integers.map_err(|_| out_of_range(data_type))?)
+    } else {
+        cast_with_options(totals, data_type, &strict).map_err(|_| out_of_range(data_type))?
+    };
     Ok(cast_with_options(&fitting, data_type, &strict)?)
 }
 
@@ -512,6 +533,22 @@ mod tests {
         }
         assert_eq!(total.evaluate().unwrap(), ScalarValue::Int64(Some(-2)));
         assert_eq!(groups.evaluate(EmitTo::All).unwrap().as_primitive::<Int64Type>().value(0), -2);
+    }
+
+    #[test]
+    fn adding_a_batch_at_once_equals_adding_its_rows() {
+        let (max, min) = (i128::from(i64::MAX), i128::from(i64::MIN));
+        let slots = [Some(max), Some(min), Some(-1), None, Some(max), Some(max + 1), Some(NINE), Some(NINE), None];
+        let slots = Decimal128Array::from(slots.to_vec());
+        for start in 0..slots.len() {
+            for length in 0..=slots.len() - start {
+                let (mut whole, mut rows) = (ExactTotal::new(DataType::Int64), ExactTotal::new(DataType::Int64));
+                let batch = slots.slice(start, length);
+                batch.iter().flatten().for_each(|value| rows.add(value, 1));
+                whole.update_batch(&[Arc::new(batch) as ArrayRef]).unwrap();
+                assert_eq!((whole.low, whole.wraps, whole.count), (rows.low, rows.wraps, rows.count));
+            }
+        }
     }
 
     #[test]

@@ -30,8 +30,8 @@ use datafusion::{
 use crate::{
     assertion,
     exact::{
-        average, case, decimals, floats, interval_length, named_cast, narrow_decimals, not_in, only_value, operators,
-        rule, sign, sum, year_bounds,
+        average, case, decimal_functions::Kernel, decimals, floats, interval_length, named_cast, narrow_decimals,
+        not_in, only_value, operators, rule, sign, sum, year_bounds,
     },
     workarounds,
 };
@@ -53,6 +53,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         .map(operators::function)
         .chain(others)
         .chain(decimals::functions())
+        .chain(Kernel::ALL.map(Kernel::function))
         .chain(workarounds::functions());
     let mut all = bounded::with_checks(all.collect());
     all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
