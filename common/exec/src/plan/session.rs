@@ -31,6 +31,7 @@ use super::{
     channels::Channels,
     codec::AnchoCodec,
     host::{HostExtension, ScanHost},
+    memory_settings,
     pace::EndOfTask,
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
@@ -180,6 +181,7 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
     let config = builder.config().get_or_insert_default();
     apply_safe_defaults(config);
     apply_options(config, &context.headers)?;
+    memory_settings::fit(config, parts.runtime.memory_pool.as_ref());
     extend(config, parts)?;
     if let Some(name) = NodeName::read_from(&context.headers) {
         config.set_extension(Arc::new(name));

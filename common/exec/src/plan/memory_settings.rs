@@ -1,0 +1,59 @@
+//! Execution settings that trade memory for speed. Each task chooses them from the memory that is free when it starts.
+use datafusion::{
+    config::ExecutionOptions,
+    execution::memory_pool::{MemoryLimit, MemoryPool},
+    prelude::SessionConfig,
+};
+
+/// Widest range of integer keys for which a hash join indexes an array, however few keys there are.
+const MAX_ARRAY_JOIN_RANGE: usize = 8_000_000;
+
+/// The arrays of one join take at most the free memory divided by this. DataFusion fails a join whose array does not
+/// fit, and builds no hash table instead.
+const ARRAY_JOIN_SHARE: usize = 64;
+
+/// Fits a task's settings to the free memory of `pool`.
+pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
+    let free = match pool.memory_limit() {
+        MemoryLimit::Finite(limit) => limit.saturating_sub(pool.reserved()),
+        MemoryLimit::Infinite => usize::MAX,
+        MemoryLimit::Unknown => 0,
+    };
+    let per_stream = free / config.target_partitions().max(1);
+    let (execution, defaults) = (&mut config.options_mut().execution, ExecutionOptions::default());
+    // Each stream of a partitioned join has an array over the whole range.
+    let range = (per_stream / ARRAY_JOIN_SHARE / size_of::<u32>()).min(MAX_ARRAY_JOIN_RANGE);
+    execution.perfect_hash_join_small_build_threshold = range.max(defaults.perfect_hash_join_small_build_threshold);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer};
+
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn fitted(config: SessionConfig, streams: usize, limit: usize, used: usize) -> SessionConfig {
+        let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(limit));
+        let reservation = MemoryConsumer::new("another query").register(&pool);
+        reservation.grow(used);
+        let mut config = config.with_target_partitions(streams);
+        fit(&mut config, pool.as_ref());
+        config
+    }
+
+    #[test]
+    fn the_range_of_array_joins_follows_the_free_memory_per_stream() {
+        let range = |streams, limit, used| {
+            let config = fitted(SessionConfig::new(), streams, limit, used);
+            config.options().execution.perfect_hash_join_small_build_threshold
+        };
+        assert_eq!(range(2, 8192 * MIB, 0), MAX_ARRAY_JOIN_RANGE);
+        assert_eq!(range(2, 128 * MIB, 0), 262_144);
+        assert_eq!(range(16, 128 * MIB, 64 * MIB), 16_384);
+        assert_eq!(range(2, 128 * MIB, 128 * MIB), 1024);
+    }
+}
