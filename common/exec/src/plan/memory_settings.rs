@@ -12,6 +12,12 @@ const MAX_ARRAY_JOIN_RANGE: usize = 8_000_000;
 /// fit, and builds no hash table instead.
 const ARRAY_JOIN_SHARE: usize = 64;
 
+/// The batch size that a scheduler asks for where a plan's rows are narrow.
+pub const LARGE_BATCH_ROWS: usize = 32_768;
+
+/// Free memory per stream below which a task keeps the default batch size: most batches are outside of the pool.
+const LARGE_BATCH_MEMORY: usize = 512 << 20;
+
 /// Fits a task's settings to the free memory of `pool`.
 pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
     let free = match pool.memory_limit() {
@@ -24,6 +30,9 @@ pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
     // Each stream of a partitioned join has an array over the whole range.
     let range = (per_stream / ARRAY_JOIN_SHARE / size_of::<u32>()).min(MAX_ARRAY_JOIN_RANGE);
     execution.perfect_hash_join_small_build_threshold = range.max(defaults.perfect_hash_join_small_build_threshold);
+    if execution.batch_size.get() == LARGE_BATCH_ROWS && per_stream < LARGE_BATCH_MEMORY {
+        execution.batch_size = defaults.batch_size;
+    }
 }
 
 #[cfg(test)]
@@ -55,5 +64,13 @@ mod tests {
         assert_eq!(range(2, 128 * MIB, 0), 262_144);
         assert_eq!(range(16, 128 * MIB, 64 * MIB), 16_384);
         assert_eq!(range(2, 128 * MIB, 128 * MIB), 1024);
+    }
+
+    #[test]
+    fn large_batches_need_free_memory() {
+        let rows = |asked, limit| fitted(SessionConfig::new().with_batch_size(asked), 2, limit, 0).batch_size();
+        assert_eq!(rows(LARGE_BATCH_ROWS, 1024 * MIB), LARGE_BATCH_ROWS);
+        assert_eq!(rows(LARGE_BATCH_ROWS, 128 * MIB), 8192);
+        assert_eq!(rows(8192, 1024 * MIB), 8192);
     }
 }
