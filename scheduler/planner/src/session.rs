@@ -2,7 +2,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     functions::{aggregates, analyzer_rules, functions},
     partition::functions,
     plan::{
@@ -39,6 +39,7 @@ use crate::{
     },
     optimizer::rules::rules,
     options::PlanOptions,
+    statistics::Cache,
 };
 
 /// A build side up to this many bytes is sent to every executor instead of shuffling both sides.
@@ -61,6 +62,7 @@ pub struct Sessions {
     loads: RunningLoads,
     channels: Channels,
     name: Option<Arc<NodeName>>,
+    statistics: Option<Arc<Cache>>,
 }
 
 impl Sessions {
@@ -85,6 +87,7 @@ impl Sessions {
         extend(&mut config, parts)?;
         let suspects = Arc::<Suspects>::default();
         config.set_extension(Arc::clone(&suspects));
+        config.set_extension(Arc::new(parts.running.clone()));
         let base = |colocate: bool| Self::base(config.clone(), parts, local(), colocate);
         Ok(Self {
             base: base(true)?,
@@ -96,6 +99,7 @@ impl Sessions {
             loads: RunningLoads::default(),
             channels: parts.channels.clone(),
             name: None,
+            statistics: None,
         })
     }
 
@@ -103,6 +107,12 @@ impl Sessions {
     #[must_use]
     pub fn named(self, name: String) -> Self {
         Self { name: Some(Arc::new(NodeName(name))), ..self }
+    }
+
+    /// The same, collecting optimizer statistics from the executors and caching them.
+    #[must_use]
+    pub fn collecting_statistics(self) -> Self {
+        Self { statistics: Some(Arc::default()), ..self }
     }
 
     /// The executors that its sessions avoid.
@@ -209,6 +219,9 @@ impl Sessions {
             preference,
             staged,
         }));
+        if let Some(statistics) = &self.statistics {
+            config.set_extension(Arc::clone(statistics));
+        }
         config.set_distributed_max_tasks_per_stage(if runs_here { 1 } else { urls.len().max(2) })?;
         config.set_distributed_compression(compression(&urls))?;
         config.set_distributed_worker_resolver(Workers(healthy.unwrap_or(urls)));
@@ -258,6 +271,31 @@ pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Optio
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
     Ok(session)
+}
+
+/// A session on the same state for an internal query. It ends on its own, is distributed even if the statement is not,
+/// and does not see what a transaction has staged.
+///
+/// # Errors
+/// The session was not opened by [`Sessions`], or its options do not fit a header.
+pub(crate) fn detached(session: &SessionState) -> Result<(SessionState, RunningQuery)> {
+    let mut session = session.clone();
+    let config = session.config_mut();
+    let (Some(queries), Some(topology)) =
+        (config.get_extension::<RunningQueries>(), config.get_extension::<Topology>())
+    else {
+        return Err(Error::internal("an internal query is planned outside a statement"));
+    };
+    let running = queries.begin();
+    config.options_mut().execution.target_partitions = topology.streams;
+    config.options_mut().explain.show_statistics = false;
+    config.set_extension(Arc::new(Topology { gather: false, staged: Arc::default(), ..Topology::clone(&topology) }));
+    config.set_extension(Arc::new(EndOfTask(running.end())));
+    let mut header = options_header(config.options())?;
+    NodeName(NodeName::of(config)).write_to(&mut header);
+    running.name_in(&mut header);
+    config.set_distributed_passthrough_headers(header)?;
+    Ok((session, running))
 }
 
 /// The session, its scans also counting what costs something to count. The option that says so travels to every task.

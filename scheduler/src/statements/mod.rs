@@ -2,6 +2,7 @@
 //!
 //! [`statement`] parses and classifies it. `query`, `update` and `prepare` dispatch to the module of its kind.
 pub mod alter;
+mod analyze;
 mod arrow_types;
 pub mod copy;
 pub mod ddl;

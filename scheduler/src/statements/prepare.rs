@@ -79,6 +79,7 @@ impl QueryEngine {
             Statement::Copy(_)
             | Statement::DropTable { .. }
             | Statement::Optimize { .. }
+            | Statement::Analyze { .. }
             | Statement::Snapshot(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };

@@ -59,6 +59,11 @@ pub enum Statement {
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
     Snapshot(SnapshotStatement),
+    /// `ANALYZE [[TABLE] …]`.
+    Analyze {
+        /// Table, as written; all tables without one.
+        name: Option<ast::ObjectName>,
+    },
 }
 
 impl Statement {
@@ -163,6 +168,21 @@ impl Statement {
             Sql::OptimizeTable { .. } => Err(Error::unsupported(
                 "of OPTIMIZE only OPTIMIZE TABLE … is offered: it rewrites all files of a table",
             )),
+            Sql::Analyze(ast::Analyze {
+                table_name,
+                partitions: None,
+                for_columns: false,
+                columns,
+                cache_metadata: false,
+                noscan: false,
+                has_table_keyword,
+                ..
+            }) if columns.is_empty() && (table_name.is_some() || !has_table_keyword) => {
+                Ok(Self::Analyze { name: table_name })
+            }
+            Sql::Analyze(_) => {
+                Err(not_offered("this form of ANALYZE", "write ANALYZE name, or ANALYZE for all tables"))
+            }
             Sql::Assert { condition, message } => assertion(condition, message),
             Sql::StartTransaction { .. } | Sql::Commit { .. } | Sql::Rollback { savepoint: None, .. } => {
                 Err(Error::unsupported(
@@ -209,6 +229,7 @@ impl Statement {
             | Self::Copy(_)
             | Self::DropTable { .. }
             | Self::Optimize { .. }
+            | Self::Analyze { .. }
             | Self::AlterTable(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
@@ -301,13 +322,12 @@ fn instead_of(statement: &Sql) -> &'static str {
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
         Sql::ShowCreate { .. } => "SHOW CREATE TABLE is",
-        Sql::Analyze { .. } => "statistics are kept by every write",
         _ => OFFERED,
     }
 }
 
 const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
-                       UNPIN SNAPSHOT, RESTORE TABLE, SHOW, DESCRIBE and EXPLAIN are";
+                       UNPIN SNAPSHOT, RESTORE TABLE, ANALYZE, SHOW, DESCRIBE and EXPLAIN are";
 
 fn not_offered(what: &str, instead: &str) -> Error {
     Error::unsupported(format!("{what} is not offered; {instead}"))
@@ -352,6 +372,9 @@ mod tests {
             ("update t set a = 1", StatementKind::Update),
             ("optimize table t", StatementKind::Update),
             ("optimize public.t", StatementKind::Update),
+            ("analyze", StatementKind::Update),
+            ("analyze t;", StatementKind::Update),
+            ("analyze table public.t", StatementKind::Update),
             ("delete from t using u where t.a = u.a", StatementKind::Update),
             ("truncate table t", StatementKind::Update),
             ("merge into t using u on t.a = u.a when matched then delete", StatementKind::Update),
@@ -374,6 +397,8 @@ mod tests {
             ("select * from t for update", "FOR UPDATE"),
             ("select * from t fetch first 5 percent rows only", "FETCH"),
             ("set a = 1", "settings"),
+            ("analyze t (a)", "ANALYZE name"),
+            ("analyze table", "ANALYZE name"),
             ("use other", "schema.table"),
             ("create view v as select 1", "WITH"),
             ("drop view v", "WITH"),

@@ -81,6 +81,12 @@ impl QueryEngine {
                 };
                 self.at_once("OPTIMIZE TABLE", rewrite).await
             }
+            Statement::Analyze { name } => {
+                let name = name.as_ref().map(object_name).transpose()?;
+                let name = name.as_ref();
+                let analyze = async |engine: Self| engine.analyze(name).await;
+                self.at_once("ANALYZE", analyze).await
+            }
             Statement::DropTable { names, if_exists } => {
                 let names = names.iter().map(object_name).collect::<Result<Vec<_>>>()?;
                 let drop = async |engine: Self| {

@@ -1,0 +1,70 @@
+//! Estimates cardinalities of logical plans.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::ids::TableId;
+use datafusion::logical_expr::{Expr, LogicalPlan, execution_props::ExecutionProps};
+
+use super::{
+    operators::Model,
+    predicates::Predicates,
+    profile::{Profile, Scope, bounded},
+    sample_filters::SampleFilters,
+    table::TableStatistics,
+};
+
+/// The estimator of one statement. The default has no collected statistics, only those of the cluster state.
+///
+/// No method fails, and each takes time linear in the plan. Clones share the results of filters on samples.
+#[derive(Debug, Clone, Default)]
+pub struct Estimator(Arc<Model>);
+
+impl Estimator {
+    pub(super) fn new(tables: HashMap<TableId, Arc<TableStatistics>>, properties: ExecutionProps) -> Self {
+        Self(Arc::new(Model { tables, samples: SampleFilters::new(properties) }))
+    }
+
+    /// The rows of a plan: at least 1, and finite.
+    #[must_use]
+    pub fn rows(&self, plan: &LogicalPlan) -> f64 {
+        self.profile(plan).rows
+    }
+
+    /// The distinct values of an expression over the plan's output: at least 1, at most its rows.
+    #[must_use]
+    pub fn distinct(&self, plan: &LogicalPlan, expr: &Expr) -> f64 {
+        let profile = self.profile(plan);
+        bounded(Scope::of(plan.schema(), &profile).expression(expr).distinct).min(profile.rows)
+    }
+
+    /// The distinct values of the expression before any filter or join reduced them.
+    #[must_use]
+    pub fn domain(&self, plan: &LogicalPlan, expr: &Expr) -> f64 {
+        let profile = self.profile(plan);
+        bounded(Scope::of(plan.schema(), &profile).expression(expr).domain)
+    }
+
+    /// The fraction of the cross product of `inputs` that a predicate keeps: above 0, at most 1.
+    #[must_use]
+    pub fn selectivity(&self, inputs: &[&LogicalPlan], predicate: &Expr) -> f64 {
+        let profiles: Vec<Profile> = inputs.iter().map(|input| self.profile(input)).collect();
+        let scope = Scope(inputs.iter().map(|input| input.schema().as_ref()).zip(&profiles).collect());
+        Predicates { samples: &self.0.samples, scope: &scope }.selectivity(predicate)
+    }
+
+    /// Goes bottom-up without recursion, since plans can be deep.
+    fn profile(&self, plan: &LogicalPlan) -> Profile {
+        let (mut stack, mut nodes) = (vec![plan], Vec::new());
+        while let Some(node) = stack.pop() {
+            let inputs = node.inputs();
+            nodes.push((node, inputs.len()));
+            stack.extend(inputs);
+        }
+        // In reverse, each node follows its inputs, and these are in order.
+        let mut done: Vec<Profile> = Vec::new();
+        for (node, inputs) in nodes.into_iter().rev() {
+            let inputs = done.split_off(done.len() - inputs);
+            done.push(self.0.derive(node, inputs));
+        }
+        done.pop().unwrap_or(Profile { rows: 1.0, columns: Vec::new() })
+    }
+}

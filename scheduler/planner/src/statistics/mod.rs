@@ -1,0 +1,30 @@
+//! Optimizer statistics and the cardinality estimator. They choose among equivalent plans and decide no answer.
+//!
+//! Row counts and column bounds come from the cluster state. Distinct counts and row samples are collected by internal
+//! queries when a plan with a join first needs them, and are cached in the scheduler's memory.
+//!
+//! * `needs` – which statistics a plan needs; `collection` gets them from the `cache` or through `queries`
+//! * `table`, `sample` – what is collected
+//! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
+//! * `sample_filters` – evaluates predicates on samples
+mod cache;
+mod collection;
+mod estimator;
+mod joins;
+mod needs;
+mod operators;
+mod predicates;
+mod profile;
+mod queries;
+mod sample;
+mod sample_filters;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::cache::Cache;
+pub use self::{
+    collection::{analyze, collect},
+    estimator::Estimator,
+    queries::QueryRunner,
+};

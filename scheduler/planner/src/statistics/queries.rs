@@ -1,0 +1,119 @@
+//! The internal queries that count distinct values and draw samples.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use ancho_common::error::Error;
+use ancho_control::state::Table;
+use arrow::{array::RecordBatch, datatypes::DataType};
+use datafusion::{
+    common::{ScalarValue, TableReference},
+    datasource::provider_as_source,
+    error::Result,
+    execution::{FunctionRegistry, SessionState},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
+};
+use futures::future::BoxFuture;
+
+use super::{
+    needs::Needs,
+    sample::{MAX_CHARACTERS, MAX_COLUMNS, SAMPLE_ROWS, Sample, column_name, is_text, sampling_rate},
+    table::{TableStatistics, number, row_count},
+};
+use crate::{catalog::table::AnchoTable, refusal::PlanResult};
+
+/// Runs queries on one state of the cluster.
+pub trait QueryRunner: Send + Sync {
+    /// The session that they run in.
+    fn session_state(&self) -> &SessionState;
+
+    /// A runner on the same state whose queries are no part of the statement, and see committed rows only.
+    ///
+    /// # Errors
+    /// Its session cannot be made.
+    fn detached(&self) -> PlanResult<Box<dyn QueryRunner>>;
+
+    /// All rows of a plan.
+    fn fetch_all(&self, plan: LogicalPlan) -> BoxFuture<'_, PlanResult<Vec<RecordBatch>>>;
+}
+
+/// Adds to `statistics` what they lack of `needs`.
+pub(super) async fn complete(
+    runner: &dyn QueryRunner,
+    table: &Arc<Table>,
+    needs: &Needs,
+    mut statistics: TableStatistics,
+) -> PlanResult<TableStatistics> {
+    let Needs { mut keys, mut filtered } = needs.missing_from(&statistics);
+    // One query does for a small table: its sample has every row.
+    if row_count(table) <= SAMPLE_ROWS && keys.len() + needs.filtered.len() <= MAX_COLUMNS {
+        filtered.extend(&needs.filtered);
+        filtered.append(&mut keys);
+    }
+    if !filtered.is_empty() {
+        // The new sample replaces the old one, whose columns other statements need.
+        let others: Vec<usize> = statistics.sampled_columns().filter(|column| !filtered.contains(column)).collect();
+        let room = MAX_COLUMNS.saturating_sub(filtered.len());
+        filtered.extend(others.into_iter().take(room));
+        let plan = sample_plan(runner.session_state(), table, &filtered)?;
+        let batches = runner.fetch_all(plan).await?;
+        let sample = Sample::try_new(table, &filtered, &batches)?;
+        if sample.complete {
+            statistics.distinct.extend(&sample.distinct);
+            keys.retain(|key| !filtered.contains(key));
+        }
+        statistics.sample = Some(Arc::new(sample));
+    }
+    if !keys.is_empty() {
+        let plan = count_plan(runner.session_state(), table, &keys)?;
+        let batches = runner.fetch_all(plan).await?;
+        let counts = counts(&keys, &batches).ok_or_else(|| Error::internal("distinct counts are missing"))?;
+        statistics.distinct.extend(counts);
+    }
+    Ok(statistics)
+}
+
+fn scan(table: &Arc<Table>, columns: &BTreeSet<usize>) -> Result<LogicalPlanBuilder> {
+    let source = provider_as_source(Arc::new(AnchoTable::new(Arc::clone(table))));
+    LogicalPlanBuilder::scan(TableReference::bare("analyzed"), source, Some(columns.iter().copied().collect()))
+}
+
+/// A column, without dictionary encoding.
+fn values(table: &Table, column: usize) -> Expr {
+    let field = table.schema.0.field(column);
+    match field.data_type() {
+        DataType::Dictionary(..) => cast(ident(field.name()), DataType::Utf8),
+        _ => ident(field.name()),
+    }
+}
+
+fn sample_plan(session: &SessionState, table: &Arc<Table>, columns: &BTreeSet<usize>) -> Result<LogicalPlan> {
+    let mut plan = scan(table, columns)?;
+    let rate = sampling_rate(table, columns);
+    if rate < 1.0 {
+        plan = plan.filter(session.udf("random")?.call(Vec::new()).lt(lit(rate)))?;
+    }
+    let left = session.udf("left")?;
+    let output = |&column: &usize| {
+        let value = match is_text(table.schema.0.field(column).data_type()) {
+            // The cast copies the prefix out of a string view's buffers.
+            true => cast(left.call(vec![values(table, column), lit(MAX_CHARACTERS)]), DataType::Utf8),
+            false => values(table, column),
+        };
+        value.alias(column_name(column))
+    };
+    plan.project(columns.iter().map(output))?.build()
+}
+
+fn count_plan(session: &SessionState, table: &Arc<Table>, columns: &BTreeSet<usize>) -> Result<LogicalPlan> {
+    let function = session.udaf("approx_distinct")?;
+    let count = |&column: &usize| function.call(vec![values(table, column)]);
+    scan(table, columns)?.aggregate(Vec::<Expr>::new(), columns.iter().map(count))?.build()
+}
+
+fn counts(columns: &BTreeSet<usize>, batches: &[RecordBatch]) -> Option<BTreeMap<usize, f64>> {
+    let row = batches.iter().find(|batch| batch.num_rows() > 0)?;
+    let counts = columns.iter().zip(row.columns());
+    counts.map(|(column, array)| Some((*column, number(&ScalarValue::try_from_array(array, 0).ok()?)?))).collect()
+}

@@ -1,0 +1,101 @@
+//! A uniform sample of a table's rows, in some of its columns.
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    slice,
+};
+
+use ancho_control::state::Table;
+use arrow::{
+    array::{Array, ArrayRef, RecordBatch, UInt64Array},
+    compute::{cast, concat, take},
+    datatypes::DataType,
+    row::{RowConverter, SortField},
+};
+use datafusion::{common::internal_datafusion_err, error::Result};
+
+use super::table::{column_type, row_count};
+
+/// The expected size of a sample of a large table.
+pub(super) const SAMPLE_ROWS: f64 = 8192.0;
+/// A larger table is still read whole within these limits, so that selective filters on dimensions are exact.
+const WHOLE_ROWS: f64 = 131_072.0;
+const WHOLE_BYTES: f64 = 8_388_608.0;
+/// Most columns in a sample.
+pub(super) const MAX_COLUMNS: usize = 24;
+/// Strings are cut to this many characters.
+pub(super) const MAX_CHARACTERS: i64 = 128;
+
+#[derive(Debug)]
+pub(super) struct Sample {
+    /// Its columns are named by [`column_name`] and have the types of the table's.
+    pub(super) batch: RecordBatch,
+    /// For each sampled column, the distinct count in the table that the sample suggests.
+    pub(super) distinct: BTreeMap<usize, f64>,
+    /// It holds every row.
+    pub(super) complete: bool,
+}
+
+impl Sample {
+    /// From batches that hold `columns` in ascending order. Neither may be empty.
+    pub(super) fn try_new(table: &Table, columns: &BTreeSet<usize>, batches: &[RecordBatch]) -> Result<Self> {
+        let complete = sampling_rate(table, columns) >= 1.0;
+        let (mut arrays, mut distinct) = (Vec::new(), BTreeMap::new());
+        for (position, &column) in columns.iter().enumerate() {
+            let data_type = column_type(table, column).ok_or_else(|| internal_datafusion_err!("no column {column}"))?;
+            let parts: Vec<&dyn Array> = batches.iter().map(|batch| batch.column(position).as_ref()).collect();
+            let array = compact(concat(&parts)?, data_type)?;
+            let rows = if complete { array.len() as f64 } else { row_count(table) };
+            distinct.insert(column, estimate_distinct(&array, rows)?);
+            arrays.push((column_name(column), array));
+        }
+        Ok(Self { batch: RecordBatch::try_from_iter(arrays)?, distinct, complete })
+    }
+}
+
+pub(super) fn column_name(column: usize) -> String {
+    format!("sampled_{column}")
+}
+
+pub(super) fn is_text(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Dictionary(_, values) => is_text(values),
+        other => matches!(other, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
+    }
+}
+
+/// Values of other types have no bounded size.
+pub(super) fn can_sample(data_type: &DataType) -> bool {
+    data_type.is_primitive() || *data_type == DataType::Boolean || is_text(data_type)
+}
+
+/// The fraction of the rows to sample.
+pub(super) fn sampling_rate(table: &Table, columns: &BTreeSet<usize>) -> f64 {
+    let rows = row_count(table);
+    let width = |column: &usize| if column_type(table, *column).is_some_and(is_text) { 64.0 } else { 8.0 };
+    let bytes = rows * columns.iter().map(width).sum::<f64>();
+    if rows <= WHOLE_ROWS && bytes <= WHOLE_BYTES { 1.0 } else { (SAMPLE_ROWS / rows).min(1.0) }
+}
+
+/// A copy that does not keep the buffers of the scan or the network alive.
+fn compact(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
+    let array = if is_text(data_type) { cast(&array, &DataType::Utf8)? } else { array };
+    let copy = take(&array, &UInt64Array::from_iter_values(0..array.len() as u64), None)?;
+    Ok(cast(&copy, data_type)?)
+}
+
+/// The Duj1 estimator of Haas and Stokes, which is exact if the sample has all `rows`.
+fn estimate_distinct(array: &ArrayRef, rows: f64) -> Result<f64> {
+    let converter = RowConverter::new(vec![SortField::new(array.data_type().clone())])?;
+    let encoded = converter.convert_columns(slice::from_ref(array))?;
+    let mut counts = HashMap::new();
+    for index in (0..array.len()).filter(|index| array.is_valid(*index)) {
+        *counts.entry(encoded.row(index)).or_insert(0_usize) += 1;
+    }
+    if counts.is_empty() {
+        return Ok(1.0);
+    }
+    let values = counts.values().sum::<usize>() as f64;
+    let singletons = counts.values().filter(|count| **count == 1).count() as f64;
+    let rate = (array.len() as f64 / rows).min(1.0);
+    Ok(values * counts.len() as f64 / (values - singletons + singletons * rate))
+}

@@ -1,0 +1,114 @@
+//! Evaluates predicates on table samples, each one once.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::{
+    ids::TableId,
+    limits::{bounded::is_checked, watch::checkpoint},
+};
+use arrow::{
+    array::{Array, AsArray},
+    buffer::BooleanBuffer,
+};
+use datafusion::{
+    common::{
+        DFSchema,
+        tree_node::{Transformed, TreeNode},
+    },
+    logical_expr::{Expr, execution_props::ExecutionProps, ident, physical_planning_context::PhysicalPlanningContext},
+    physical_expr::create_physical_expr,
+};
+use parking_lot::Mutex;
+
+use super::{
+    profile::{Scope, Source},
+    sample::{Sample, column_name},
+};
+
+/// Evaluation does not yield, so its work is bounded: predicates per estimator, and their size.
+const MAX_PREDICATES: usize = 256;
+const MAX_OPERATIONS: usize = 100;
+const MAX_LITERALS: usize = 2000;
+const MAX_LITERAL_BYTES: usize = 1024;
+/// The function that stands for a heavy expression, whose size it hides.
+const COMPILED: &str = "ancho_compiled";
+
+#[derive(Debug, Default)]
+pub(super) struct SampleFilters {
+    properties: ExecutionProps,
+    /// The rows that each predicate keeps; `None` if it failed.
+    results: Mutex<HashMap<(TableId, Expr), Option<BooleanBuffer>>>,
+}
+
+impl SampleFilters {
+    pub(super) fn new(properties: ExecutionProps) -> Self {
+        Self { properties, results: Mutex::default() }
+    }
+
+    /// The scan that has all columns of `predicate` in its sample, and the sampled rows for which it is true.
+    pub(super) fn matches(&self, scope: &Scope<'_>, predicate: &Expr) -> Option<(Arc<Source>, BooleanBuffer)> {
+        let mut source: Option<&Arc<Source>> = None;
+        let mut names = HashMap::new();
+        for column in predicate.column_refs() {
+            let (origin, position) = scope.column(column)?.origin.as_ref()?;
+            let first = *source.get_or_insert(origin);
+            if !Arc::ptr_eq(first, origin) || !origin.sample.as_ref()?.distinct.contains_key(position) {
+                return None;
+            }
+            names.insert(column, *position);
+        }
+        let source = source.filter(|_| is_cheap_and_stable(predicate))?;
+        let sample = source.sample.as_ref()?;
+        let renamed = predicate.clone().transform_up(|expr| {
+            let position = if let Expr::Column(column) = &expr { names.get(column).copied() } else { None };
+            Ok(match position {
+                Some(position) => Transformed::yes(ident(column_name(position))),
+                None => Transformed::no(expr),
+            })
+        });
+        let key = (source.table.id, renamed.ok()?.data);
+        let mut results = self.results.lock();
+        if let Some(known) = results.get(&key) {
+            return Some((Arc::clone(source), known.clone()?));
+        }
+        if results.len() >= MAX_PREDICATES || checkpoint().is_err() {
+            return None;
+        }
+        let rows = self.evaluate(sample, &key.1);
+        results.insert(key, rows.clone());
+        Some((Arc::clone(source), rows?))
+    }
+
+    fn evaluate(&self, sample: &Sample, predicate: &Expr) -> Option<BooleanBuffer> {
+        let schema = DFSchema::try_from(sample.batch.schema()).ok()?;
+        let physical =
+            create_physical_expr(predicate, &schema, &self.properties, &PhysicalPlanningContext::default()).ok()?;
+        let rows = sample.batch.num_rows();
+        let result = physical.evaluate(&sample.batch).ok()?.into_array(rows).ok()?;
+        let result = result.as_boolean_opt().filter(|result| rows > 0 && result.len() == rows)?;
+        Some(result.nulls().map_or_else(|| result.values().clone(), |valid| result.values() & valid.inner()))
+    }
+}
+
+fn is_cheap_and_stable(predicate: &Expr) -> bool {
+    let (mut operations, mut literals) = (0, 0);
+    let unfit = predicate.exists(|expr| {
+        Ok(match expr {
+            Expr::Literal(value, _) => {
+                literals += 1;
+                literals > MAX_LITERALS || value.size() > MAX_LITERAL_BYTES
+            }
+            // These can make huge values.
+            Expr::ScalarFunction(call) if is_checked(call.name()) || call.name() == COMPILED => true,
+            Expr::Exists(_)
+            | Expr::InSubquery(_)
+            | Expr::SetComparison(_)
+            | Expr::ScalarSubquery(_)
+            | Expr::HigherOrderFunction(_) => true,
+            _ => {
+                operations += 1;
+                operations > MAX_OPERATIONS || expr.is_volatile_node()
+            }
+        })
+    });
+    matches!(unfit, Ok(false))
+}

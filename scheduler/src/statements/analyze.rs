@@ -1,0 +1,31 @@
+//! `ANALYZE`: refreshes this scheduler's optimizer statistics.
+use ancho_common::error::Result;
+use ancho_control::state::{
+    TableName,
+    lookup::{existing, still_loading},
+};
+use ancho_planner::statistics;
+
+use crate::context::QueryEngine;
+
+impl QueryEngine {
+    /// Analyzes one table, or all that can be queried.
+    pub(super) async fn analyze(&self, name: Option<&TableName>) -> Result<u64> {
+        self.attempts(|state, attempt| async move {
+            let tables = match name {
+                Some(name) => vec![existing(&state, name)?],
+                None => state.listed().filter(|t| t.load.is_none() && !t.name.is_pinned_copy()).cloned().collect(),
+            };
+            for table in &tables {
+                // Queries read the pinned copy of a table that has one.
+                let table = state.pinned_copy(table).unwrap_or(table);
+                if table.load.is_some() {
+                    return Err(still_loading(table).into());
+                }
+                statistics::analyze(&attempt, table).await?;
+            }
+            Ok(0)
+        })
+        .await
+    }
+}
