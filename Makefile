@@ -11,6 +11,9 @@
 #   make dist     the same as an archive
 #   make bench    TPC-H measured with it against DuckDB and DataFusion              (SCALE=1 EXECUTORS=2)
 #   make bench-tpcds  TPC-DS measured and verified with it against DuckDB           (SCALE=1 EXECUTORS=2)
+#   make bench-events  event analytics, the same way                                (SCALE=1 EXECUTORS=2)
+#   make bench-scale-out  CPU time of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
+#   make bench-clients    TPC-H from concurrent clients, against the peers          (CLIENTS=8 PEERS=duckdb)
 #   make docs     rewrite the generated parts of the manual
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make fmt      format the code
@@ -37,10 +40,12 @@ TEST_ARGS ?=
 RUNS ?= 2000
 SCALE ?= 1
 EXECUTORS ?= 2
+CLIENTS ?= 8
+PEERS ?= duckdb
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -113,7 +118,16 @@ bench: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) $(BENCH_ARGS)
 
 bench-tpcds: release
-	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpcds --scale $(SCALE) --executors $(EXECUTORS) --verify --peers duckdb
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpcds --scale $(SCALE) --executors $(EXECUTORS) --verify --peers $(PEERS)
+
+bench-events: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench events --scale $(SCALE) --executors $(EXECUTORS) --verify --peers $(PEERS)
+
+bench-scale-out: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench scale-out --scale $(SCALE)
+
+bench-clients: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) --peers $(PEERS) --clients $(CLIENTS)
 
 check: fmt-check lint
 

@@ -11,6 +11,9 @@ output. A failed request is answered with {"error": ...} and leaves the process 
 {"op": "query", "sql": text, "result": path or null}
     Runs a query to the end. "ms" covers planning, execution and the conversion to Arrow; writing the
     rows to `result` (an Arrow IPC stream) is not part of it. Answer: {"ms": ..., "rows": n}.
+{"op": "clients", "scripts": [[text]]}
+    Runs the scripts at the same time, each on a connection of its own. Answer: {"ms": the time of all,
+    "clients": [[{"ms": ..., "rows": n}]]}.
 """
 
 import threading
@@ -21,15 +24,17 @@ import pyarrow
 
 connection = None
 timeout = None
+settings = []
 
 
 def open_database(request):
-    global connection, timeout
+    global connection, timeout, settings
     timeout = request.get("timeout")
     connection = duckdb.connect(request["database"])
     connection.execute(f"SET threads = {int(request['threads'])}")
     connection.execute("SET enable_progress_bar = false")
-    for setting in request.get("settings", []):
+    settings = request.get("settings", [])
+    for setting in settings:
         connection.execute(setting)
     return {"version": duckdb.__version__}
 
@@ -78,7 +83,24 @@ def query(request):
     return {"ms": elapsed * 1000.0, "rows": table.num_rows}
 
 
-OPERATIONS = {"open": open_database, "load": load, "query": query}
+def clients(request):
+    cursors = [connection.cursor() for _ in request["scripts"]]
+    for cursor in cursors:
+        for setting in ["SET enable_progress_bar = false", *settings]:
+            cursor.execute(setting)
+
+    def fetch(cursor, sql):
+        timer = threading.Timer(timeout, cursor.interrupt)
+        timer.start()
+        try:
+            return cursor.sql(sql).to_arrow_table()
+        finally:
+            timer.cancel()
+
+    return run_clients(request["scripts"], cursors, fetch)
+
+
+OPERATIONS = {"open": open_database, "load": load, "query": query, "clients": clients}
 
 
 def roll_back():

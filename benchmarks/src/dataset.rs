@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 pub enum Benchmark {
     Tpch,
     Tpcds,
+    Events,
 }
 
 impl Benchmark {
@@ -15,6 +16,7 @@ impl Benchmark {
         match self {
             Benchmark::Tpch => "tpch",
             Benchmark::Tpcds => "tpcds",
+            Benchmark::Events => "events",
         }
     }
 
@@ -23,6 +25,7 @@ impl Benchmark {
         match self {
             Benchmark::Tpch => "TPC-H",
             Benchmark::Tpcds => "TPC-DS",
+            Benchmark::Events => "event analytics",
         }
     }
 }

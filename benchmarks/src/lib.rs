@@ -3,19 +3,24 @@
 //!
 //! * [`tpch`]: tables, generator, queries and reference answers;
 //! * [`tpcds`]: the same for TPC-DS, from a generator package;
-//! * [`dataset`]: the generated tables of either, as engines load them;
+//! * [`events`]: the same for event analytics;
+//! * [`dataset`]: the generated tables of each, as engines load them;
 //! * [`compare`]: equality of results under SQL's rules, also used by the differential tests;
 //! * [`runner`]: engines behind one trait and [`runner::run_suite`];
+//! * [`scale_out`]: CPU time by the number of executors;
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`load`]: how fast files load, next to DuckDB;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 
 pub mod compare;
 pub mod dataset;
+pub mod events;
+mod generator;
 pub mod load;
 mod peer;
 pub mod python;
 pub mod runner;
+pub mod scale_out;
 pub mod storage;
 pub mod tpcds;
 pub mod tpch;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// The packages, with exact versions.
-const REQUIREMENTS: &str = include_str!("../python/requirements.txt");
+pub(crate) const REQUIREMENTS: &str = include_str!("../python/requirements.txt");
 
 /// File in the environment that holds the requirements it was made from.
 const STAMP: &str = "ancho-requirements.txt";
@@ -139,8 +139,9 @@ mod tests {
 
     #[test]
     fn every_package_has_an_exact_version() {
-        let packages = pins(REQUIREMENTS).chain(pins(include_str!("../python/tpcds-requirements.txt")));
-        for line in packages {
+        let tpcds = include_str!("../python/tpcds-requirements.txt");
+        let clickhouse = include_str!("../python/clickhouse-requirements.txt");
+        for line in [REQUIREMENTS, tpcds, clickhouse].into_iter().flat_map(pins) {
             let (name, version) = line.split_once("==").expect("name==version");
             assert!(!name.is_empty() && version.starts_with(|c: char| c.is_ascii_digit()), "{line}");
         }

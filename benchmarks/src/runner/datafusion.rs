@@ -1,7 +1,7 @@
 //! DataFusion in this process: the distance between it and a cluster is the cost of distribution.
 
 use super::cayenne_tables::open_tables;
-use super::engine::SqlEngine;
+use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
 use crate::tpch::{GeneratedData, Table};
 use anyhow::Context;
 use arrow::record_batch::RecordBatch;
@@ -73,5 +73,11 @@ impl SqlEngine for DataFusionEngine {
             batches.push(RecordBatch::new_empty(schema));
         }
         Ok(batches)
+    }
+
+    async fn run_concurrently(&mut self, scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
+        let clients: Vec<Self> =
+            scripts.iter().map(|_| Self::from_context(self.name.clone(), self.context.clone())).collect();
+        run_in_tasks(clients, scripts).await
     }
 }

@@ -2,7 +2,9 @@
 
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
+use serde::Deserialize;
 use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
 
 /// The rows of one run with the time it took.
 #[derive(Debug)]
@@ -18,6 +20,23 @@ impl TimedResult {
     pub fn row_count(&self) -> usize {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
+}
+
+/// One query of a concurrent client.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub struct ClientRun {
+    /// Its latency in milliseconds.
+    pub ms: f64,
+    pub rows: usize,
+}
+
+/// Several clients' queries, run at the same time.
+#[derive(Debug, Deserialize)]
+pub struct ConcurrentRun {
+    /// Milliseconds from the start to the last client's last row.
+    pub ms: f64,
+    /// For each client its queries, in the order of the scripts.
+    pub clients: Vec<Vec<ClientRun>>,
 }
 
 /// A database with the TPC-H tables loaded, which runs one query at a time.
@@ -47,4 +66,34 @@ pub trait SqlEngine: Send {
     async fn planning(&mut self, _sql: &str) -> anyhow::Result<Option<Duration>> {
         Ok(None)
     }
+
+    /// Runs the scripts at the same time, each as a client that sends one query after the other.
+    async fn run_concurrently(&mut self, _scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
+        anyhow::bail!("this engine takes only one client")
+    }
+}
+
+/// Runs each script on its client, in a task of its own. The first failure cancels the others.
+pub(super) async fn run_in_tasks<E: SqlEngine + 'static>(
+    clients: Vec<E>,
+    scripts: &[Vec<String>],
+) -> anyhow::Result<ConcurrentRun> {
+    let start = Instant::now();
+    let mut tasks = JoinSet::new();
+    for (position, (mut client, script)) in clients.into_iter().zip(scripts.iter().cloned()).enumerate() {
+        tasks.spawn(async move {
+            let mut runs = Vec::new();
+            for sql in script {
+                let result = client.run_timed(&sql).await?;
+                runs.push(ClientRun { ms: result.elapsed.as_secs_f64() * 1000.0, rows: result.row_count() });
+            }
+            anyhow::Ok((position, runs))
+        });
+    }
+    let mut finished = vec![Vec::new(); scripts.len()];
+    while let Some(joined) = tasks.join_next().await {
+        let (position, runs) = joined??;
+        finished[position] = runs;
+    }
+    Ok(ConcurrentRun { ms: start.elapsed().as_secs_f64() * 1000.0, clients: finished })
 }

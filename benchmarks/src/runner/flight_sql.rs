@@ -1,6 +1,6 @@
 //! Any Flight SQL server as an engine: how the suite reaches an Ancho cluster.
 
-use super::engine::SqlEngine;
+use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
 use anyhow::{Context, bail};
 use arrow::record_batch::RecordBatch;
 use arrow_flight::sql::client::FlightSqlServiceClient;
@@ -19,6 +19,7 @@ const SAME_CONNECTION: &str = "arrow-flight-reuse-connection://";
 /// A connection to a Flight SQL server.
 pub struct FlightSqlEngine {
     name: String,
+    channel: Channel,
     client: FlightSqlServiceClient<Channel>,
 }
 
@@ -33,7 +34,7 @@ impl FlightSqlEngine {
 
     /// Uses a channel that the caller has opened, with TLS or otherwise.
     pub fn from_channel(name: impl Into<String>, channel: Channel) -> Self {
-        Self { name: name.into(), client: FlightSqlServiceClient::new(channel) }
+        Self { name: name.into(), client: FlightSqlServiceClient::new(channel.clone()), channel }
     }
 
     /// Sends a bearer token with every request.
@@ -112,6 +113,19 @@ impl SqlEngine for FlightSqlEngine {
     async fn run(&mut self, sql: &str) -> anyhow::Result<Vec<RecordBatch>> {
         let info = self.client.execute(sql.to_owned(), None).await?;
         self.fetch(info).await
+    }
+
+    /// The clients are streams of one HTTP/2 connection.
+    async fn run_concurrently(&mut self, scripts: &[Vec<String>]) -> anyhow::Result<ConcurrentRun> {
+        let mut clients = Vec::new();
+        for _ in scripts {
+            let mut client = Self::from_channel(self.name.clone(), self.channel.clone());
+            if let Some(token) = self.client.token() {
+                client.set_token(token.clone());
+            }
+            clients.push(client);
+        }
+        run_in_tasks(clients, scripts).await
     }
 
     /// From the summary of `EXPLAIN ANALYZE`: from the statement's arrival to its plan, without the scalar subqueries.

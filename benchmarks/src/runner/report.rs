@@ -1,7 +1,9 @@
 //! What a run of the suite found, as text and as JSON.
 
 use super::case::Case;
+use super::clients::ClientsReport;
 use super::suite::SuiteOptions;
+use super::summary::Summary;
 use crate::dataset::Benchmark;
 use serde::Serialize;
 use std::fmt::Write;
@@ -154,7 +156,20 @@ impl Report {
 
     /// The report as JSON.
     pub fn to_json(&self) -> anyhow::Result<String> {
-        Ok(serde_json::to_string_pretty(self)?)
+        self.to_json_with(None)
+    }
+
+    /// The report as JSON, with its summaries and with the concurrent `clients` that followed it.
+    pub fn to_json_with(&self, clients: Option<&ClientsReport>) -> anyhow::Result<String> {
+        #[derive(Serialize)]
+        struct Json<'a> {
+            #[serde(flatten)]
+            report: &'a Report,
+            summaries: Vec<Summary>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            concurrent: Option<&'a ClientsReport>,
+        }
+        Ok(serde_json::to_string_pretty(&Json { report: self, summaries: self.summaries(), concurrent: clients })?)
     }
 
     /// The whole report as the text that a run of TPC-H printed.
@@ -232,6 +247,9 @@ impl Report {
         }
         text +=
             &format!("  (medians of the {} that every engine answered)\n", counted(self.comparable().count(), "query"));
+        for summary in self.summaries() {
+            text += &format!("{summary}\n");
+        }
         text + &format!("{}: {} passed, {} failed\n", benchmark.name(), self.passed(), self.failed())
     }
 }

@@ -1,13 +1,12 @@
 //! Runs the queries on all engines in turn and judges the answers.
 
-use super::case::Case;
+use super::case::{Case, Workload};
 use super::engine::SqlEngine;
 use super::report::{EngineResult, QueryReport, Report};
 use crate::compare::{RowSet, diff_with};
 use crate::dataset::Benchmark;
-use crate::tpcds;
-use crate::tpch::{AnswerKey, check_answer, query};
-use anyhow::{Context, bail, ensure};
+use crate::tpch::{AnswerKey, check_answer};
+use anyhow::{bail, ensure};
 use arrow::record_batch::RecordBatch;
 use std::io::Write;
 use std::sync::Arc;
@@ -62,7 +61,7 @@ impl SuiteOptions {
 /// disagrees with the stored answer is reported and changes no verdict; when the answers are a peer's
 /// (no stored ones at this scale) and that peer fails, the query fails as not verifiable.
 ///
-/// Writes one line per query, a line of totals, and last `tpch: P passed, F failed`.
+/// Writes one line per query, a line of totals, one of ratios per peer, and last `tpch: P passed, F failed`.
 ///
 /// # Errors
 /// When the options make no sense or `out` cannot be written; a failing query is no error here.
@@ -71,44 +70,27 @@ pub async fn run_suite(
     options: &SuiteOptions,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Report> {
-    let queries = options
-        .queries
-        .iter()
-        .map(|number| query(*number).map(Case::Tpch).with_context(|| format!("there is no TPC-H query {number}")))
-        .collect::<anyhow::Result<Vec<_>>>()?;
-    run_cases(Benchmark::Tpch, &queries, engines, options, out).await
+    run_workload(Workload::Tpch, engines, options, out).await
 }
 
-/// As [`run_suite`] for those of the TPC-DS `queries` that the options name; the last line begins with `tpcds:`.
-///
-/// No answers are stored: the judging peer runs [`tpcds::Query::reference`], which is written for DuckDB.
-pub async fn run_tpcds(
-    queries: &[tpcds::Query],
+/// As [`run_suite`] for any benchmark; the last line begins with its name.
+pub async fn run_workload(
+    workload: Workload<'_>,
     engines: &mut [Box<dyn SqlEngine>],
     options: &SuiteOptions,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Report> {
-    let mut cases = Vec::new();
+    let benchmark = workload.benchmark();
+    let mut queries = Vec::new();
     for number in &options.queries {
-        let query = queries.iter().find(|query| query.number == *number);
-        cases.push(Case::Tpcds(query.with_context(|| format!("there is no TPC-DS query {number}"))?));
+        queries.push(workload.case(*number)?);
     }
-    run_cases(Benchmark::Tpcds, &cases, engines, options, out).await
-}
-
-async fn run_cases(
-    benchmark: Benchmark,
-    queries: &[Case<'_>],
-    engines: &mut [Box<dyn SqlEngine>],
-    options: &SuiteOptions,
-    out: &mut (dyn Write + Send),
-) -> anyhow::Result<Report> {
     ensure!(options.repeat > 0, "the number of timed runs must be above zero");
     let judge = Judge::new(benchmark, engines, options)?;
     let names = engines.iter().map(|engine| engine.name().to_owned()).collect();
     let mut report = Report::new(names, options, judge.description());
     writeln!(out, "{}", report.header(benchmark))?;
-    for &query in queries {
+    for &query in &queries {
         let mut runs = Vec::with_capacity(engines.len());
         runs.resize_with(engines.len(), EngineRuns::default);
         for round in 0..options.warmup + options.repeat {
@@ -206,7 +188,9 @@ impl Judge {
         let independent = peers.clone().find(|(_, peer)| peer.is_independent());
         match independent.or_else(|| peers.last()) {
             Some((at, peer)) => Ok(Judge::Peer(at, peer.name().to_owned())),
-            None if benchmark == Benchmark::Tpcds => bail!("TPC-DS has no stored answers: add DuckDB as a peer"),
+            None if benchmark != Benchmark::Tpch => {
+                bail!("{} has no stored answers: add DuckDB as a peer", benchmark.title())
+            }
             None => bail!(
                 "there are no stored answers at scale {}: verify at scale 0.01, or add a peer \
                  to compare with",
@@ -233,7 +217,7 @@ impl Judge {
     ) -> EngineRuns {
         let mut reference = EngineRuns::default();
         match (self, query) {
-            (Judge::Peer(at, _), Case::Tpch(_)) => reference = runs[*at].clone(),
+            (Judge::Peer(at, _), Case::Builtin(_)) => reference = runs[*at].clone(),
             (Judge::Peer(at, _), Case::Tpcds(query)) => {
                 run_once(engines[*at].as_mut(), &query.reference, false, options, &mut reference).await;
             }
@@ -255,8 +239,8 @@ impl Judge {
             }
             let rows = runs.first.take().unwrap_or_default();
             let wrong = match (self, query) {
-                (Judge::Stored(key), Case::Tpch(query)) => check_answer(*key, query, &rows).err().map(Into::into),
-                (Judge::Peer(at, _), Case::Tpch(_)) if position == *at => None,
+                (Judge::Stored(key), Case::Builtin(query)) => check_answer(*key, query, &rows).err().map(Into::into),
+                (Judge::Peer(at, _), Case::Builtin(_)) if position == *at => None,
                 // In TPC-DS the judge's own answer is checked too: that shows a reference that departs from its query.
                 (Judge::Peer(_, name), _) => {
                     check_against(query, name, reference.first.as_deref(), reference.error.as_deref(), &rows).err()
@@ -290,7 +274,7 @@ fn check_against(
     let expected = RowSet::from_batches(answer)?;
     let actual = RowSet::from_batches(actual)?;
     match query {
-        Case::Tpch(query) => Ok(diff_with(&expected, &actual, &query.diff_options())?),
+        Case::Builtin(query) => Ok(diff_with(&expected, &actual, &query.diff_options())?),
         Case::Tpcds(query) => Ok(query.check(&expected, actual)?),
     }
 }

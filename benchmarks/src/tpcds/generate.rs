@@ -2,18 +2,19 @@
 
 use super::query::{QUERY_COUNT, Query};
 use crate::dataset::{Benchmark, Dataset, DatasetTable};
-use crate::python::{PythonEnv, lock_beside, pins};
+use crate::generator::Generator;
+use crate::python::{PythonEnv, pins};
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// Buckets of a fact table by default.
 pub const DEFAULT_BUCKETS: u32 = 4;
 
-const SCRIPT: &str = include_str!("../../python/tpcds_generator.py");
+const GENERATOR: Generator =
+    Generator { title: "TPC-DS", manifest: MANIFEST, script: include_str!("../../python/tpcds_generator.py") };
 
 const REQUIREMENTS: &str = include_str!("../../python/tpcds-requirements.txt");
 
@@ -80,29 +81,11 @@ impl GeneratedData {
 /// When the generator cannot be installed or fails, or `dir` holds files that it did not write.
 pub fn generate(dir: &Path, scale: f64) -> anyhow::Result<GeneratedData> {
     let dir = std::path::absolute(dir).with_context(|| format!("find the absolute path of {}", dir.display()))?;
-    let _lock = lock_beside(&dir)?;
     let version = format!("layout {LAYOUT}, scale {scale}, {}", pins(REQUIREMENTS).collect::<Vec<_>>().join(", "));
-    if let Some(data) = read_complete(&dir, &version) {
-        return Ok(data);
-    }
-    if dir.join(MANIFEST).is_file() {
-        remove(&dir)?;
-    }
-    ensure!(
-        !fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some()),
-        "{} is not empty and holds no generated TPC-DS data: remove it or choose another directory",
-        dir.display()
-    );
-    let staged = dir.with_added_extension("partial");
-    if staged.exists() {
-        remove(&staged)?;
-    }
-    fs::create_dir(&staged).with_context(|| format!("create {}", staged.display()))?;
-    let data = GeneratedData { dir: dir.clone(), version, ..run_generator(&staged, scale)? };
-    fs::write(staged.join(MANIFEST), serde_json::to_vec_pretty(&data)?)
-        .and_then(|()| fs::rename(&staged, &dir))
-        .with_context(|| format!("write {}", dir.display()))?;
-    Ok(data)
+    let write = |staged: &Path| -> anyhow::Result<GeneratedData> {
+        Ok(GeneratedData { dir: dir.clone(), version: version.clone(), ..run_generator(staged, scale)? })
+    };
+    GENERATOR.once(&dir, || read_complete(&dir, &version), write)
 }
 
 /// `None` when the folder is missing, incomplete or of another version.
@@ -114,25 +97,9 @@ fn read_complete(dir: &Path, version: &str) -> Option<GeneratedData> {
 
 fn run_generator(dir: &Path, scale: f64) -> anyhow::Result<GeneratedData> {
     let python = PythonEnv::ensure_cached("python-tpcds", REQUIREMENTS)?;
-    let output = Command::new(&python.python)
-        .args(["-c", SCRIPT])
-        .arg(scale.to_string())
-        .arg(dir)
-        .output()
-        .with_context(|| format!("start {} for the TPC-DS generator", python.python.display()))?;
-    ensure!(
-        output.status.success(),
-        "the TPC-DS generator failed ({}): {}",
-        output.status,
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    let data: GeneratedData = serde_json::from_slice(&output.stdout).context("read the TPC-DS generator's output")?;
+    let data: GeneratedData = GENERATOR.run(&python, dir, scale)?;
     ensure!(data.queries.len() == QUERY_COUNT, "the generator gave {} of {QUERY_COUNT} queries", data.queries.len());
     Ok(data)
-}
-
-fn remove(dir: &Path) -> anyhow::Result<()> {
-    fs::remove_dir_all(dir).with_context(|| format!("remove {}", dir.display()))
 }
 
 #[cfg(test)]

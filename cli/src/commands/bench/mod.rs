@@ -1,20 +1,22 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
+mod events;
 mod load;
 mod peers;
 mod recovery;
+mod scale_out;
 mod storage;
 mod suite;
 mod tpcds;
 
 use std::{
-    fs, io,
+    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use ancho_benchmarks::{
     dataset::Benchmark,
-    runner::{Report, SqlEngine, run_suite},
+    runner::Workload,
     tpch::{AnswerKey, DEFAULT_BUCKETS, QUERIES},
 };
 use anyhow::Context;
@@ -44,6 +46,10 @@ pub enum BenchCommand {
     Load(load::Args),
     /// Snapshots, the loss of an executor and growth under TPC-H, beside plain downloads from the same store
     Recovery(recovery::Args),
+    /// 20 queries of event analytics over a fact table in time order
+    Events(events::Args),
+    /// CPU time of TPC-H and the busiest node's share, on 1, 2, 4 and 8 executors
+    ScaleOut(scale_out::Args),
 }
 
 /// Systems to run the same queries on.
@@ -53,6 +59,8 @@ pub enum Peer {
     Duckdb,
     /// DataFusion in this process, over the cluster's Vortex files and over the Parquet files
     Datafusion,
+    /// ClickHouse from PyPI (chdb), on its own MergeTree tables
+    Clickhouse,
 }
 
 /// How to measure.
@@ -83,6 +91,8 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
     match command {
         BenchCommand::Tpch(args) => tpch(args).await,
         BenchCommand::Tpcds(args) => tpcds::run(args).await,
+        BenchCommand::Events(args) => events::run(args).await,
+        BenchCommand::ScaleOut(args) => scale_out::run(args).await,
         BenchCommand::Load(args) => load::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Storage(args) => {
@@ -102,12 +112,12 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     if args.verify && !stored && !wanted.contains(&Peer::Datafusion) {
         wanted.push(Peer::Datafusion);
     }
-    let suite = async |ancho: Box<dyn SqlEngine>, executor_dirs: Vec<PathBuf>| -> anyhow::Result<Report> {
-        let mut engines = vec![ancho];
-        engines.extend(peers::start(&wanted, &data, &dir, &executor_dirs, &options).await?);
-        run_suite(&mut engines, &options, &mut io::stdout()).await
-    };
-    args.suite.measure(&dir, &data.dataset(), args.buckets, suite).await
+    if args.suite.chart.is_some() {
+        wanted.push(Peer::Duckdb);
+    }
+    let start_peers =
+        async |executor_dirs: Vec<PathBuf>| peers::start(&wanted, &data, &dir, &executor_dirs, &options).await;
+    args.suite.measure(&dir, &data.dataset(), args.buckets, Workload::Tpch, &options, start_peers).await
 }
 
 fn working_dir(wanted: Option<&Path>) -> anyhow::Result<PathBuf> {

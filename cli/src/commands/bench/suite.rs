@@ -1,4 +1,4 @@
-//! What `ancho bench tpch` and `ancho bench tpcds` share: their flags, the loaded cluster and the end of a run.
+//! What `ancho bench tpch`, `tpcds` and `events` share: their flags, the loaded cluster and the end of a run.
 use std::{
     fs,
     io::{self, Write},
@@ -8,7 +8,7 @@ use std::{
 
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset},
-    runner::{FlightSqlEngine, Report, SqlEngine, SuiteOptions},
+    runner::{DuckDbEngine, FlightSqlEngine, SqlEngine, SuiteOptions, Workload, chart, run_clients, run_workload},
 };
 use anyhow::{Context, bail};
 use clap::{
@@ -27,7 +27,7 @@ use crate::{
 /// How to run the queries of a benchmark.
 #[derive(Debug, clap::Args)]
 pub(super) struct SuiteArgs {
-    /// Scale factor: 1 is 1 GB of raw data
+    /// Scale factor: 1 is 1 GB of raw TPC data, or 10 million events
     #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
     pub(super) scale: f64,
     /// Executors of the cluster to start
@@ -45,6 +45,12 @@ pub(super) struct SuiteArgs {
     /// Longest time for one run of a query; then the query fails and the next one starts
     #[arg(long, value_name = "TIME", default_value = "600s", value_parser = duration)]
     timeout: Duration,
+    /// Afterwards, run the queries from this many concurrent clients on every engine
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    clients: Option<u16>,
+    /// Draw each query's time divided by DuckDB's as SVG into this file, which makes DuckDB a peer
+    #[arg(long, value_name = "FILE")]
+    pub(super) chart: Option<PathBuf>,
     /// Write the figures as JSON to this file
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -76,30 +82,41 @@ pub(super) fn bucket_count() -> RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=1024)
 }
 
+/// The queries to run of a benchmark that has `count`: those `wanted`, or else all.
+pub(super) fn query_numbers(benchmark: Benchmark, wanted: &[usize], count: usize) -> anyhow::Result<Vec<usize>> {
+    if let Some(number) = wanted.iter().find(|number| !(1..=count).contains(*number)) {
+        bail!("there is no {} query {number}: the numbers go from 1 to {count}", benchmark.title());
+    }
+    Ok(if wanted.is_empty() { (1..=count).collect() } else { wanted.to_vec() })
+}
+
+pub(super) fn write_file(file: &Path, text: &str) -> anyhow::Result<()> {
+    fs::write(file, text).with_context(|| format!("write {}", file.display()))
+}
+
 impl SuiteArgs {
     /// The suite's options for a benchmark of `count` queries.
     pub(super) fn options(&self, benchmark: Benchmark, count: usize, verify: bool) -> anyhow::Result<SuiteOptions> {
-        if let Some(number) = self.queries.iter().find(|number| !(1..=count).contains(*number)) {
-            bail!("there is no {} query {number}: the numbers go from 1 to {count}", benchmark.title());
-        }
         Ok(SuiteOptions {
             warmup: usize::from(self.warmup),
             repeat: usize::from(self.repeat),
             verify,
-            queries: if self.queries.is_empty() { (1..=count).collect() } else { self.queries.clone() },
+            queries: query_numbers(benchmark, &self.queries, count)?,
             timeout: self.timeout,
             ..SuiteOptions::new(self.scale, cores())
         })
     }
 
-    /// Loads the cluster at `--url`, or one that is started in `dir`, and hands it to `suite` with the data directories
-    /// of its executors, where they are known.
+    /// Loads the cluster at `--url`, or one that is started in `dir`, and runs the workload on it and on the peers.
+    /// `start_peers` gets the data directories of its executors, where they are known.
     pub(super) async fn measure(
         &self,
         dir: &Path,
         data: &Dataset,
         buckets: u32,
-        suite: impl AsyncFnOnce(Box<dyn SqlEngine>, Vec<PathBuf>) -> anyhow::Result<Report>,
+        workload: Workload<'_>,
+        options: &SuiteOptions,
+        start_peers: impl AsyncFnOnce(Vec<PathBuf>) -> anyhow::Result<Vec<Box<dyn SqlEngine>>>,
     ) -> anyhow::Result<()> {
         let measured = async move |url: String, executor_dirs: Vec<PathBuf>| -> anyhow::Result<()> {
             let started = Instant::now();
@@ -107,7 +124,9 @@ impl SuiteArgs {
             eprintln!("loaded {} rows in {}", grouped(data.total_rows()), time(started.elapsed()));
             let ancho: Box<dyn SqlEngine> =
                 Box::new(FlightSqlEngine::from_channel("ancho", connection::channel(&url).await?));
-            self.conclude(&suite(ancho, executor_dirs).await?)
+            let mut engines = vec![ancho];
+            engines.extend(start_peers(executor_dirs).await?);
+            self.run(data.benchmark, workload, &mut engines, options).await
         };
         if let Some(url) = &self.url {
             return measured(url.clone(), Vec::new()).await;
@@ -116,12 +135,30 @@ impl SuiteArgs {
         with_cluster(&cluster, measured).await
     }
 
-    fn conclude(&self, report: &Report) -> anyhow::Result<()> {
-        if let Some(file) = &self.json {
-            fs::write(file, report.to_json()? + "\n").with_context(|| format!("write {}", file.display()))?;
+    async fn run(
+        &self,
+        benchmark: Benchmark,
+        workload: Workload<'_>,
+        engines: &mut [Box<dyn SqlEngine>],
+        options: &SuiteOptions,
+    ) -> anyhow::Result<()> {
+        let mut out = io::stdout();
+        let report = run_workload(workload, engines, options, &mut out).await?;
+        let mut concurrent = None;
+        if let Some(clients) = self.clients {
+            let measured = run_clients(workload, engines, &report, usize::from(clients), options.timeout).await?;
+            write!(out, "\n{measured}")?;
+            concurrent = Some(measured);
         }
-        io::stdout().flush()?;
-        // The last line says how many failed.
-        if report.failed() > 0 { Err(Reported.into()) } else { Ok(()) }
+        if let Some(file) = &self.json {
+            write_file(file, &(report.to_json_with(concurrent.as_ref())? + "\n"))?;
+        }
+        if let Some(file) = &self.chart {
+            write_file(file, &chart(&report, benchmark, DuckDbEngine::NAME)?)?;
+        }
+        out.flush()?;
+        // The reports say what failed.
+        let failed = report.failed() > 0 || concurrent.is_some_and(|clients| !clients.passed());
+        if failed { Err(Reported.into()) } else { Ok(()) }
     }
 }

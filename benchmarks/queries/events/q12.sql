@@ -1,0 +1,4 @@
+select *
+from events
+order by amount desc, event_id
+limit 10

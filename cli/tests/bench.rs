@@ -1,0 +1,51 @@
+//! `ancho bench events` and `ancho bench scale-out` from the outside, on clusters of processes.
+use std::{fs, path::Path, process::Command};
+
+use serde_json::Value;
+
+/// Runs a benchmark at the smallest scale in `dir`, and gives what it printed and its JSON report.
+fn bench(dir: &Path, arguments: &str) -> (String, Value) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
+    command.arg("bench").args(arguments.split(' '));
+    command.args("--scale 0.001 --buckets 2 --warmup 0 --repeat 1 --json report.json --data-dir data".split(' '));
+    let output = command.current_dir(dir).env_remove("RUST_LOG").output().expect("the binary starts");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
+    let report = fs::read(dir.join("report.json")).expect("a report");
+    (text, serde_json::from_slice(&report).expect("JSON"))
+}
+
+#[test]
+fn events_are_verified_charted_and_run_by_concurrent_clients() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench(dir.path(), "events --queries 2,11,17 --verify --clients 2 --chart chart.svg");
+    assert!(text.contains("events: 3 passed, 0 failed\n") && text.ends_with("clients: passed\n"), "{text}");
+    assert_eq!(report["verified_against"], "answers of duckdb");
+    assert_eq!(report["queries"][0]["results"][0]["rows"], 15);
+    assert_eq!(report["summaries"][0]["queries"], 3);
+    assert!(report["concurrent"]["results"][1]["queries_per_second"].is_number(), "{text}");
+    let chart = fs::read_to_string(dir.path().join("chart.svg")).expect("a chart");
+    assert!(chart.contains(">Q11 latest rows<"), "{chart}");
+}
+
+#[test]
+fn all_events_queries_agree_on_ancho_duckdb_and_clickhouse() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench(dir.path(), "events --verify --peers duckdb,clickhouse --clients 2");
+    assert!(text.contains("events: 20 passed, 0 failed\n"), "{text}");
+    assert_eq!(report["summaries"][1]["peer"], "clickhouse", "{text}");
+    assert_eq!(report["summaries"][1]["queries"], 20, "{text}");
+    assert!(report["concurrent"]["results"][2]["queries_per_second"].is_number(), "{text}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn scale_out_reads_the_cpu_time_of_every_node() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench(dir.path(), "scale-out --executors 1,2 --queries 1,3,9");
+    assert!(text.contains("scale-out: CPU time on 1 ÷ on 2 executors: "), "{text}");
+    for (cluster, nodes) in [(0, 2), (1, 3)] {
+        let seconds = report["clusters"][cluster]["queries"][2]["node_seconds"].as_array();
+        assert_eq!(seconds.map(Vec::len), Some(nodes), "{report}");
+    }
+}
