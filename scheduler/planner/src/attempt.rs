@@ -32,9 +32,12 @@ use url::Url;
 use crate::{
     catalog::{files, loads::LoadProgress},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
+    optimizer::cost_phase::CostPhase,
     recursion,
     refusal::{PlanError, PlanResult, Replan},
-    session, subqueries,
+    session,
+    statistics::{self, Estimator},
+    subqueries,
 };
 use ancho_sql::ast::parameters_in_values;
 
@@ -49,6 +52,13 @@ pub struct Attempt {
     subqueries: Mutex<Duration>,
     /// The load that its write belongs to.
     progress: Option<LoadProgress>,
+}
+
+/// A distributed plan, and what it was made from.
+pub(crate) struct Planned {
+    pub physical: Arc<dyn ExecutionPlan>,
+    /// The logical plan after the cost-based phase and its estimator, if that phase ran.
+    pub costed: Option<(LogicalPlan, Estimator)>,
 }
 
 /// A partition that is read, and its owner.
@@ -150,14 +160,34 @@ impl Attempt {
     /// # Errors
     /// The plan cannot be made, a partition it reads has no serving owner, or it would be unsafe.
     pub async fn physical(&self, plan: LogicalPlan) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        Ok(self.planned(plan).await?.physical)
+    }
+
+    /// The same, with what `EXPLAIN` shows of it.
+    pub(crate) async fn planned(&self, plan: LogicalPlan) -> PlanResult<Planned> {
         gather::check(&plan, &self.session)?;
         let started = Instant::now();
         let plan = self.run_subqueries(plan).await?;
         *self.subqueries.lock() += started.elapsed();
-        let plan = self.session.optimize(&plan)?;
+        let mut plan = self.session.optimize(&plan)?;
+        let phase = CostPhase::of(&self.session, &plan)?;
+        let mut costed = None;
+        if let Some(phase) = &phase {
+            let estimator = statistics::collect(self, &plan).await;
+            plan = phase.rewrite(plan, &estimator, &self.session);
+            costed = Some((plan.clone(), estimator));
+        }
         let plan = self.gather_recursive(plan).await?;
         let plan = canonicalize_keys(plan)?;
-        let physical = self.session.query_planner().create_physical_plan(&plan, &self.session).await;
+        let selected = match (&phase, &costed) {
+            (Some(phase), Some((_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
+            _ => None,
+        };
+        let (plan, session) = match selected.as_deref() {
+            Some((plan, session)) => (plan, session),
+            None => (&plan, &self.session),
+        };
+        let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
         let physical = pace(physical)?;
         guard::check(&physical)?;
@@ -171,7 +201,7 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
-        Ok(physical)
+        Ok(Planned { physical, costed })
     }
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.

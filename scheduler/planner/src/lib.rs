@@ -4,19 +4,23 @@
 //! * [`session`] – the DataFusion session that it runs in
 //! * [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
-//! * [`optimizer`] – physical optimizer rules
+//! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
+//! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
 //! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
 //! * [`write`] – the logical and physical ends of a write
 //! * [`refusal`], [`options`] – planning errors that say how to plan instead
 pub mod attempt;
 pub mod catalog;
+pub mod cost;
 pub mod distribute;
 pub mod explain;
 pub mod optimizer;
 pub mod options;
 pub mod recursion;
+pub mod reduce;
 pub mod refusal;
 pub mod session;
+pub mod statistics;
 pub mod subqueries;
 #[cfg(test)]
 mod tests;

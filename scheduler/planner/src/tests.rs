@@ -247,6 +247,21 @@ async fn a_broadcast_is_small_beside_the_other_side() {
     }
 }
 
+/// However the query lists its tables, those that meet in place are joined before anything is shuffled.
+#[tokio::test]
+async fn the_join_order_keeps_colocation() {
+    let state = cluster();
+    for from in [
+        "a join b on a.k = b.k join other_count o on o.v = a.v",
+        "other_count o join a on o.v = a.v join b on a.k = b.k",
+        "(select a.k, a.v from other_count o join a on o.v = a.v) a join b on a.k = b.k",
+    ] {
+        let text = plan(&state, &format!("select a.v, b.v from {from}"), PlanOptions::default()).await.unwrap();
+        assert!(text.contains("by_bucket"), "{from}\n{text}");
+        assert_eq!(text.matches("NetworkShuffleExec").count(), 2, "{from}\n{text}");
+    }
+}
+
 #[tokio::test]
 async fn filters_reach_the_scan_that_has_their_column() {
     let state = cluster();

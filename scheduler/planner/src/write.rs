@@ -25,6 +25,8 @@ use datafusion::{
     physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner},
 };
 
+use crate::optimizer::join_selection::ChosenJoinPlanner;
+
 /// Writes the rows of its input.
 #[derive(Clone)]
 pub struct WriteNode {
@@ -118,7 +120,7 @@ impl ExtensionPlanner for WritePlanner {
     }
 }
 
-/// The default planner plus Ancho's write; the distribution library wraps it.
+/// The default planner plus Ancho's write and its choices for joins; the distribution library wraps it.
 #[derive(Debug)]
 pub struct AnchoQueryPlanner;
 
@@ -136,8 +138,9 @@ impl QueryPlanner for AnchoQueryPlanner {
         'life2: 'async_trait,
         Self: 'async_trait,
     {
-        static PLANNER: LazyLock<DefaultPhysicalPlanner> =
-            LazyLock::new(|| DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(WritePlanner)]));
+        static PLANNER: LazyLock<DefaultPhysicalPlanner> = LazyLock::new(|| {
+            DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(WritePlanner), Arc::new(ChosenJoinPlanner)])
+        });
         PLANNER.create_physical_plan(plan, session)
     }
 }

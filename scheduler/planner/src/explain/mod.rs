@@ -1,4 +1,5 @@
 //! The distributed plan as text, with or without what it took.
+mod estimates;
 mod metrics;
 
 use std::{
@@ -21,7 +22,7 @@ use datafusion_distributed::{
 use futures::TryStreamExt;
 
 use self::metrics::filled;
-use super::attempt::Attempt;
+use super::attempt::{Attempt, Planned};
 use crate::refusal::PlanResult;
 
 /// Metrics arrive after the last row, of all tasks. An executor may be lost before it has sent its own, so the wait must
@@ -44,19 +45,26 @@ fn rows(parts: &[(&str, String)]) -> Result<RecordBatch> {
 }
 
 /// `EXPLAIN`: the optimized logical plan and the distributed plan with its stages, tasks and owners; as a tree only with
-/// its nodes.
+/// its nodes. Between them stand the estimated rows of its joins, if it has any.
 ///
 /// # Errors
 /// The statement cannot be planned.
 pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanResult<RecordBatch> {
-    let logical = attempt.session().optimize(&plan)?.display_indent().to_string();
-    let physical = attempt.physical(plan).await?;
+    let Planned { physical, costed } = attempt.planned(plan.clone()).await?;
+    let mut parts = match &costed {
+        Some((logical, estimator)) => vec![
+            ("logical_plan", logical.display_indent().to_string()),
+            ("join_estimates", estimates::joins(logical, estimator, None)),
+        ],
+        None => vec![("logical_plan", attempt.session().optimize(&plan)?.display_indent().to_string())],
+    };
     let text = if tree {
         displayable(physical.as_ref()).tree_render().to_string()
     } else {
         display_plan_ascii(physical.as_ref(), false)
     };
-    Ok(rows(&[("logical_plan", logical), ("distributed_plan", text)])?)
+    parts.push(("distributed_plan", text));
+    Ok(rows(&parts)?)
 }
 
 /// `EXPLAIN` of a statement that needs no plan.
@@ -78,7 +86,7 @@ pub async fn analyze(
     per_task: bool,
     started: Instant,
 ) -> PlanResult<RecordBatch> {
-    let physical = attempt.physical(plan).await?;
+    let Planned { physical, costed } = attempt.planned(plan).await?;
     let subqueries = attempt.subqueries_took();
     let planned = started.elapsed().saturating_sub(subqueries);
     let mut stream = execute_stream(Arc::clone(&physical), attempt.session().task_ctx())?;
@@ -94,21 +102,28 @@ pub async fn analyze(
         subqueries.as_secs_f64() * 1e3,
         started.elapsed().as_secs_f64() * 1e3
     );
-    let text = with_metrics(&physical, per_task).await?;
-    Ok(rows(&[("summary", summary), ("distributed_plan_with_metrics", text)])?)
+    let measured = with_metrics(&physical, per_task).await?;
+    let mut text = display_plan_ascii(measured.as_ref().unwrap_or(&physical).as_ref(), true);
+    if measured.is_none() {
+        text += &format!("\n(not all tasks sent their metrics within {METRICS_WAIT:?}, so none are shown)");
+    }
+    let mut parts = vec![("summary", summary)];
+    if let Some((logical, estimator)) = &costed {
+        parts.push(("join_estimates", estimates::joins(logical, estimator, measured.as_ref())));
+    }
+    parts.push(("distributed_plan_with_metrics", text));
+    Ok(rows(&parts)?)
 }
 
-async fn with_metrics(plan: &Arc<dyn ExecutionPlan>, per_task: bool) -> Result<String> {
+/// The executed plan with the metrics of all tasks; `None` if they do not arrive in time.
+async fn with_metrics(plan: &Arc<dyn ExecutionPlan>, per_task: bool) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     if !plan.is::<DistributedExec>() {
-        return Ok(display_plan_ascii(filled(plan)?.as_ref(), true));
+        return Ok(Some(filled(plan)?));
     }
     let format = if per_task { DistributedMetricsFormat::PerTask } else { DistributedMetricsFormat::Aggregated };
     let rewritten = rewrite_distributed_plan_with_metrics(Arc::clone(plan), format);
     match tokio::time::timeout(METRICS_WAIT, rewritten).await {
-        Ok(rewritten) => Ok(display_plan_ascii(filled(&rewritten?)?.as_ref(), true)),
-        Err(_) => {
-            let text = display_plan_ascii(plan.as_ref(), true);
-            Ok(format!("{text}\n(not all tasks sent their metrics within {METRICS_WAIT:?}, so none are shown)"))
-        }
+        Ok(rewritten) => Ok(Some(filled(&rewritten?)?)),
+        Err(_) => Ok(None),
     }
 }

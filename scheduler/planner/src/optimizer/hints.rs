@@ -1,8 +1,10 @@
 //! `/*+ disable_rules(name, …) */` before a statement plans it without some optimizer rules, or without `all` optional ones.
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::error::{Error, Result};
 use datafusion::execution::{SessionState, SessionStateBuilder};
+
+use super::cost_phase;
 
 /// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
 const REQUIRED: [&str; 23] = [
@@ -50,6 +52,21 @@ impl DisabledRules {
         Ok(Self(names.split(',').map(|name| name.trim().to_lowercase()).collect()))
     }
 
+    /// Whether it switches off the optional rule of this name.
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.contains("all") || self.0.contains(&name.to_lowercase())
+    }
+
+    /// These and all rules that rely on estimates; `None` if those are off already.
+    #[must_use]
+    pub fn and_cost_based(&self) -> Option<Self> {
+        let mut names = cost_phase::rule_names();
+        names.retain(|name| !self.contains(name));
+        let all = self.0.iter().cloned().chain(names.iter().map(|name| name.to_lowercase()));
+        (!names.is_empty()).then(|| Self(all.collect()))
+    }
+
     /// The session without these rules.
     ///
     /// # Errors
@@ -60,15 +77,16 @@ impl DisabledRules {
         }
         let (mut logical, mut physical) = (session.optimizers().to_vec(), session.physical_optimizers().to_vec());
         let names = logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name()));
-        let optional: BTreeSet<String> = names.filter(|name| !REQUIRED.contains(name)).map(str::to_lowercase).collect();
+        let mut optional: BTreeSet<String> =
+            names.filter(|name| !REQUIRED.contains(name)).map(str::to_lowercase).collect();
+        optional.extend(cost_phase::rule_names().into_iter().map(str::to_lowercase));
         if let Some(unknown) = self.0.iter().find(|name| *name != "all" && !optional.contains(*name)) {
             let known = optional.into_iter().collect::<Vec<_>>().join(", ");
             return Err(Error::invalid(format!(
                 "disable_rules: {unknown:?} is not an optional rule; use all, or {known}"
             )));
         }
-        let stays =
-            |name: &str| REQUIRED.contains(&name) || !(self.0.contains("all") || self.0.contains(&name.to_lowercase()));
+        let stays = |name: &str| REQUIRED.contains(&name) || !self.contains(name);
         logical.retain(|rule| stays(rule.name()));
         physical.retain(|rule| stays(rule.name()));
         // The builder would start the statement's clock anew.
@@ -76,6 +94,8 @@ impl DisabledRules {
         let builder = SessionStateBuilder::new_from_existing(session);
         let mut session = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
         *session.execution_props_mut() = properties;
+        // For the cost-based phase, whose rules are not the session's.
+        session.config_mut().set_extension(Arc::new(self.clone()));
         Ok(session)
     }
 }
@@ -109,6 +129,17 @@ mod tests {
         let fewer = rules_under("/*+ disable_rules( push_down_filter, limitpushdown ) */ SELECT 1").unwrap();
         assert_eq!(all.difference(&fewer).collect::<Vec<_>>(), ["LimitPushdown", "push_down_filter"]);
         assert_eq!(rules_under("/*+ use_index(t) */ SELECT '/*+ disable_rules(all) */'").unwrap(), all);
+    }
+
+    #[test]
+    fn cost_based_rules_are_optional() {
+        let sql = "/*+ disable_rules(ancho_join_order) */ SELECT 1";
+        rules_under(sql).unwrap();
+        let one = DisabledRules::of(sql).unwrap();
+        assert!(one.contains("ancho_join_order") && !one.contains("ancho_select_joins"));
+        let all = one.and_cost_based().unwrap();
+        assert!(all.contains("ancho_select_joins") && !all.contains("push_down_filter"));
+        assert_eq!(all.and_cost_based(), None);
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //!
 //! A large build side is not broadcast either where both inputs are bucketed on the key, so that they meet without any
 //! exchange, or where it is not small beside the other side: its hash table would be built once on every executor.
+//! Where [`super::join_selection`] has weighed that by better estimates, its choice stands.
 use std::sync::Arc;
 
 use datafusion::{
@@ -28,9 +29,7 @@ use datafusion::{
 use datafusion_distributed::DistributedConfig;
 
 use super::colocate;
-
-/// A build side of fewer rows is broadcast in any case: then the scan on the other side can skip by its keys.
-const FEW_ROWS: usize = 1 << 17;
+use crate::cost::size::FEW_ROWS;
 
 /// See the module.
 #[derive(Debug)]
@@ -60,7 +59,8 @@ impl PhysicalOptimizerRule for SpreadJoins {
             if *join.partition_mode() != PartitionMode::CollectLeft || join.null_aware || is_whole(join) {
                 return Ok(Transformed::no(node));
             }
-            let shuffle = emits_build_side(*join.join_type()) || self.is_costly_broadcast(join, tasks)?;
+            let shuffle = emits_build_side(*join.join_type())
+                || (config.optimizer.join_reordering && self.is_costly_broadcast(join, tasks)?);
             if shuffle { shuffled(join).map(Transformed::yes) } else { Ok(Transformed::no(node)) }
         })
         .data()
@@ -80,7 +80,7 @@ fn shuffled(join: &HashJoinExec) -> Result<Arc<dyn ExecutionPlan>> {
     join.builder().with_partition_mode(PartitionMode::Partitioned).build_exec()
 }
 
-fn emits_build_side(join_type: JoinType) -> bool {
+pub(super) fn emits_build_side(join_type: JoinType) -> bool {
     !matches!(
         join_type,
         JoinType::Inner | JoinType::Right | JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark
@@ -88,7 +88,7 @@ fn emits_build_side(join_type: JoinType) -> bool {
 }
 
 /// Both sides come in one stream: there is nothing to spread.
-fn is_whole(join: &HashJoinExec) -> bool {
+pub(super) fn is_whole(join: &HashJoinExec) -> bool {
     let streams = |side: &Arc<dyn ExecutionPlan>| side.properties().partitioning.partition_count();
     streams(join.left()) == 1 && streams(join.right()) == 1
 }
@@ -98,6 +98,6 @@ fn rows(side: &Arc<dyn ExecutionPlan>) -> Option<usize> {
     statistics.ok()?.num_rows.get_value().copied()
 }
 
-fn meets(join: &HashJoinExec) -> Result<bool> {
+pub(super) fn meets(join: &HashJoinExec) -> Result<bool> {
     Ok(colocate::join(&shuffled(join)?, None)?.is_some())
 }

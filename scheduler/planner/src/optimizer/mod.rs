@@ -1,7 +1,10 @@
 //! Physical optimizer rules. [`rules`] lists them in order; [`hints`] lets a statement disable some.
+//! [`cost_phase`] runs before them, on the logical plan.
 pub mod colocate;
+pub mod cost_phase;
 pub mod hints;
 pub mod join_distribution;
+pub mod join_selection;
 pub mod projections;
 pub mod pushdown;
 pub mod rules;

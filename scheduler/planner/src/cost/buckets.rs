@@ -1,0 +1,47 @@
+//! Finds the columns of a logical plan by which its rows are bucketed. Only costs depend on the answer.
+use datafusion::{
+    datasource::source_as_provider,
+    logical_expr::{Expr, JoinType, LogicalPlan},
+};
+
+use crate::{catalog::table::AnchoTable, distribute::partitioners::Partitioners};
+
+/// The number of buckets, if `key` is the bucket column of the table that the plan's rows come from.
+pub(super) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Partitioners) -> Option<u32> {
+    let mut index = position(plan, key)?;
+    loop {
+        plan = match plan {
+            LogicalPlan::Filter(filter) => &filter.input,
+            LogicalPlan::SubqueryAlias(alias) => &alias.input,
+            LogicalPlan::Join(join) if matches!(join.join_type, JoinType::LeftSemi | JoinType::LeftAnti) => &join.left,
+            LogicalPlan::Join(join) if matches!(join.join_type, JoinType::RightSemi | JoinType::RightAnti) => {
+                &join.right
+            }
+            LogicalPlan::Projection(projection) => {
+                index = position(&projection.input, projection.expr.get(index)?)?;
+                &projection.input
+            }
+            LogicalPlan::Aggregate(aggregate) => {
+                index = position(&aggregate.input, aggregate.group_expr.get(index)?)?;
+                &aggregate.input
+            }
+            LogicalPlan::TableScan(scan) => {
+                let provider = source_as_provider(&scan.source).ok()?;
+                let table = provider.downcast_ref::<AnchoTable>()?.table();
+                let (count, column) = partitioners.of(table).ok()?.single_bucket()?;
+                let read = scan.projection.as_ref().map_or(Some(index), |columns| columns.get(index).copied());
+                return (read == Some(column)).then_some(count);
+            }
+            _ => return None,
+        };
+    }
+}
+
+/// The output column of `plan` that `expr` is, under its own name or another.
+pub(super) fn position(plan: &LogicalPlan, expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column(column) => plan.schema().maybe_index_of_column(column),
+        Expr::Alias(alias) if alias.metadata.is_none() => position(plan, &alias.expr),
+        _ => None,
+    }
+}

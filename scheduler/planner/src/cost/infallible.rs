@@ -1,0 +1,98 @@
+//! Tells which expressions may be evaluated on rows that the query as written would not show them.
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{DFSchema, tree_node::TreeNode},
+    logical_expr::{Expr, ExprSchemable, Operator},
+};
+
+/// Whether no row can make it raise an error, and it gives the same value each time.
+pub(super) fn is_infallible(expr: &Expr, schema: &DFSchema) -> bool {
+    expr.exists(|part| Ok(!is_infallible_step(part, schema))).is_ok_and(|fails| !fails)
+}
+
+fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
+    use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
+    match expr {
+        Expr::Column(_)
+        | Expr::Literal(..)
+        | Expr::Not(_)
+        | Expr::IsNull(_)
+        | Expr::IsNotNull(_)
+        | Expr::IsTrue(_)
+        | Expr::IsNotTrue(_)
+        | Expr::IsFalse(_)
+        | Expr::IsNotFalse(_)
+        | Expr::Between(_)
+        | Expr::InList(_)
+        | Expr::Case(_) => true,
+        Expr::BinaryExpr(binary) => {
+            matches!(binary.op, And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
+        }
+        Expr::Like(like) => matches!(*like.pattern, Expr::Literal(..)),
+        Expr::Cast(cast) => cast.expr.get_type(schema).is_ok_and(|from| always_fits(&from, cast.field.data_type())),
+        // It surrounds the operands of float comparisons.
+        Expr::ScalarFunction(call) => call.name() == "ancho_float_key",
+        _ => false,
+    }
+}
+
+fn always_fits(from: &DataType, to: &DataType) -> bool {
+    use DataType::{Decimal128, Dictionary, Float64, LargeUtf8, Utf8, Utf8View};
+    match (from, to) {
+        _ if from == to => true,
+        (Dictionary(_, values), _) => always_fits(values, to),
+        (Utf8 | Utf8View, Utf8 | Utf8View | LargeUtf8) => true,
+        (_, Float64) => from.is_numeric(),
+        (Decimal128(precision, scale), Decimal128(to_precision, to_scale)) => {
+            to_scale >= scale && whole_digits(*to_precision, *to_scale) >= whole_digits(*precision, *scale)
+        }
+        (_, Decimal128(precision, scale)) => {
+            *scale >= 0 && integer_digits(from).is_some_and(|digits| whole_digits(*precision, *scale) >= digits)
+        }
+        _ if from.is_integer() && to.is_integer() => {
+            to.primitive_width() > from.primitive_width() && (to.is_signed_integer() || from.is_unsigned_integer())
+        }
+        _ => false,
+    }
+}
+
+fn whole_digits(precision: u8, scale: i8) -> i16 {
+    i16::from(precision) - i16::from(scale)
+}
+
+fn integer_digits(data_type: &DataType) -> Option<i16> {
+    match data_type {
+        DataType::Int8 | DataType::UInt8 => Some(3),
+        DataType::Int16 | DataType::UInt16 => Some(5),
+        DataType::Int32 | DataType::UInt32 => Some(10),
+        DataType::Int64 => Some(19),
+        DataType::UInt64 => Some(20),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{Field, Schema};
+    use datafusion::logical_expr::{cast, col, lit};
+
+    use super::*;
+
+    #[test]
+    fn comparisons_and_widening_casts_cannot_fail() {
+        let fields = vec![Field::new("i", DataType::Int32, true), Field::new("s", DataType::Utf8, true)];
+        let schema = DFSchema::try_from(Schema::new(fields)).unwrap();
+        for (expr, infallible) in [
+            (col("i").lt(lit(3)).or(col("s").like(lit("a%"))), true),
+            (cast(col("i"), DataType::Int64), true),
+            (cast(col("i"), DataType::Decimal128(12, 2)), true),
+            (cast(col("i"), DataType::Decimal128(11, 2)), false),
+            (cast(col("i"), DataType::UInt64), false),
+            (cast(col("i"), DataType::Int16), false),
+            (cast(col("s"), DataType::Float64), false),
+            ((lit(1) / col("i")).gt(lit(0)), false),
+        ] {
+            assert_eq!(is_infallible(&expr, &schema), infallible, "{expr}");
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Cost-based rewrites of logical plans. `optimizer::cost_phase` runs them, once, after the logical optimizer.
+//!
+//! * [`size`] – what a join's input weighs, and how it reaches the other input
+//! * [`join_order`] – the rule that orders inner joins. It reads a `region` of the plan as a `graph` of relations, and
+//!   `enumerate` finds the cheapest tree for that
+mod buckets;
+mod enumerate;
+mod graph;
+mod infallible;
+pub mod join_order;
+mod region;
+pub mod size;
+
+use std::fmt::Debug;
+
+use datafusion::{error::Result, logical_expr::LogicalPlan};
+
+use crate::statistics::Estimator;
+
+/// A rewrite of a whole plan that keeps its output columns: names, qualifiers, types and order.
+pub trait Rule: Debug + Send + Sync {
+    /// The name that `disable_rules` knows it by.
+    fn name(&self) -> &'static str;
+
+    /// The plan, rewritten where that is safe and estimated to be cheaper.
+    ///
+    /// # Errors
+    /// Only what building a plan can raise.
+    fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan>;
+}

@@ -1,0 +1,116 @@
+//! The cost-based phase: the rules that need estimates, in order. It runs once, between the logical optimizer and
+//! physical planning.
+use std::sync::Arc;
+
+use datafusion::{
+    common::tree_node::{TreeNode, TreeNodeRecursion},
+    error::Result,
+    execution::SessionState,
+    logical_expr::LogicalPlan,
+    optimizer::Optimizer,
+};
+use datafusion_distributed::DistributedConfig;
+
+use super::{hints::DisabledRules, join_selection};
+use crate::{
+    cost::{Rule, join_order::JoinOrder, size::Cluster},
+    distribute::topology::Topology,
+    reduce,
+    statistics::Estimator,
+};
+
+/// Most joins of a plan that is costed. Estimating all of them takes quadratic time.
+const MAX_JOINS: usize = 128;
+
+/// The names of its rules, for `disable_rules`.
+#[must_use]
+pub fn rule_names() -> Vec<&'static str> {
+    let reductions = reduce::before_join_order().into_iter().chain(reduce::after_join_order());
+    reductions.map(|rule| rule.name()).chain([JoinOrder::NAME, join_selection::NAME]).collect()
+}
+
+/// The phase as a session runs it.
+#[derive(Debug)]
+pub struct CostPhase {
+    rules: Vec<Arc<dyn Rule>>,
+    cluster: Cluster,
+    selects_joins: bool,
+}
+
+impl CostPhase {
+    /// `None` if there is nothing to do: the plan has no join or too many, or all rules are disabled.
+    ///
+    /// # Errors
+    /// The session does not distribute plans.
+    pub fn of(session: &SessionState, plan: &LogicalPlan) -> Result<Option<Self>> {
+        if !(1..=MAX_JOINS).contains(&count_joins(plan)?) {
+            return Ok(None);
+        }
+        let options = session.config_options();
+        let cluster = Cluster {
+            tasks: DistributedConfig::from_config_options(options)?.max_tasks_per_stage.max(1),
+            broadcast_bytes: options.optimizer.hash_join_single_partition_threshold,
+            colocate: session.physical_optimizers().iter().any(|rule| rule.name() == "ancho_colocate_buckets"),
+        };
+        let topology = session.config().get_extension::<Topology>();
+        let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
+        let mut rules = reduce::before_join_order();
+        rules.push(Arc::new(JoinOrder { cluster, partitioners }));
+        rules.extend(reduce::after_join_order());
+        let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
+        rules.retain(|rule| !disabled.contains(rule.name()));
+        let selects_joins = !disabled.contains(join_selection::NAME);
+        Ok((selects_joins || !rules.is_empty()).then_some(Self { rules, cluster, selects_joins }))
+    }
+
+    /// The plan after all logical rules. The plan was valid before, so a step that fails is only left out.
+    #[must_use]
+    pub fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator, session: &SessionState) -> LogicalPlan {
+        let mut rewritten = plan.clone();
+        for rule in &self.rules {
+            match rule.rewrite(rewritten.clone(), estimator) {
+                Ok(next) => rewritten = next,
+                Err(error) => tracing::warn!(rule = rule.name(), %error, "an optimizer rule failed and is skipped"),
+            }
+        }
+        if rewritten == plan {
+            return plan;
+        }
+        let pruning = session.optimizers().iter().filter(|rule| rule.name() == "optimize_projections");
+        let pruned = Optimizer::with_rules(pruning.cloned().collect()).optimize(rewritten, session, |_, _| {});
+        pruned.unwrap_or_else(|error| {
+            tracing::warn!(%error, "a cost-based plan could not be finished and is not used");
+            plan
+        })
+    }
+
+    /// The plan with the build side and exchange of each join decided, and the session that must plan it. `None` if
+    /// these are left to DataFusion.
+    ///
+    /// # Errors
+    /// Only what rewriting a plan can raise.
+    pub fn select_joins(
+        &self,
+        plan: &LogicalPlan,
+        estimator: &Estimator,
+        session: &SessionState,
+    ) -> Result<Option<(LogicalPlan, SessionState)>> {
+        if !self.selects_joins {
+            return Ok(None);
+        }
+        let Some(plan) = join_selection::annotate(plan, estimator, &self.cluster)? else { return Ok(None) };
+        let mut session = session.clone();
+        // Keeps `join_selection` and `SpreadJoins` from deciding again by DataFusion's statistics.
+        session.config_mut().options_mut().optimizer.join_reordering = false;
+        Ok(Some((plan, session)))
+    }
+}
+
+fn count_joins(plan: &LogicalPlan) -> Result<usize> {
+    let mut joins = 0;
+    plan.apply(|node| {
+        joins += usize::from(matches!(node, LogicalPlan::Join(_)));
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(joins)
+}
