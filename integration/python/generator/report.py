@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from .checks import RULES_OFF_HINT, Outcome, Verdict
+from .modes import GENERAL, Mode
 from .partitioning import partition
 from .relational import Query
 from .shrinking import Case
@@ -11,11 +12,11 @@ from .statements import Check
 from .syntax import Dialect
 
 
-def reproduction(seed: int, number: int, case: Case, verdict: Verdict) -> str:
+def reproduction(seed: int, number: int, case: Case, verdict: Verdict, mode: Mode = GENERAL) -> str:
     """A script for an empty cluster that shows a difference."""
     lines = [
         f"-- DIFFERENCE at seed {seed}, statement {number} (check: {verdict.check.value})",
-        f"-- repeat it: make fuzz-sql SEED={seed} ONLY={number}",
+        f"-- repeat it: make fuzz-sql SEED={seed} ONLY={number}{mode.make_arguments}",
         *(f"{sql};" for sql in case.script(Dialect.ANCHO)),
     ]
     statement = case.statement

@@ -8,11 +8,12 @@ from oracle.engine import SqlError
 from .checks import Outcome, Verdict, examine
 from .dml import Write
 from .engines import Engines
-from .layouts import Database, random_database
+from .layouts import Database
+from .modes import GENERAL, Mode
 from .refusals import signature
 from .report import Summary, reproduction
 from .shrinking import Case, Shrinker
-from .statements import Check, generate
+from .statements import Check
 
 STATEMENTS_PER_SEED = 50
 
@@ -36,6 +37,7 @@ class Runner:
     output: Callable[[str], None]
     shrink_budget: int
     verbose: bool = False
+    mode: Mode = GENERAL
     summary: Summary = field(default_factory=Summary)
     _shrunk: int = 0
     _failed_setups: int = 0
@@ -48,13 +50,13 @@ class Runner:
 
     def repeat(self, seed: int, number: int) -> None:
         """Checks one statement, after the writes before it."""
-        database = random_database(seed)
-        earlier = (n for n in range(1, number) if isinstance(generate(database, seed, n).statement, Write))
+        database = self.mode.database(seed)
+        earlier = (n for n in range(1, number) if isinstance(self.mode.generate(database, seed, n).statement, Write))
         self._run_seed(seed, [*earlier, number])
 
     def _run_seed(self, seed: int, numbers: Sequence[int]) -> None:
         self.summary.seeds += 1
-        database = random_database(seed)
+        database = self.mode.database(seed)
         try:
             self.engines.load(database.stored)
         except SqlError as error:
@@ -69,13 +71,13 @@ class Runner:
             self._shrunk += 1
             shrinker = Shrinker(self.engines, failure.case, failure.verdict, budget)
             shrinker.run()
-            self.output(reproduction(seed, failure.number, shrinker.case, shrinker.verdict))
+            self.output(reproduction(seed, failure.number, shrinker.case, shrinker.verdict, self.mode))
 
     def _failures(self, seed: int, database: Database, numbers: Sequence[int]) -> list[_Failure]:
         failures: list[_Failure] = []
         writes: list[Write] = []
         for number in numbers:
-            generated = generate(database, seed, number)
+            generated = self.mode.generate(database, seed, number)
             statement = generated.statement
             if self.verbose:
                 self.output(f"-- seed {seed}, statement {number}\n{statement.sql(self.engines.ancho.dialect)};")

@@ -11,6 +11,7 @@ from .checks import RULES_OFF_HINT, Outcome
 from .comparison import mismatch, normalized
 from .engines import DuckDb, Engine, Engines
 from .layouts import random_database
+from .modes import GENERAL, JOINS
 from .refusals import is_documented_refusal
 from .relational import Query
 from .runner import Runner
@@ -32,11 +33,11 @@ class Faulty(DuckDb):
         return super().execute(self.change(sql))
 
 
-def run(change, statements, oracle_too=False, shrink=0):
+def run(change, statements, oracle_too=False, shrink=0, mode=GENERAL):
     oracle = Faulty(change) if oracle_too else DuckDb()
     printed = []
     engines = Engines(Engine(Faulty(change), Dialect.DUCKDB), Engine(oracle, Dialect.DUCKDB))
-    runner = Runner(engines, printed.append, shrink)
+    runner = Runner(engines, printed.append, shrink, mode=mode)
     runner.run(1, statements)
     return runner, [text for text in printed if text.startswith("-- DIFFERENCE")]
 
@@ -62,6 +63,11 @@ class Checks(unittest.TestCase):
     def test_a_fault_without_optimizations_is_found(self):
         _, reports = run(lambda sql: f"SELECT * FROM ({sql}) OFFSET 1" if RULES_OFF_HINT in sql else sql, 50)
         self.assertEqual(checks_of(reports), {Check.RULES_OFF.value})
+
+    def test_every_join_query_is_checked_without_optimizations(self):
+        runner, reports = run(lambda sql: sql, 20, mode=JOINS)
+        self.assertEqual(reports, [])
+        self.assertEqual(runner.summary.checks[Check.RULES_OFF], 20)
 
     def test_a_wrong_write_is_found_in_the_table(self):
         _, reports = run(lambda sql: re.sub(r"^(INSERT .* SELECT )(\d+) \+ row", r"\1\2 + 1 + row", sql), 150)

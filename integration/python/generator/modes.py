@@ -1,0 +1,31 @@
+"""What a seed stands for: a database, and numbered statements over it."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
+
+from . import join_queries
+from .join_database import join_database
+from .layouts import Database, random_database
+from .scope import Context, Scope
+from .statements import GRAMMAR, Check, Generated, generate
+
+
+@dataclass(frozen=True)
+class Mode:
+    """A family of databases and statements."""
+
+    database: Callable[[int], Database]
+    # From the database, the seed and the statement's number.
+    generate: Callable[[Database, int, int], Generated]
+    # What selects it in `make fuzz-sql`.
+    make_arguments: str = ""
+
+
+def _join_query(database: Database, seed: int, number: int) -> Generated:
+    scope = Scope(Context(Random(f"{seed}/joins/{number}"), database, GRAMMAR, max_tables=7))
+    return Generated(join_queries.query(scope), (Check.DUCKDB, Check.RULES_OFF))
+
+
+GENERAL = Mode(random_database, generate)
+JOINS = Mode(join_database, _join_query, " JOINS=1")

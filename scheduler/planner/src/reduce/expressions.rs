@@ -1,0 +1,158 @@
+//! Which expressions may be evaluated twice, or for rows that they did not see before.
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
+use datafusion::{
+    common::{
+        Column, DFSchema,
+        tree_node::{Transformed, TransformedResult, TreeNode},
+    },
+    error::Result,
+    logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator},
+};
+
+/// Checking a type takes time in proportion to the expression, so larger ones are not examined.
+const MAX_DEPTH: usize = 12;
+
+/// Whether a node's own expressions depend on its input rows only.
+pub(super) fn is_deterministic(node: &LogicalPlan) -> bool {
+    let varies = |part: &Expr| -> Result<bool> {
+        let reads_elsewhere = matches!(
+            part,
+            Expr::ScalarSubquery(_)
+                | Expr::InSubquery(_)
+                | Expr::Exists(_)
+                | Expr::SetComparison(_)
+                | Expr::OuterReferenceColumn(..)
+        );
+        Ok(reads_elsewhere || part.is_volatile_node())
+    };
+    node.expressions().iter().all(|expr| matches!(expr.exists(varies), Ok(false)))
+}
+
+/// Whether equal values of a type are identical. Floats have two zeros, and intervals are compared by length.
+pub(super) fn has_plain_equality(data_type: &DataType) -> bool {
+    use DataType::{Boolean, Date32, Decimal128, LargeUtf8, Timestamp, Utf8, Utf8View};
+    data_type.is_integer()
+        || matches!(data_type, Boolean | Date32 | Decimal128(..) | Timestamp(..) | Utf8 | LargeUtf8 | Utf8View)
+}
+
+/// Whether a value never raises an error, and is NULL if one of its columns is.
+pub(super) fn is_safe_value(value: &Expr, schema: &DFSchema) -> bool {
+    safe_value(value, schema, MAX_DEPTH)
+}
+
+/// Whether a condition never raises an error.
+pub(super) fn is_safe_condition(condition: &Expr, schema: &DFSchema) -> bool {
+    safe_condition(condition, schema, MAX_DEPTH)
+}
+
+fn safe_value(value: &Expr, schema: &DFSchema, depth: usize) -> bool {
+    let Some(depth) = depth.checked_sub(1) else { return false };
+    let is_decimal =
+        |part: &Expr| matches!(part.get_type(schema), Ok(DataType::Decimal128(p, _)) if p < DECIMAL128_MAX_PRECISION);
+    match value {
+        Expr::Column(_) | Expr::Literal(..) => true,
+        Expr::Cast(cast) => {
+            safe_value(&cast.expr, schema, depth)
+                && cast.expr.get_type(schema).is_ok_and(|from| widens(&from, cast.field.data_type()))
+        }
+        // Below the greatest precision, the type of a result has room for every value.
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus | Operator::Multiply, right }) => {
+            let is_safe_decimal = |operand: &Expr| safe_value(operand, schema, depth) && is_decimal(operand);
+            is_safe_decimal(left) && is_safe_decimal(right) && is_decimal(value)
+        }
+        _ => false,
+    }
+}
+
+fn safe_condition(condition: &Expr, schema: &DFSchema, depth: usize) -> bool {
+    use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
+    let Some(depth) = depth.checked_sub(1) else { return false };
+    match condition {
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom,
+            right,
+        }) => safe_condition(left, schema, depth) && safe_condition(right, schema, depth),
+        Expr::Not(operand) | Expr::IsNull(operand) | Expr::IsNotNull(operand) => safe_condition(operand, schema, depth),
+        value => safe_value(value, schema, depth),
+    }
+}
+
+/// Whether the second type holds every value of the first.
+fn widens(from: &DataType, to: &DataType) -> bool {
+    match (digits(from), digits(to)) {
+        _ if from.is_signed_integer() && to.is_signed_integer() => from.primitive_width() <= to.primitive_width(),
+        (Some((whole, scale)), Some((to_whole, to_scale))) => to.is_decimal() && whole <= to_whole && scale <= to_scale,
+        _ => false,
+    }
+}
+
+/// The most digits that a value has before and after the decimal point.
+fn digits(data_type: &DataType) -> Option<(i32, i32)> {
+    match data_type {
+        DataType::Int8 => Some((3, 0)),
+        DataType::Int16 => Some((5, 0)),
+        DataType::Int32 => Some((10, 0)),
+        DataType::Int64 => Some((19, 0)),
+        DataType::Decimal128(precision, scale) => Some((i32::from(*precision) - i32::from(*scale), i32::from(*scale))),
+        _ => None,
+    }
+}
+
+/// The expression with other columns, where `rename` gives one.
+pub(super) fn rename_columns(expr: &Expr, rename: impl Fn(&Column) -> Option<Column>) -> Result<Expr> {
+    expr.clone()
+        .transform_up(|part| {
+            let renamed = part.try_as_col().and_then(&rename);
+            Ok(match renamed {
+                Some(column) => Transformed::yes(Expr::Column(column)),
+                None => Transformed::no(part),
+            })
+        })
+        .data()
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{Field, Schema};
+    use datafusion::logical_expr::{cast, col, lit};
+
+    use super::*;
+
+    fn schema() -> DFSchema {
+        let fields = vec![
+            Field::new("i", DataType::Int32, true),
+            Field::new("d", DataType::Decimal128(10, 2), true),
+            Field::new("wide", DataType::Decimal128(30, 2), true),
+            Field::new("s", DataType::Utf8View, true),
+        ];
+        DFSchema::try_from(Schema::new(fields)).unwrap()
+    }
+
+    #[test]
+    fn only_widening_casts_are_safe() {
+        let safe = |column: &str, to| is_safe_value(&cast(col(column), to), &schema());
+        assert!(safe("i", DataType::Int64));
+        assert!(safe("i", DataType::Decimal128(12, 2)));
+        assert!(safe("d", DataType::Decimal128(11, 3)));
+        assert!(!safe("i", DataType::Int16));
+        assert!(!safe("i", DataType::UInt64));
+        assert!(!safe("i", DataType::Decimal128(11, 2)));
+        assert!(!safe("d", DataType::Decimal128(10, 3)));
+        assert!(!safe("s", DataType::Int64));
+    }
+
+    #[test]
+    fn arithmetic_is_safe_if_its_type_has_room() {
+        assert!(is_safe_value(&(col("d") * col("d")), &schema()));
+        assert!(!is_safe_value(&(col("d") * col("wide")), &schema()));
+        assert!(!is_safe_value(&(col("d") / col("d")), &schema()));
+        assert!(!is_safe_value(&(col("i") + col("i")), &schema()));
+    }
+
+    #[test]
+    fn a_condition_is_as_safe_as_its_operands() {
+        assert!(is_safe_condition(&col("i").not_eq(lit(1)).or(col("s").is_null()), &schema()));
+        assert!(!is_safe_condition(&(lit(1) / col("i")).gt(lit(0)).or(col("s").is_null()), &schema()));
+    }
+}

@@ -1,0 +1,71 @@
+//! Cost-based rules that reduce rows before they are joined or grouped.
+//!
+//! * `semi_joins` moves a semi or anti join down to the input that has its key.
+//! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
+//! * `eager_aggregation` groups an input of a join before the join.
+//! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
+mod aggregate_keys;
+mod eager_aggregation;
+mod expressions;
+mod lineage;
+mod semi_joins;
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNode},
+    error::Result,
+    logical_expr::LogicalPlan,
+};
+
+use crate::cost::Rule;
+
+/// A rule examines at most this many nodes of a plan, each with at most `MAX_SUBPLAN_NODES` below it. Together they
+/// bound the planning time, and the depth of the rules' own recursion.
+const MAX_CANDIDATES: usize = 48;
+const MAX_SUBPLAN_NODES: usize = 200;
+
+/// The rules that shrink the inputs of joins, which the join order should know of.
+#[must_use]
+pub fn before_join_order() -> Vec<Arc<dyn Rule>> {
+    vec![Arc::new(semi_joins::PushSemiJoins), Arc::new(aggregate_keys::PushKeysBelowAggregates)]
+}
+
+/// The rules that depend on the join order.
+#[must_use]
+pub fn after_join_order() -> Vec<Arc<dyn Rule>> {
+    vec![Arc::new(eager_aggregation::AggregateBelowJoins)]
+}
+
+/// Offers the candidate nodes to `rewrite`, inputs first. It returns a node's replacement, if it has one.
+fn rewrite_candidates(
+    plan: LogicalPlan,
+    is_candidate: impl Fn(&LogicalPlan) -> bool,
+    mut rewrite: impl FnMut(&LogicalPlan) -> Result<Option<LogicalPlan>>,
+) -> Result<LogicalPlan> {
+    // A work table may be read only once, and its size is unknown.
+    if plan.exists(|node| Ok(matches!(node, LogicalPlan::RecursiveQuery(_))))? {
+        return Ok(plan);
+    }
+    let mut examined = 0;
+    plan.transform_up(|node| {
+        if examined >= MAX_CANDIDATES || !is_candidate(&node) || !has_at_most(&node, MAX_SUBPLAN_NODES)? {
+            return Ok(Transformed::no(node));
+        }
+        examined += 1;
+        Ok(match rewrite(&node)? {
+            Some(replacement) => Transformed::yes(replacement),
+            None => Transformed::no(node),
+        })
+    })
+    .data()
+}
+
+fn has_at_most(plan: &LogicalPlan, nodes: usize) -> Result<bool> {
+    let mut seen = 0;
+    let has_more = plan.exists(|_| {
+        seen += 1;
+        Ok(seen > nodes)
+    })?;
+    Ok(!has_more)
+}
