@@ -2,7 +2,7 @@
 use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, Result, is_join_out_of_memory},
     plan::channels::Channels,
 };
 use ancho_control::{
@@ -82,7 +82,7 @@ impl QueryEngine {
         balance_tolerance: u8,
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
-        let sessions = sessions.named(scheduler_name(&node));
+        let sessions = sessions.named(scheduler_name(&node)).collecting_statistics();
         let writer = Writer::new(node.clone(), channels.clone());
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
@@ -116,6 +116,12 @@ impl QueryEngine {
             true => Cow::Borrowed(self),
             false => Cow::Owned(Self { disabled_rules, ..self.clone() }),
         })
+    }
+
+    /// The same without the rules that rely on estimates, if a wrong one may have caused `error`.
+    pub(crate) fn without_estimates_after(&self, error: &Error) -> Option<Self> {
+        let disabled_rules = self.disabled_rules.and_cost_based().filter(|_| is_join_out_of_memory(error))?;
+        Some(Self { disabled_rules, ..self.clone() })
     }
 
     /// The same, for one statement that is planned in several steps, all of which must see the same files.

@@ -33,4 +33,6 @@ pub mod storable;
 pub mod table_options;
 pub mod walk;
 
+pub use ancho_types::key_filter;
+
 pub use self::table_options::durability;

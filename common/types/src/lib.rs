@@ -1,7 +1,8 @@
 //! Which Arrow types a table can store, use as a key and widen to. The catalog and the storage engine both follow these rules.
 //!
-//! Only the rules are here: each user words its own errors.
+//! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine.
 
+pub mod key_filter;
 mod roles;
 mod storable;
 mod widen;

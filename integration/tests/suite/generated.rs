@@ -24,6 +24,17 @@ fn no_difference_on_three_executors_with_one_stream() {
 }
 
 #[test]
+fn no_difference_in_joins_of_many_tables() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(2).streams(2).start().await?;
+        let (url, statements) = (cluster.flight_url(), gate::pick("20", "500"));
+        python(&["generator", "--url", url.as_str(), "--joins", "--statements", statements]).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn the_generator_finds_and_shrinks_planted_faults() {
     run(python(&["unittest", "generator.test_generator"]));
 }

@@ -6,6 +6,7 @@
 //! * `differential` – the SQL corpus and TPC-H on clusters, against DuckDB's rows
 //! * `generated` – generated statements, against DuckDB and against Ancho itself
 //! * `engine` – what the storage engine can do, as a cluster's user sees it
+//! * `optimizer` – the rows that the optimizer's rules save
 //! * `loading` – datasets from files and from S3
 //! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
 //! * `snapshots` – tables in object stores
@@ -62,6 +63,7 @@ mod manual;
 mod membership;
 mod mistakes;
 mod mixed_releases;
+mod optimizer;
 mod python;
 mod reference_pages;
 mod released;

@@ -32,7 +32,7 @@ use url::Url;
 use crate::{
     catalog::{files, loads::LoadProgress},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::cost_phase::CostPhase,
+    optimizer::{cost_phase::CostPhase, join_filters::JoinFilters},
     recursion,
     refusal::{PlanError, PlanResult, Replan},
     session,
@@ -189,6 +189,7 @@ impl Attempt {
         };
         let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
+        let physical = JoinFilters::after_distribution(physical, &self.session)?;
         let physical = pace(physical)?;
         guard::check(&physical)?;
         let reads = guard::scans(&physical).into_iter().flat_map(|source| {
@@ -233,7 +234,8 @@ impl Attempt {
     /// See [`Attempt::physical`]; later errors come with the stream.
     pub async fn stream(&self, plan: LogicalPlan) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.physical(plan).await?;
-        let rows = execute_stream(physical, self.session.task_ctx())?;
+        let context = crate::batch_size::task_context(&self.session, &physical);
+        let rows = execute_stream(physical, context)?;
         let running = self.running.clone();
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
             let _ = (&running, rows);

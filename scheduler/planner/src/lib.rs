@@ -7,13 +7,16 @@
 //! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
 //! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
 //! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
+//! * `batch_size` – which plans run in larger batches
 //! * [`write`] – the logical and physical ends of a write
 //! * [`refusal`], [`options`] – planning errors that say how to plan instead
 pub mod attempt;
+mod batch_size;
 pub mod catalog;
 pub mod cost;
 pub mod distribute;
 pub mod explain;
+mod internal_queries;
 pub mod optimizer;
 pub mod options;
 pub mod recursion;

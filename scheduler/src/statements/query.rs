@@ -14,12 +14,23 @@ use futures::{StreamExt, stream};
 use super::statement::Statement;
 use crate::{context::QueryEngine, plan_cache::Planned, retry::surface};
 
+/// Time for the tasks of a failed query to end and give their memory back.
+const RELEASE_TIME: Duration = Duration::from_millis(250);
+
 impl QueryEngine {
     pub(crate) async fn run_query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
         match Statement::parse(sql)? {
             Statement::Query(statement) => {
                 let announced = self.recent.take(sql, parameters.as_ref());
-                self.hinted(sql)?.rows(&statement, parameters.as_ref(), announced).await
+                let engine = self.hinted(sql)?;
+                let error = match engine.rows(&statement, parameters.as_ref(), announced).await {
+                    Ok(rows) => return Ok(rows),
+                    Err(error) => error,
+                };
+                let Some(engine) = engine.without_estimates_after(&error) else { return Err(error) };
+                tracing::debug!(%error, "planning a query again without estimates");
+                tokio::time::sleep(RELEASE_TIME).await;
+                Box::pin(engine.rows(&statement, parameters.as_ref(), None)).await
             }
             Statement::Explain { inner, analyze, verbose, tree } => {
                 self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await

@@ -18,6 +18,7 @@
 //! * [`calls`] – calls to workers: errors that name both ends, and tasks that are kept alive
 //! * [`reports`] – every task reports what it took
 //! * [`running`] – queries whose stages run in this process
+//! * [`memory_settings`] – settings that a task chooses from the free memory
 //! * [`session`] – what every session has in common, on schedulers and executors
 pub mod calls;
 pub mod changes;
@@ -30,6 +31,7 @@ pub mod file_scan;
 pub mod host;
 pub mod join_filters;
 mod keep_alive;
+pub mod memory_settings;
 pub mod pace;
 pub mod pacing;
 pub mod reports;

@@ -31,7 +31,7 @@ use super::{
     pace::{Pace, PacedExec},
     scan::CayenneScanExec,
 };
-use crate::workarounds::unread_probe::must_poll_probe;
+use crate::{exact::decimal_kernels::is_kernel, workarounds::unread_probe::must_poll_probe};
 
 /// The plan, with returns to the runtime above everything that works long or makes many rows, and slices below what
 /// works long on a row.
@@ -78,7 +78,7 @@ fn computes(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
 fn may_take_long(expr: &Arc<dyn PhysicalExpr>) -> bool {
     use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch, StringConcat};
     let texts = |op: &Operator| matches!(op, RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch | StringConcat);
-    expr.is::<ScalarFunctionExpr>()
+    (expr.is::<ScalarFunctionExpr>() && !is_kernel(expr))
         || expr.is::<LikeExpr>()
         || expr.downcast_ref::<BinaryExpr>().is_some_and(|binary| texts(binary.op()))
 }

@@ -88,7 +88,7 @@ const OWN: &[(&str, &[&str])] = &[
     ("repartition_time", &["RepartitionExec"]),
     ("aggregation_time", &[]),
     ("reduction_factor", &[]),
-    ("input_time", &["PacedExec", "BarrierExec"]),
+    ("input_time", &["PacedExec", "BarrierExec", "JoinKeysExec"]),
     ("bytes_transferred", &["NetworkShuffleExec", "NetworkCoalesceExec", "NetworkBroadcastExec"]),
     ("build_input_rows", &["HashJoinExec"]),
 ];
@@ -132,7 +132,7 @@ fn check(plan: &Plan) -> anyhow::Result<()> {
 
 async fn analyzed(client: &Client, sql: &str, rows: usize) -> anyhow::Result<Plan> {
     let shown = texts(&client.query(&format!("EXPLAIN ANALYZE {sql}")).await?)?;
-    let [plan, summary] = shown.as_slice() else { bail!("{shown:?}") };
+    let [plan, .., summary] = shown.as_slice() else { bail!("{shown:?}") };
     ensure!(summary.starts_with(&format!("summary rows={rows},")), "{sql}: {summary}");
     let text = plan.strip_prefix("distributed_plan_with_metrics ").context("no plan")?;
     let plan = Plan::parse(text).with_context(|| format!("{sql}\n{text}"))?;

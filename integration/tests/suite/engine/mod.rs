@@ -1,5 +1,6 @@
 //! The storage engine's abilities, as a cluster's user sees them.
 mod alter;
+mod analyze;
 mod as_of;
 mod cases;
 mod compaction;

@@ -97,6 +97,8 @@ fn one_http_request_from_begin_to_commit() {
         let (status, body) = post(&at, transfer).await?;
         ensure!((status, body.as_str()) == (200, "[{\"k\":1,\"v\":6},\n{\"k\":2,\"v\":5}]\n"), "{status}: {body}");
         ensure!(count(&client).await? == 2);
+        let (status, body) = post(&at, "ANALYZE t").await?;
+        ensure!((status, body.as_str()) == (200, r#"{"rows_affected":0}"#), "{status}: {body}");
         let (status, body) = post(&at, "start transaction; DELETE FROM t WHERE k = 1; commit").await?;
         ensure!((status, body.as_str()) == (200, r#"{"rows_affected":1}"#), "{status}: {body}");
         let (status, body) = post(&at, "BEGIN; DELETE FROM t; ROLLBACK").await?;

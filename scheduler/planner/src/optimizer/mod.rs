@@ -4,6 +4,7 @@ pub mod colocate;
 pub mod cost_phase;
 pub mod hints;
 pub mod join_distribution;
+pub mod join_filters;
 pub mod join_selection;
 pub mod projections;
 pub mod pushdown;

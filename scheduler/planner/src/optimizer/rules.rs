@@ -1,6 +1,7 @@
 //! The rules of the physical optimizer: the engine's, in its order, with ours between, instead of, and after them.
 use std::sync::Arc;
 
+use ancho_common::exact::decimal_kernels::DecimalKernels;
 use ancho_common::workarounds::options::DISABLED_RULE;
 use ancho_common::workarounds::{barrier::InsertBarriers, operators::ReplaceFaultyOperators};
 use datafusion::{
@@ -38,11 +39,13 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
         }
     }
     rules.push(Arc::new(StampSlots));
+    rules.push(Arc::new(super::join_filters::JoinFilters));
     if colocate {
         rules.push(Arc::new(ColocateBuckets));
         // Where the exchange between the two steps of an aggregate is gone, one step does.
         rules.push(Arc::new(CombinePartialFinalAggregate::new()));
     }
+    rules.push(Arc::new(DecimalKernels));
     rules
 }
 
@@ -55,8 +58,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 5);
-        assert_eq!(names(false).len(), engine + 3);
+        assert_eq!(names(true).len(), engine + 7);
+        assert_eq!(names(false).len(), engine + 5);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

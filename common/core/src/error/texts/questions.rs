@@ -2,6 +2,8 @@
 use datafusion::error::DataFusionError;
 use tonic::Status;
 
+use crate::error::{Error, ErrorKind};
+
 /// The format that an `EXPLAIN` names, if the error is that the parser does not know it.
 #[must_use]
 pub fn unknown_explain_format(error: &DataFusionError) -> Option<&str> {
@@ -15,11 +17,22 @@ pub fn is_not_grpc(status: &Status) -> bool {
     ["grpc-status header missing", "invalid compression flag"].iter().any(|sign| status.message().contains(sign))
 }
 
+/// Whether a join was refused memory. DataFusion names the operator only in the message.
+#[must_use]
+pub fn is_join_out_of_memory(error: &Error) -> bool {
+    let consumers = ["HashJoinInput", "NestedLoopJoin", "CrossJoinExec"];
+    error.kind == ErrorKind::Exhausted && consumers.iter().any(|consumer| error.message.contains(consumer))
+}
+
 #[cfg(test)]
 mod tests {
     use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
     use axum::{Router, http::StatusCode};
-    use datafusion::sql::parser::DFParser;
+    use datafusion::{
+        execution::runtime_env::RuntimeEnvBuilder,
+        prelude::{SessionConfig, SessionContext},
+        sql::parser::DFParser,
+    };
     use tokio::net::TcpListener;
 
     use super::*;
@@ -29,6 +42,17 @@ mod tests {
         let error = DFParser::parse_sql("EXPLAIN FORMAT json SELECT 1").unwrap_err();
         assert_eq!(unknown_explain_format(&error).map(str::to_lowercase).as_deref(), Some("json"));
         assert_eq!(unknown_explain_format(&DFParser::parse_sql("EXPLAIN").unwrap_err()), None);
+    }
+
+    #[tokio::test]
+    async fn a_join_is_named_when_it_is_refused_memory() {
+        let runtime = RuntimeEnvBuilder::new().with_memory_limit(1024, 1.0).build_arc().unwrap();
+        let context = SessionContext::new_with_config_rt(SessionConfig::new().with_target_partitions(1), runtime);
+        let query = context.sql("SELECT a.value FROM range(10000) a JOIN range(10000) b USING (value)").await.unwrap();
+        let error = Error::from(query.collect().await.unwrap_err());
+        assert!(is_join_out_of_memory(&error), "{error}");
+        assert!(!is_join_out_of_memory(&Error::invalid(error.message)));
+        assert!(!is_join_out_of_memory(&Error::exhausted("the disk is full")));
     }
 
     #[tokio::test]
