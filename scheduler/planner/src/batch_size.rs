@@ -1,7 +1,8 @@
 //! Chooses larger batches for queries over many narrow rows.
 //!
 //! The limits on value sizes count 8,192 rows as a batch, and batches are outside of the memory pool. So a plan keeps
-//! that size if its rows can be wide: with nested values, computed strings, long stored strings or unknown sources.
+//! that size if its rows can be wide: with many columns, nested values, computed strings, long stored strings or unknown
+//! sources.
 use std::sync::Arc;
 
 use ancho_common::plan::{memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec, write::PartitionWriteExec};
@@ -19,6 +20,8 @@ use crate::distribute::topology::Topology;
 
 /// Rows of the largest scan below which larger buffers only cost.
 const MIN_SCANNED_ROWS: u64 = 4 * LARGE_BATCH_ROWS as u64;
+/// Columns of an operator up to which its rows count as narrow.
+const MAX_COLUMNS: usize = 64;
 /// Stored bytes per row up to which a table's strings count as short.
 const MAX_STORED_ROW_BYTES: u64 = 512;
 /// Stored bytes of a partition that are not attributed to its rows.
@@ -60,7 +63,11 @@ fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -
 
 fn keeps_rows_narrow(node: &dyn ExecutionPlan) -> bool {
     let is_narrow = |data_type: &DataType| has_fixed_width(data_type) || *data_type == DataType::Utf8View;
-    if node.is::<PartitionWriteExec>() || !node.schema().fields().iter().all(|field| is_narrow(field.data_type())) {
+    let schema = node.schema();
+    if node.is::<PartitionWriteExec>()
+        || schema.fields().len() > MAX_COLUMNS
+        || !schema.fields().iter().all(|field| is_narrow(field.data_type()))
+    {
         return false;
     }
     let mut grows = false;

@@ -80,9 +80,14 @@ fn in_aggregate(old: &AggregateExec) -> Option<Arc<dyn ExecutionPlan>> {
         return None;
     }
     let (schema, mut changed) = (old.input().schema(), false);
+    let nullable = |arg: &Arc<dyn PhysicalExpr>| arg.return_field(&schema).ok().map(|field| field.is_nullable());
     let mut calls: Vec<Arc<AggregateFunctionExpr>> = old.aggr_expr().to_vec();
     for call in calls.iter_mut().filter(|call| call.order_bys().is_empty() && !call.is_reversed()) {
-        let args = rewrite_all(call.expressions().iter().collect(), &schema, MAX_DEPTH);
+        // An executor derives the state from the arguments again, and the final step keeps the old ones. The nullability
+        // of a CASE depends on the form of its conditions.
+        let old_args = call.expressions();
+        let args = rewrite_all(old_args.iter().collect(), &schema, MAX_DEPTH)
+            .filter(|args| args.iter().map(nullable).eq(old_args.iter().map(nullable)));
         if let Some(new) = args.and_then(|args| call.with_new_expressions(args, Vec::new())) {
             *call = Arc::new(new);
             changed = true;

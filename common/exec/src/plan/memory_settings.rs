@@ -15,8 +15,9 @@ const ARRAY_JOIN_SHARE: usize = 64;
 /// The batch size that a scheduler asks for where a plan's rows are narrow.
 pub const LARGE_BATCH_ROWS: usize = 32_768;
 
-/// Free memory per stream below which a task keeps the default batch size: most batches are outside of the pool.
-const LARGE_BATCH_MEMORY: usize = 512 << 20;
+/// Free memory per stream below which a task keeps the defaults: most batches are outside of the pool, and operators that
+/// spill can fill a small pool before a join asks for its array.
+const AMPLE_MEMORY: usize = 512 << 20;
 
 /// Fits a task's settings to the free memory of `pool`.
 pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
@@ -26,12 +27,13 @@ pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
         MemoryLimit::Unknown => 0,
     };
     let per_stream = free / config.target_partitions().max(1);
-    let (execution, defaults) = (&mut config.options_mut().execution, ExecutionOptions::default());
-    // Each stream of a partitioned join has an array over the whole range.
-    let range = (per_stream / ARRAY_JOIN_SHARE / size_of::<u32>()).min(MAX_ARRAY_JOIN_RANGE);
-    execution.perfect_hash_join_small_build_threshold = range.max(defaults.perfect_hash_join_small_build_threshold);
-    if execution.batch_size.get() == LARGE_BATCH_ROWS && per_stream < LARGE_BATCH_MEMORY {
-        execution.batch_size = defaults.batch_size;
+    let execution = &mut config.options_mut().execution;
+    if per_stream >= AMPLE_MEMORY {
+        // Each stream of a partitioned join has an array over the whole range.
+        let range = per_stream / ARRAY_JOIN_SHARE / size_of::<u32>();
+        execution.perfect_hash_join_small_build_threshold = range.min(MAX_ARRAY_JOIN_RANGE);
+    } else if execution.batch_size.get() == LARGE_BATCH_ROWS {
+        execution.batch_size = ExecutionOptions::default().batch_size;
     }
 }
 
@@ -61,9 +63,11 @@ mod tests {
             config.options().execution.perfect_hash_join_small_build_threshold
         };
         assert_eq!(range(2, 8192 * MIB, 0), MAX_ARRAY_JOIN_RANGE);
-        assert_eq!(range(2, 128 * MIB, 0), 262_144);
-        assert_eq!(range(16, 128 * MIB, 64 * MIB), 16_384);
-        assert_eq!(range(2, 128 * MIB, 128 * MIB), 1024);
+        assert_eq!(range(2, 2048 * MIB, 0), 4_194_304);
+        assert_eq!(range(2, 2048 * MIB, 1024 * MIB), 2_097_152);
+        assert_eq!(range(16, 2048 * MIB, 0), 1024);
+        assert_eq!(range(2, 128 * MIB, 0), 1024);
+        assert_eq!(range(2, 2048 * MIB, 2048 * MIB), 1024);
     }
 
     #[test]
