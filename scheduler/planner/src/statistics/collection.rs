@@ -104,7 +104,7 @@ async fn ensure(attempt: &dyn QueryRunner, cache: &Arc<Cache>, table: Arc<Table>
         };
         let outcome = timeout(TIME_LIMIT, work).await.unwrap_or_else(|elapsed| Err(elapsed.to_string()));
         if let Err(error) = &outcome {
-            tracing::debug!(table = %table.name, %error, "statistics were not collected");
+            tracing::info!(table = %table.name, %error, "statistics were not collected");
         }
         cache.finish(table.id, outcome.ok(), Instant::now());
         drop(claim);

@@ -5,7 +5,8 @@ use ancho_common::ids::TableId;
 use datafusion::{
     datasource::source_as_provider,
     logical_expr::{
-        Aggregate, Distinct, Expr, FetchType, LogicalPlan, SkipType, TableScan, utils::grouping_set_to_exprlist,
+        Aggregate, Distinct, Expr, FetchType, LogicalPlan, Projection, SkipType, TableScan,
+        utils::grouping_set_to_exprlist,
     },
 };
 
@@ -49,10 +50,7 @@ impl Model {
             (LogicalPlan::Filter(filter), [input]) => {
                 predicates::filter(&self.samples, filter.input.schema(), input, &filter.predicate)
             }
-            (LogicalPlan::Projection(projection), [input]) => {
-                let scope = Scope::of(projection.input.schema(), input);
-                Profile { rows: input.rows, columns: projection.expr.iter().map(|e| scope.expression(e)).collect() }
-            }
+            (LogicalPlan::Projection(projection), [input]) => projected(projection, input),
             (LogicalPlan::Join(join), [left, right]) => joins::join(&self.samples, join, left, right),
             (LogicalPlan::Aggregate(aggregate), [input]) => grouped(aggregate, input),
             (LogicalPlan::Distinct(Distinct::All(_)), [input]) => {
@@ -125,6 +123,24 @@ fn limited(input: Profile, skip: usize, fetch: Option<usize>) -> Profile {
     let rows = (input.rows - skip as f64).min(fetch.map_or(f64::INFINITY, |fetch| fetch as f64));
     let fraction = rows / input.rows;
     input.thinned(fraction).with_rows(rows)
+}
+
+/// Columns mostly keep their order, so each search goes on where the last ended: wide plans would take quadratic time.
+fn projected(projection: &Projection, input: &Profile) -> Profile {
+    let schema = projection.input.schema();
+    let scope = Scope::of(schema, input);
+    let (mut columns, mut next) = (Vec::with_capacity(projection.expr.len()), 0_usize);
+    for expr in &projection.expr {
+        let position = expr.try_as_col().and_then(|column| {
+            (next..input.columns.len()).chain(0..next).find(|position| {
+                let (qualifier, field) = schema.qualified_field(*position);
+                *field.name() == column.name && qualifier == column.relation.as_ref()
+            })
+        });
+        next = position.map_or(next, |position| position + 1);
+        columns.push(position.map_or_else(|| scope.expression(expr), |position| input.columns[position].clone()));
+    }
+    Profile { rows: input.rows, columns }
 }
 
 fn grouped(aggregate: &Aggregate, input: &Profile) -> Profile {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_common::functions::marker::Marker;
 use arrow::buffer::BooleanBuffer;
 use datafusion::{
-    common::{Column, DFSchema, ScalarValue},
+    common::{Column, DFSchema, ScalarValue, tree_node::TreeNode},
     logical_expr::{
         BinaryExpr, Expr, Operator,
         utils::{split_binary, split_conjunction},
@@ -26,6 +26,8 @@ const NULL: f64 = 0.05;
 const OTHER: f64 = 0.5;
 /// With fewer matches a sample gives only the order of magnitude.
 const FEW_MATCHES: f64 = 3.0;
+/// Most expression nodes of a predicate that are analyzed, which happens again for every join above it.
+const MAX_NODES: usize = 2048;
 
 /// Estimates predicates over the columns of a scope.
 pub(super) struct Predicates<'a> {
@@ -44,9 +46,9 @@ struct Sampled<'e> {
 pub(super) fn filter(samples: &SampleFilters, schema: &DFSchema, input: &Profile, predicate: &Expr) -> Profile {
     let scope = Scope::of(schema, input);
     let predicates = Predicates { samples, scope: &scope };
-    let conjuncts = split_conjunction(predicate);
+    let (conjuncts, of_others) = predicates.affordable(predicate);
     let (selectivity, narrowed) = predicates.conjunction(&conjuncts, 0);
-    let mut output = input.clone().thinned(selectivity);
+    let mut output = input.clone().thinned(selectivity * of_others);
 
     let mut by_column: BTreeMap<usize, Vec<&Expr>> = BTreeMap::new();
     for conjunct in conjuncts {
@@ -103,7 +105,29 @@ struct Interval {
 
 impl Predicates<'_> {
     pub(super) fn selectivity(&self, predicate: &Expr) -> f64 {
-        self.nested(predicate, 0)
+        let (conjuncts, of_others) = self.affordable(predicate);
+        (self.conjunction(&conjuncts, 0).0 * of_others).max(f64::MIN_POSITIVE)
+    }
+
+    /// The conjuncts that fit into [`MAX_NODES`], and a rough selectivity of the others.
+    fn affordable<'e>(&self, predicate: &'e Expr) -> (Vec<&'e Expr>, f64) {
+        let (mut conjuncts, mut room, mut of_others) = (Vec::new(), MAX_NODES, 1.0_f64);
+        for conjunct in split_conjunction(predicate) {
+            let mut nodes = 0_usize;
+            let too_large = conjunct.exists(|_| {
+                nodes += 1;
+                Ok(nodes > room)
+            });
+            if matches!(too_large, Ok(false)) {
+                room -= nodes;
+                conjuncts.push(conjunct);
+            } else {
+                // The estimate for a list takes only its length.
+                let is_list = matches!(conjunct, Expr::InList(_));
+                of_others = of_others.min(if is_list { self.single(conjunct, 0) } else { OTHER });
+            }
+        }
+        (conjuncts, of_others)
     }
 
     fn nested(&self, predicate: &Expr, depth: usize) -> f64 {

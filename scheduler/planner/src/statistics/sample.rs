@@ -6,7 +6,7 @@ use std::{
 
 use ancho_control::state::Table;
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch, UInt64Array},
+    array::{Array, ArrayRef, RecordBatch, UInt64Array, new_empty_array},
     compute::{cast, concat, take},
     datatypes::DataType,
     row::{RowConverter, SortField},
@@ -36,14 +36,15 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// From batches that hold `columns` in ascending order. Neither may be empty.
+    /// From batches that hold `columns` in ascending order. There must be a column.
     pub(super) fn try_new(table: &Table, columns: &BTreeSet<usize>, batches: &[RecordBatch]) -> Result<Self> {
         let complete = sampling_rate(table, columns) >= 1.0;
         let (mut arrays, mut distinct) = (Vec::new(), BTreeMap::new());
         for (position, &column) in columns.iter().enumerate() {
             let data_type = column_type(table, column).ok_or_else(|| internal_datafusion_err!("no column {column}"))?;
             let parts: Vec<&dyn Array> = batches.iter().map(|batch| batch.column(position).as_ref()).collect();
-            let array = compact(concat(&parts)?, data_type)?;
+            let array =
+                if parts.is_empty() { new_empty_array(data_type) } else { compact(concat(&parts)?, data_type)? };
             let rows = if complete { array.len() as f64 } else { row_count(table) };
             distinct.insert(column, estimate_distinct(&array, rows)?);
             arrays.push((column_name(column), array));
@@ -80,7 +81,8 @@ pub(super) fn sampling_rate(table: &Table, columns: &BTreeSet<usize>) -> f64 {
 fn compact(array: ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
     let array = if is_text(data_type) { cast(&array, &DataType::Utf8)? } else { array };
     let copy = take(&array, &UInt64Array::from_iter_values(0..array.len() as u64), None)?;
-    Ok(cast(&copy, data_type)?)
+    // The values may not fit the keys of a dictionary.
+    Ok(cast(&copy, data_type).unwrap_or(copy))
 }
 
 /// The Duj1 estimator of Haas and Stokes, which is exact if the sample has all `rows`.

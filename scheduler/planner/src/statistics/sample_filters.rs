@@ -1,12 +1,17 @@
 //! Evaluates predicates on table samples, each one once.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use ancho_common::{
     ids::TableId,
     limits::{bounded::is_checked, watch::checkpoint},
 };
 use arrow::{
-    array::{Array, AsArray},
+    array::{Array, AsArray, BooleanBufferBuilder},
     buffer::BooleanBuffer,
 };
 use datafusion::{
@@ -14,7 +19,9 @@ use datafusion::{
         DFSchema,
         tree_node::{Transformed, TreeNode},
     },
-    logical_expr::{Expr, execution_props::ExecutionProps, ident, physical_planning_context::PhysicalPlanningContext},
+    logical_expr::{
+        Expr, Operator, execution_props::ExecutionProps, ident, physical_planning_context::PhysicalPlanningContext,
+    },
     physical_expr::create_physical_expr,
 };
 use parking_lot::Mutex;
@@ -24,11 +31,15 @@ use super::{
     sample::{Sample, column_name},
 };
 
-/// Evaluation does not yield, so its work is bounded: predicates per estimator, and their size.
+/// Evaluation does not yield, so its work is bounded: time and predicates per estimator, and their size.
+const MAX_TIME: Duration = Duration::from_secs(1);
 const MAX_PREDICATES: usize = 256;
 const MAX_OPERATIONS: usize = 100;
 const MAX_LITERALS: usize = 2000;
 const MAX_LITERAL_BYTES: usize = 1024;
+/// The time is checked between slices. They double in size, so that a costly predicate is given up after few rows.
+const FIRST_SLICE: usize = 32;
+const MAX_SLICE: usize = 4096;
 /// The function that stands for a heavy expression, whose size it hides.
 const COMPILED: &str = "ancho_compiled";
 
@@ -37,11 +48,12 @@ pub(super) struct SampleFilters {
     properties: ExecutionProps,
     /// The rows that each predicate keeps; `None` if it failed.
     results: Mutex<HashMap<(TableId, Expr), Option<BooleanBuffer>>>,
+    spent: Mutex<Duration>,
 }
 
 impl SampleFilters {
     pub(super) fn new(properties: ExecutionProps) -> Self {
-        Self { properties, results: Mutex::default() }
+        Self { properties, results: Mutex::default(), spent: Mutex::default() }
     }
 
     /// The scan that has all columns of `predicate` in its sample, and the sampled rows for which it is true.
@@ -70,22 +82,37 @@ impl SampleFilters {
         if let Some(known) = results.get(&key) {
             return Some((Arc::clone(source), known.clone()?));
         }
-        if results.len() >= MAX_PREDICATES || checkpoint().is_err() {
+        let remaining = MAX_TIME.saturating_sub(*self.spent.lock());
+        if results.len() >= MAX_PREDICATES || remaining.is_zero() || checkpoint().is_err() {
             return None;
         }
-        let rows = self.evaluate(sample, &key.1);
+        let started = Instant::now();
+        // The sample has rows that the statement may never give to this predicate, so not even a panic may fail it.
+        let rows = catch_unwind(AssertUnwindSafe(|| self.evaluate(sample, &key.1, started + remaining))).ok().flatten();
+        *self.spent.lock() += started.elapsed();
         results.insert(key, rows.clone());
         Some((Arc::clone(source), rows?))
     }
 
-    fn evaluate(&self, sample: &Sample, predicate: &Expr) -> Option<BooleanBuffer> {
+    fn evaluate(&self, sample: &Sample, predicate: &Expr, deadline: Instant) -> Option<BooleanBuffer> {
         let schema = DFSchema::try_from(sample.batch.schema()).ok()?;
         let physical =
             create_physical_expr(predicate, &schema, &self.properties, &PhysicalPlanningContext::default()).ok()?;
         let rows = sample.batch.num_rows();
-        let result = physical.evaluate(&sample.batch).ok()?.into_array(rows).ok()?;
-        let result = result.as_boolean_opt().filter(|result| rows > 0 && result.len() == rows)?;
-        Some(result.nulls().map_or_else(|| result.values().clone(), |valid| result.values() & valid.inner()))
+        let mut passed = BooleanBufferBuilder::new(rows);
+        while passed.len() < rows {
+            if Instant::now() >= deadline {
+                return None;
+            }
+            let length = passed.len().clamp(FIRST_SLICE, MAX_SLICE).min(rows - passed.len());
+            let result = physical.evaluate(&sample.batch.slice(passed.len(), length)).ok()?.into_array(length).ok()?;
+            let result = result.as_boolean_opt().filter(|result| result.len() == length)?;
+            match result.nulls() {
+                Some(valid) => passed.append_buffer(&(result.values() & valid.inner())),
+                None => passed.append_buffer(result.values()),
+            }
+        }
+        (rows > 0).then(|| passed.finish())
     }
 }
 
@@ -99,6 +126,10 @@ fn is_cheap_and_stable(predicate: &Expr) -> bool {
             }
             // These can make huge values.
             Expr::ScalarFunction(call) if is_checked(call.name()) || call.name() == COMPILED => true,
+            // Capture groups multiply a value, and a pattern that is no constant is compiled for each row.
+            Expr::ScalarFunction(call) if call.name().starts_with("regexp_") => true,
+            Expr::BinaryExpr(binary) if is_regex(binary.op) && binary.right.any_column_refs() => true,
+            Expr::SimilarTo(like) if like.pattern.any_column_refs() => true,
             Expr::Exists(_)
             | Expr::InSubquery(_)
             | Expr::SetComparison(_)
@@ -111,4 +142,8 @@ fn is_cheap_and_stable(predicate: &Expr) -> bool {
         })
     });
     matches!(unfit, Ok(false))
+}
+
+fn is_regex(op: Operator) -> bool {
+    matches!(op, Operator::RegexMatch | Operator::RegexIMatch | Operator::RegexNotMatch | Operator::RegexNotIMatch)
 }

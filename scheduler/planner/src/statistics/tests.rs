@@ -193,6 +193,14 @@ async fn without_statistics_joins_follow_foreign_keys_and_ranges_follow_bounds()
 }
 
 #[tokio::test]
+async fn a_huge_conjunct_is_estimated_roughly_and_the_others_still_count() {
+    let database = Database::new();
+    let list: Vec<String> = (0..3000).map(|value| (value * 2).to_string()).collect();
+    let sql = format!("SELECT * FROM big WHERE id IN ({}) AND kind < 2", list.join(", "));
+    database.assert_rows(&database.estimator().await, &[(sql.as_str(), 1500.0)]).await;
+}
+
+#[tokio::test]
 async fn only_joined_grouped_and_filtered_columns_are_needed() {
     let database = Database::new();
     let sql = "SELECT f.part, sum(f.id) FROM fact f JOIN (SELECT id AS k, kind FROM dim) d ON f.dim = d.k \
