@@ -5,6 +5,8 @@ use anyhow::ensure;
 use super::{SCAN, output_rows, plan};
 
 const RULE: &str = "ancho_join_filters";
+/// The semi joins that this rule adds may have filters of their own.
+const ADDS_JOINS: &str = "ancho_push_keys_below_aggregates";
 
 /// 20,000 facts, and 200 keys spread over their whole range: more than a dynamic filter lists.
 const TABLES: [&str; 4] = [
@@ -26,11 +28,12 @@ const FILTERED: [(&str, &str); 7] = [
     ("below an aggregate", "dim m LEFT JOIN (SELECT k, sum(v) AS v FROM fact GROUP BY k) f ON m.k = f.k"),
 ];
 
-const UNFILTERED: [&str; 4] = [
+const UNFILTERED: [&str; 5] = [
     "dim m RIGHT JOIN fact f ON m.d = f.d",
     "dim m FULL JOIN fact f ON m.k = f.k",
     "dim m JOIN fact f ON m.d IS NOT DISTINCT FROM f.d",
     "fact WHERE d NOT IN (SELECT d FROM dim)",
+    "dim m LEFT JOIN (SELECT k, sum(v) / sum(far) AS v FROM fact GROUP BY k) f ON m.k = f.k",
 ];
 
 async fn check_filtered(client: &Client, case: &str, from: &str) -> anyhow::Result<()> {
@@ -53,7 +56,7 @@ fn join_keys_filter_the_probe_scan() {
             check_filtered(&client, case, from).await?;
         }
         for from in UNFILTERED {
-            let plan = plan(&client, "", &format!("SELECT count(*), sum(v) FROM {from}")).await?;
+            let plan = plan(&client, ADDS_JOINS, &format!("SELECT count(*), sum(v) FROM {from}")).await?;
             ensure!(!plan.contains("JoinKeysExec"), "{from}\n{plan}");
         }
         client.update("ALTER TABLE fact ALTER COLUMN d TYPE BIGINT").await?;

@@ -6,10 +6,14 @@ use std::sync::Arc;
 
 use ancho_core::key_filter::{is_filter_type, keeps_keys};
 use datafusion::{
-    common::{JoinSide, JoinType, NullEquality},
+    common::{
+        JoinSide, JoinType, NullEquality,
+        tree_node::{TreeNode, TreeNodeRecursion},
+    },
+    logical_expr::Operator,
     physical_expr::{
-        PhysicalExpr,
-        expressions::{CastExpr, Column},
+        PhysicalExpr, ScalarFunctionExpr,
+        expressions::{BinaryExpr, CastExpr, Column},
     },
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
@@ -33,6 +37,18 @@ use crate::{
 
 /// Operators that are visited for one join, so that a long chain of joins is planned in linear time.
 const MAX_VISITS: usize = 256;
+
+/// Functions that fail only by overflow.
+const ONLY_OVERFLOW: [&str; 8] = [
+    "ancho_decimal_check",
+    "ancho_integer_to_decimal",
+    "checked_add",
+    "checked_subtract",
+    "checked_multiply",
+    "ancho_decimal_add",
+    "ancho_decimal_subtract",
+    "ancho_decimal_multiply",
+];
 
 type Plan = Arc<dyn ExecutionPlan>;
 /// An operator and one of its output columns.
@@ -60,10 +76,11 @@ pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
     let per_stream = is_per_stream(join);
     let keys =
         join.on().iter().filter_map(|(build, probe)| Some((key(build, join.left())?.1, key(probe, join.right())?)));
-    let mut open: Vec<(usize, Output<'_>)> = keys.collect();
+    let fallible = join.on().iter().any(|(_, probe)| is_fallible(probe));
+    let mut open: Vec<_> = keys.map(|(build_column, output)| (build_column, output, fallible)).collect();
     let mut targets = Vec::new();
     for _ in 0..MAX_VISITS {
-        let Some((build_column, (node, column))) = open.pop() else { break };
+        let Some((build_column, (node, column), fallible)) = open.pop() else { break };
         let leaf = node.downcast_ref::<DistributedLeafExec>().map_or(node, DistributedLeafExec::original);
         match leaf.downcast_ref::<CayenneScanExec>() {
             Some(scan) if per_stream && scan.bucketed_columns().is_none() => {}
@@ -71,10 +88,36 @@ pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
                 let table_column = scan.filterable_column(column);
                 targets.extend(table_column.map(|table_column| Target { build_column, scan, table_column }));
             }
-            None => open.extend(sources(node, column, per_stream).into_iter().map(|source| (build_column, source))),
+            // A filter may remove only some rows of a group. The join drops that group, but `sum(a) / sum(b)` sees it first.
+            None if fallible && node.is::<AggregateExec>() => {}
+            None => {
+                let fallible = fallible || has_fallible(node);
+                let inputs = sources(node, column, per_stream);
+                open.extend(inputs.into_iter().map(|source| (build_column, source, fallible)));
+            }
         }
     }
     targets
+}
+
+/// Whether an expression can fail other than by overflow.
+fn is_fallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    let fails = |part: &Arc<dyn PhysicalExpr>| match part.downcast_ref::<ScalarFunctionExpr>() {
+        Some(call) => !ONLY_OVERFLOW.contains(&call.name()),
+        None => {
+            part.downcast_ref::<BinaryExpr>().is_some_and(|b| matches!(b.op(), Operator::Divide | Operator::Modulo))
+        }
+    };
+    expr.exists(|part| Ok(fails(part))).unwrap_or(true)
+}
+
+fn has_fallible(node: &Plan) -> bool {
+    let mut found = false;
+    let visited = node.apply_expressions(&mut |expr| {
+        found |= is_fallible(expr);
+        Ok(TreeNodeRecursion::Continue)
+    });
+    found || visited.is_err()
 }
 
 /// The column of `input` whose values an expression has, if it is of a type that can be filtered.
