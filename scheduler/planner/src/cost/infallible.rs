@@ -6,7 +6,7 @@ use datafusion::{
 };
 
 /// Whether no row can make it raise an error, and it gives the same value each time.
-pub(super) fn is_infallible(expr: &Expr, schema: &DFSchema) -> bool {
+pub(crate) fn is_infallible(expr: &Expr, schema: &DFSchema) -> bool {
     expr.exists(|part| Ok(!is_infallible_step(part, schema))).is_ok_and(|fails| !fails)
 }
 
@@ -36,7 +36,7 @@ fn is_infallible_step(expr: &Expr, schema: &DFSchema) -> bool {
     }
 }
 
-fn always_fits(from: &DataType, to: &DataType) -> bool {
+pub(crate) fn always_fits(from: &DataType, to: &DataType) -> bool {
     use DataType::{Decimal128, Dictionary, Float64, LargeUtf8, Utf8, Utf8View};
     match (from, to) {
         _ if from == to => true,

@@ -6,7 +6,7 @@
 mod buckets;
 mod enumerate;
 mod graph;
-mod infallible;
+pub(crate) mod infallible;
 pub mod join_order;
 mod region;
 pub mod size;

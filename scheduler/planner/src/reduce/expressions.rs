@@ -9,6 +9,8 @@ use datafusion::{
     logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator},
 };
 
+use crate::cost::infallible::always_fits;
+
 /// Checking a type takes time in proportion to the expression, so larger ones are not examined.
 const MAX_DEPTH: usize = 12;
 
@@ -40,11 +42,6 @@ pub(super) fn is_safe_value(value: &Expr, schema: &DFSchema) -> bool {
     safe_value(value, schema, MAX_DEPTH)
 }
 
-/// Whether a condition never raises an error.
-pub(super) fn is_safe_condition(condition: &Expr, schema: &DFSchema) -> bool {
-    safe_condition(condition, schema, MAX_DEPTH)
-}
-
 fn safe_value(value: &Expr, schema: &DFSchema, depth: usize) -> bool {
     let Some(depth) = depth.checked_sub(1) else { return false };
     let is_decimal =
@@ -53,7 +50,7 @@ fn safe_value(value: &Expr, schema: &DFSchema, depth: usize) -> bool {
         Expr::Column(_) | Expr::Literal(..) => true,
         Expr::Cast(cast) => {
             safe_value(&cast.expr, schema, depth)
-                && cast.expr.get_type(schema).is_ok_and(|from| widens(&from, cast.field.data_type()))
+                && cast.expr.get_type(schema).is_ok_and(|from| always_fits(&from, cast.field.data_type()))
         }
         // Below the greatest precision, the type of a result has room for every value.
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::Plus | Operator::Minus | Operator::Multiply, right }) => {
@@ -61,41 +58,6 @@ fn safe_value(value: &Expr, schema: &DFSchema, depth: usize) -> bool {
             is_safe_decimal(left) && is_safe_decimal(right) && is_decimal(value)
         }
         _ => false,
-    }
-}
-
-fn safe_condition(condition: &Expr, schema: &DFSchema, depth: usize) -> bool {
-    use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
-    let Some(depth) = depth.checked_sub(1) else { return false };
-    match condition {
-        Expr::BinaryExpr(BinaryExpr {
-            left,
-            op: And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom,
-            right,
-        }) => safe_condition(left, schema, depth) && safe_condition(right, schema, depth),
-        Expr::Not(operand) | Expr::IsNull(operand) | Expr::IsNotNull(operand) => safe_condition(operand, schema, depth),
-        value => safe_value(value, schema, depth),
-    }
-}
-
-/// Whether the second type holds every value of the first.
-fn widens(from: &DataType, to: &DataType) -> bool {
-    match (digits(from), digits(to)) {
-        _ if from.is_signed_integer() && to.is_signed_integer() => from.primitive_width() <= to.primitive_width(),
-        (Some((whole, scale)), Some((to_whole, to_scale))) => to.is_decimal() && whole <= to_whole && scale <= to_scale,
-        _ => false,
-    }
-}
-
-/// The most digits that a value has before and after the decimal point.
-fn digits(data_type: &DataType) -> Option<(i32, i32)> {
-    match data_type {
-        DataType::Int8 => Some((3, 0)),
-        DataType::Int16 => Some((5, 0)),
-        DataType::Int32 => Some((10, 0)),
-        DataType::Int64 => Some((19, 0)),
-        DataType::Decimal128(precision, scale) => Some((i32::from(*precision) - i32::from(*scale), i32::from(*scale))),
-        _ => None,
     }
 }
 
@@ -115,7 +77,7 @@ pub(super) fn rename_columns(expr: &Expr, rename: impl Fn(&Column) -> Option<Col
 #[cfg(test)]
 mod tests {
     use arrow::datatypes::{Field, Schema};
-    use datafusion::logical_expr::{cast, col, lit};
+    use datafusion::logical_expr::{cast, col};
 
     use super::*;
 
@@ -148,11 +110,5 @@ mod tests {
         assert!(!is_safe_value(&(col("d") * col("wide")), &schema()));
         assert!(!is_safe_value(&(col("d") / col("d")), &schema()));
         assert!(!is_safe_value(&(col("i") + col("i")), &schema()));
-    }
-
-    #[test]
-    fn a_condition_is_as_safe_as_its_operands() {
-        assert!(is_safe_condition(&col("i").not_eq(lit(1)).or(col("s").is_null()), &schema()));
-        assert!(!is_safe_condition(&(lit(1) / col("i")).gt(lit(0)).or(col("s").is_null()), &schema()));
     }
 }

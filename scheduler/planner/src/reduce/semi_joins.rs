@@ -8,11 +8,14 @@ use datafusion::{
 };
 
 use super::{
-    expressions::{is_safe_condition, is_safe_value, rename_columns},
+    expressions::rename_columns,
     lineage::{Place, names_clash, replace},
     rewrite_candidates,
 };
-use crate::{cost::Rule, statistics::Estimator};
+use crate::{
+    cost::{Rule, infallible::is_infallible},
+    statistics::Estimator,
+};
 
 /// The rule. It runs before joins are ordered.
 #[derive(Debug)]
@@ -75,9 +78,9 @@ fn movable_columns(join: &Join) -> Option<Vec<usize>> {
     let both = left.join(right).ok()?;
     let is_safe = join.on.iter().all(|(left_key, right_key)| {
         // Were the left input empty, the right keys would not be computed.
-        is_safe_value(left_key, left) && is_safe_value(right_key, right)
+        is_infallible(left_key, left) && is_infallible(right_key, right)
     });
-    if !is_safe || !join.filter.iter().all(|filter| is_safe_condition(filter, &both)) {
+    if !is_safe || !join.filter.iter().all(|filter| is_infallible(filter, &both)) {
         return None;
     }
     let read = join.on.iter().map(|(key, _)| key).chain(&join.filter).flat_map(Expr::column_refs);
