@@ -5,7 +5,7 @@ use ancho_common::plan::scan::estimated_width;
 use datafusion::{
     common::{
         Column, NullEquality, internal_datafusion_err,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
     logical_expr::{Expr, ExprSchemable, Join, JoinConstraint, JoinType, LogicalPlan, Projection, utils::conjunction},
@@ -49,16 +49,20 @@ impl Rule for JoinOrder {
     }
 
     fn rewrite(&self, plan: LogicalPlan, estimator: &Estimator) -> Result<LogicalPlan> {
-        // A projection on top tells which columns are worth carrying.
-        if matches!(plan, LogicalPlan::Join(_) | LogicalPlan::Projection(_)) {
-            // Cross joins that keys elsewhere in the region cannot replace stay as they are.
-            for cross_joins in [true, false] {
-                if let Some(ordered) = self.reorder(&plan, &Region::of(&plan, cross_joins), estimator)? {
-                    return Ok(ordered);
+        plan.transform_down(|node| {
+            // A projection on top tells which columns are worth carrying.
+            if matches!(node, LogicalPlan::Join(_) | LogicalPlan::Projection(_)) {
+                // Cross joins that keys elsewhere in the region cannot replace stay as they are.
+                for cross_joins in [true, false] {
+                    if let Some(ordered) = self.reorder(&node, &Region::of(&node, cross_joins), estimator)? {
+                        // Its relations are rewritten already.
+                        return Ok(Transformed::new(ordered, true, TreeNodeRecursion::Jump));
+                    }
                 }
             }
-        }
-        plan.map_children(|input| self.rewrite(input, estimator).map(Transformed::yes)).data()
+            Ok(Transformed::no(node))
+        })
+        .data()
     }
 }
 

@@ -2,13 +2,7 @@
 //! physical planning.
 use std::sync::Arc;
 
-use datafusion::{
-    common::tree_node::{TreeNode, TreeNodeRecursion},
-    error::Result,
-    execution::SessionState,
-    logical_expr::LogicalPlan,
-    optimizer::Optimizer,
-};
+use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan, optimizer::Optimizer};
 use datafusion_distributed::DistributedConfig;
 
 use super::{hints::DisabledRules, join_selection};
@@ -21,6 +15,8 @@ use crate::{
 
 /// Most joins of a plan that is costed. Estimating all of them takes quadratic time.
 const MAX_JOINS: usize = 128;
+/// Most levels of a plan that is costed. Reading a region of joins and comparing plans recurse without a stack guard.
+const MAX_DEPTH: usize = 400;
 
 /// The names of its rules, for `disable_rules`.
 #[must_use]
@@ -38,12 +34,12 @@ pub struct CostPhase {
 }
 
 impl CostPhase {
-    /// `None` if there is nothing to do: the plan has no join or too many, or all rules are disabled.
+    /// `None` if there is nothing to do: the plan has no join, is too large, or all rules are disabled.
     ///
     /// # Errors
     /// The session does not distribute plans.
     pub fn of(session: &SessionState, plan: &LogicalPlan) -> Result<Option<Self>> {
-        if !(1..=MAX_JOINS).contains(&count_joins(plan)?) {
+        if !is_costed(plan) {
             return Ok(None);
         }
         let options = session.config_options();
@@ -106,11 +102,15 @@ impl CostPhase {
     }
 }
 
-fn count_joins(plan: &LogicalPlan) -> Result<usize> {
-    let mut joins = 0;
-    plan.apply(|node| {
+/// Whether the plan has a join, and is within the limits.
+fn is_costed(plan: &LogicalPlan) -> bool {
+    let (mut joins, mut stack) = (0, vec![(plan, 1)]);
+    while let Some((node, depth)) = stack.pop() {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(joins)
+        if joins > MAX_JOINS || depth > MAX_DEPTH {
+            return false;
+        }
+        stack.extend(node.inputs().into_iter().map(|input| (input, depth + 1)));
+    }
+    joins > 0
 }
