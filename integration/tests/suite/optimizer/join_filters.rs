@@ -28,12 +28,13 @@ const FILTERED: [(&str, &str); 7] = [
     ("below an aggregate", "dim m LEFT JOIN (SELECT k, sum(v) AS v FROM fact GROUP BY k) f ON m.k = f.k"),
 ];
 
-const UNFILTERED: [&str; 5] = [
+const UNFILTERED: [&str; 6] = [
     "dim m RIGHT JOIN fact f ON m.d = f.d",
     "dim m FULL JOIN fact f ON m.k = f.k",
     "dim m JOIN fact f ON m.d IS NOT DISTINCT FROM f.d",
     "fact WHERE d NOT IN (SELECT d FROM dim)",
     "dim m LEFT JOIN (SELECT k, sum(v) / sum(far) AS v FROM fact GROUP BY k) f ON m.k = f.k",
+    "dim m LEFT JOIN (SELECT k, CAST(min(CAST(v AS TEXT)) AS INT) AS v FROM fact GROUP BY k) f ON m.k = f.k",
 ];
 
 async fn check_filtered(client: &Client, case: &str, from: &str) -> anyhow::Result<()> {

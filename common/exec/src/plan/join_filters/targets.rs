@@ -89,7 +89,7 @@ pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
                 targets.extend(table_column.map(|table_column| Target { build_column, scan, table_column }));
             }
             // A filter may remove only some rows of a group. The join drops that group, but `sum(a) / sum(b)` sees it first.
-            None if fallible && node.is::<AggregateExec>() => {}
+            None if node.downcast_ref::<AggregateExec>().is_some_and(|a| fallible || returns_text(a)) => {}
             None => {
                 let fallible = fallible || has_fallible(node);
                 let inputs = sources(node, column, per_stream);
@@ -109,6 +109,11 @@ fn is_fallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
         }
     };
     expr.exists(|part| Ok(fails(part))).unwrap_or(true)
+}
+
+/// Whether an aggregate function returns something that a cast may fail to parse, such as `min` of strings.
+fn returns_text(aggregate: &AggregateExec) -> bool {
+    aggregate.aggr_expr().iter().any(|function| !function.field().data_type().is_primitive())
 }
 
 fn has_fallible(node: &Plan) -> bool {
