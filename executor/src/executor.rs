@@ -406,7 +406,7 @@ impl ExecutorHandle {
 
     /// Hands its work over; [`shutdown`](Self::shutdown) must follow.
     ///
-    /// It reports not ready and serves on until the writes that run now have ended. Then it gives up its lease, so that
+    /// It reports not ready and serves on until the writes that run now have ended. Then it releases its lease, so that
     /// replicas take over at once, and lets running queries end. Each of the two waits lasts at most ten seconds.
     pub async fn drain(&self) {
         self.inner.draining.cancel();

@@ -24,7 +24,7 @@ use crate::{distribute::topology::Topology, refusal::PlanResult};
 
 /// How long planning waits for statistics. A collection that takes longer goes on, for later statements.
 const WAIT: Duration = Duration::from_secs(2);
-/// When such a collection is given up.
+/// When such a collection is cancelled.
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// An estimator for an optimized plan, with the statistics that are cached or can be collected in time.

@@ -37,7 +37,7 @@ const MAX_PREDICATES: usize = 256;
 const MAX_OPERATIONS: usize = 100;
 const MAX_LITERALS: usize = 2000;
 const MAX_LITERAL_BYTES: usize = 1024;
-/// The time is checked between slices. They double in size, so that a costly predicate is given up after few rows.
+/// The time is checked between slices. They double in size, so that a costly predicate is abandoned after few rows.
 const FIRST_SLICE: usize = 32;
 const MAX_SLICE: usize = 4096;
 /// The function that stands for a heavy expression, whose size it hides.
