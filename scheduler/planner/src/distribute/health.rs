@@ -70,7 +70,9 @@ impl Health {
             record.incarnation.clone_from(&probe.incarnation);
             let found = problem_of(probe, slow_from);
             record.streak = if found.is_some() == record.problem.is_some() { 0 } else { record.streak + 1 };
-            if record.streak == 0 || record.streak == ROUNDS {
+            // Three probes that time out would take almost as long as the lease.
+            let hangs = found.is_some() && slow_from < PROBE_TIMEOUT && probe.outcome == Ok(PROBE_TIMEOUT);
+            if record.streak == 0 || record.streak == ROUNDS || hangs {
                 (record.problem, record.streak) = (found, 0);
             }
         }
@@ -158,6 +160,15 @@ mod tests {
         for (count, b, expected) in [(2, 900, ""), (1, 1, ""), (2, 900, ""), (1, 900, "b"), (2, 1, "b"), (1, 1, "")] {
             rounds(&mut health, count, "1", &[1, b]);
             assert_eq!(flagged(&mut health, Instant::now()), expected);
+        }
+    }
+
+    #[test]
+    fn one_timeout_flags_an_executor_only_if_the_others_are_quick() {
+        for (millis, expected) in [(&[1_u64, 2000, 3][..], "b"), (&[700, 2000, 900], ""), (&[2000], "")] {
+            let mut health = Health::default();
+            rounds(&mut health, 1, "1", millis);
+            assert_eq!(flagged(&mut health, Instant::now()), expected, "{millis:?}");
         }
     }
 
