@@ -13,7 +13,7 @@ impl fmt::Display for NeedsRestore {
         write!(
             f,
             "the executors have seen a cluster state that the schedulers do not have; the nodes are left running: run \
-             `{} cluster restore --url {}`",
+             `{} cluster restore --url {}`, adding `--from LOCATION` if the schedulers' directories were lost",
             program(),
             self.0
         )
