@@ -3,6 +3,9 @@
 //! It turns `CAST(x AS T) = c` into `x = c'` whenever `c` converts to the type of `x`, even if the cast rounds or
 //! truncates `x` (apache/datafusion#23095, #22142) or the conversion truncates `c`. It does so twice: in the logical
 //! simplifier (fenced in `logical::simplify`), and in filters that reach a scan (see [`is_unsafe_in_scan`]).
+//!
+//! NULL converts to every type, and pruning takes a column's NULL count for that of its cast. Both lose the NULLs that a
+//! `TRY_CAST` makes, which `IS [NOT] DISTINCT FROM` sees.
 use std::sync::Arc;
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Schema};
@@ -44,7 +47,7 @@ pub(super) fn removal(from: &DataType, to: &DataType, lenient: bool) -> Removal 
             }
         }
         (Date32 | Date64, Timestamp(..)) | (Timestamp(..), Date32 | Date64) | (Date32, Date64 | Int32 | Int64) => {
-            Removal::Safe
+            safe_if(!lenient)
         }
         _ => match (digits(from), digits(to)) {
             (Some(from_digits), Some(to_digits)) => {
@@ -55,7 +58,7 @@ pub(super) fn removal(from: &DataType, to: &DataType, lenient: bool) -> Removal 
                 let is_capped = !lenient && matches!(to, DataType::Decimal128(DECIMAL128_MAX_PRECISION, _));
                 safe_if(keeps_fraction && (keeps_range || is_capped))
             }
-            _ => safe_if(!(is_converted(from) && is_converted(to))),
+            _ => safe_if(!(lenient || (is_converted(from) && is_converted(to)))),
         },
     }
 }
@@ -126,7 +129,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::workarounds::canary::still_wrong_on_tables;
+    use crate::workarounds::canary::{still_wrong, still_wrong_on_tables};
 
     #[test]
     fn only_casts_that_keep_every_value_may_be_removed() {
@@ -144,6 +147,9 @@ mod tests {
             (Decimal128(10, 2), Decimal128(10, 3), true, Removal::Unsafe),
             (Decimal128(10, 3), Float64, false, Removal::Safe),
             (Int32, Utf8, false, Removal::Safe),
+            (Utf8, Int32, true, Removal::Unsafe),
+            (Float64, Int32, true, Removal::Unsafe),
+            (Date32, Timestamp(Nanosecond, None), true, Removal::Unsafe),
             (Date32, Timestamp(Nanosecond, None), false, Removal::Safe),
             (Timestamp(Second, None), Timestamp(Nanosecond, None), false, Removal::SafeForExactConstants),
             (Timestamp(Nanosecond, None), Timestamp(Second, None), false, Removal::Unsafe),
@@ -152,6 +158,12 @@ mod tests {
         ] {
             assert_eq!(removal(&from, &to, lenient), expected, "{from} to {to}, lenient: {lenient}");
         }
+    }
+
+    #[tokio::test]
+    async fn canary_try_cast_is_removed_beside_null() {
+        let table = "CREATE TABLE p (s TEXT) AS VALUES ('a'), ('1')";
+        still_wrong(&[table, "SELECT s FROM p WHERE TRY_CAST(s AS INT) IS NOT DISTINCT FROM NULL"], &["a"]).await;
     }
 
     #[tokio::test]
