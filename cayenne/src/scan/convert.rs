@@ -112,7 +112,9 @@ fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
         return match binary.op() {
             Operator::And | Operator::Or => is_exact(binary.left(), schema) && is_exact(binary.right(), schema),
             Operator::Eq | Operator::NotEq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq => {
-                is_value(binary.left(), schema) && is_value(binary.right(), schema)
+                is_value(binary.left(), schema)
+                    && is_value(binary.right(), schema)
+                    && !timestamps::compares_columns(binary, schema)
             }
             _ => false,
         };
@@ -129,7 +131,7 @@ fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     if let Some(list) = expr.downcast_ref::<InListExpr>() {
         return is_value(list.expr(), schema)
             && list.list().iter().all(|item| item.downcast_ref::<Literal>().is_some())
-            && !list.list().iter().any(timestamps::is_out_of_range);
+            && !list.list().iter().any(|item| timestamps::is_out_of_range(item) || timestamps::is_midnight(item));
     }
     if let Some(like) = expr.downcast_ref::<LikeExpr>() {
         return !like.case_insensitive() && is_value(like.expr(), schema) && is_text_literal(like.pattern());

@@ -2,6 +2,9 @@
 //!
 //! A constant beyond the range of Vortex's timestamps is beyond all values of a column of that type. A column that the
 //! file has as integers (`late_timestamps.rs`) is compared with integers.
+//!
+//! Vortex compares a column of midnights with a midnight by casting the day number to the column's narrow integer type,
+//! and fails if it does not fit. So it is given no midnight to compare with.
 
 use std::sync::Arc;
 
@@ -57,10 +60,52 @@ fn comparison(
     }
     let range = vortex_range(unit);
     if range.contains(&ticks) {
-        return Ok(None);
+        return if is_midnight(constant) { beside_midnight(value, op, constant, ticks, schema) } else { Ok(None) };
     }
     let holds = if ticks > *range.end() { matches!(op, NotEq | Lt | LtEq) } else { matches!(op, NotEq | Gt | GtEq) };
     always(value, holds, schema)
+}
+
+/// The same comparison in terms of the ticks before and after `midnight`.
+fn beside_midnight(
+    value: &Expression,
+    op: Operator,
+    midnight: &Expression,
+    ticks: i64,
+    schema: &Schema,
+) -> DFResult<Option<Expression>> {
+    use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
+    let data_type = midnight.data_type(schema)?;
+    let compare = |op, step: i64| -> DFResult<Expression> {
+        Ok(binary(Arc::clone(value), op, lit(ScalarValue::Int64(Some(ticks + step)).cast_to(&data_type)?)))
+    };
+    Ok(Some(match op {
+        Lt => compare(LtEq, -1)?,
+        LtEq => compare(Lt, 1)?,
+        Gt => compare(GtEq, 1)?,
+        GtEq => compare(Gt, -1)?,
+        Eq => binary(compare(Gt, -1)?, And, compare(Lt, 1)?),
+        NotEq => binary(compare(LtEq, -1)?, Or, compare(GtEq, 1)?),
+        _ => return Ok(None),
+    }))
+}
+
+/// Whether it is a timestamp constant at the start of a day in UTC.
+pub(super) fn is_midnight(constant: &Expression) -> bool {
+    let per_second = |unit| match unit {
+        TimeUnit::Second => 1,
+        TimeUnit::Millisecond => 1_000,
+        TimeUnit::Microsecond => 1_000_000,
+        TimeUnit::Nanosecond => 1_000_000_000,
+    };
+    timestamp(constant).is_some_and(|(ticks, unit)| ticks % (86_400 * per_second(unit)) == 0)
+}
+
+/// Whether it compares two timestamp columns. Either may be stored as a constant midnight.
+pub(super) fn compares_columns(comparison: &BinaryExpr, schema: &Schema) -> bool {
+    [comparison.left(), comparison.right()].into_iter().all(|side| {
+        side.downcast_ref::<Literal>().is_none() && matches!(side.data_type(schema), Ok(DataType::Timestamp(..)))
+    })
 }
 
 fn membership(list: &InListExpr, schema: &Schema) -> DFResult<Option<Expression>> {
