@@ -52,7 +52,7 @@ pub(crate) fn out_of_range(array: &ArrayRef) -> Option<String> {
     }
 }
 
-fn per_second(unit: TimeUnit) -> i64 {
+pub(crate) fn per_second(unit: TimeUnit) -> i64 {
     match unit {
         TimeUnit::Second => 1,
         TimeUnit::Millisecond => 1_000,

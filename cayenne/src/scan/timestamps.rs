@@ -19,7 +19,7 @@ use datafusion::physical_expr::expressions::{
 };
 
 use super::evolve::integer_column;
-use crate::format::value_range::vortex_range;
+use crate::format::value_range::{per_second, vortex_range};
 
 type Expression = Arc<dyn PhysicalExpr>;
 
@@ -92,12 +92,6 @@ fn beside_midnight(
 
 /// Whether it is a timestamp constant at the start of a day in UTC.
 pub(super) fn is_midnight(constant: &Expression) -> bool {
-    let per_second = |unit| match unit {
-        TimeUnit::Second => 1,
-        TimeUnit::Millisecond => 1_000,
-        TimeUnit::Microsecond => 1_000_000,
-        TimeUnit::Nanosecond => 1_000_000_000,
-    };
     timestamp(constant).is_some_and(|(ticks, unit)| ticks % (86_400 * per_second(unit)) == 0)
 }
 

@@ -291,10 +291,7 @@ pub(crate) fn detached(session: &SessionState) -> Result<(SessionState, RunningQ
     config.options_mut().explain.show_statistics = false;
     config.set_extension(Arc::new(Topology { gather: false, staged: Arc::default(), ..Topology::clone(&topology) }));
     config.set_extension(Arc::new(EndOfTask(running.end())));
-    let mut header = options_header(config.options())?;
-    NodeName(NodeName::of(config)).write_to(&mut header);
-    running.name_in(&mut header);
-    config.set_distributed_passthrough_headers(header)?;
+    renew_headers(config, &running)?;
     Ok((session, running))
 }
 
@@ -306,9 +303,15 @@ pub fn with_statistics(session: &SessionState, running: &RunningQuery) -> Result
     let mut session = session.clone();
     let config = session.config_mut();
     config.options_mut().explain.show_statistics = true;
+    renew_headers(config, running)?;
+    Ok(session)
+}
+
+/// Makes the tasks of `running` get the options as they are now.
+fn renew_headers(config: &mut SessionConfig, running: &RunningQuery) -> Result<()> {
     let mut header = options_header(config.options())?;
     NodeName(NodeName::of(config)).write_to(&mut header);
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
-    Ok(session)
+    Ok(())
 }

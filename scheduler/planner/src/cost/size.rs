@@ -8,7 +8,10 @@ use datafusion::{
     logical_expr::{LogicalPlan, TableScan},
 };
 
-use crate::{catalog::table::AnchoTable, statistics::Estimator};
+use crate::{
+    catalog::table::AnchoTable,
+    statistics::{Estimator, row_count},
+};
 
 /// A build side of fewer rows is broadcast in any case: then the scan on the other side can skip by its keys.
 pub const FEW_ROWS: usize = 1 << 17;
@@ -68,7 +71,7 @@ pub fn largest_input(plan: &LogicalPlan) -> Option<f64> {
 fn table_rows(scan: &TableScan) -> Option<f64> {
     let provider = source_as_provider(&scan.source).ok()?;
     match provider.downcast_ref::<AnchoTable>() {
-        Some(table) => Some(table.table().partitions.values().map(|partition| partition.rows as f64).sum()),
+        Some(table) => Some(row_count(table.table())),
         None => provider.statistics()?.num_rows.get_value().map(|rows| *rows as f64),
     }
 }

@@ -23,6 +23,7 @@ mod table;
 mod tests;
 
 pub(crate) use self::cache::Cache;
+pub(crate) use self::table::row_count;
 pub use self::{
     collection::{analyze, collect},
     estimator::Estimator,

@@ -85,7 +85,7 @@ pub(super) fn scanned_column(scan: &TableScan, output: usize) -> usize {
     scan.projection.as_ref().and_then(|projection| projection.get(output).copied()).unwrap_or(output)
 }
 
-pub(super) fn row_count(table: &Table) -> f64 {
+pub(crate) fn row_count(table: &Table) -> f64 {
     table.partitions.values().map(|partition| partition.rows as f64).sum()
 }
 
