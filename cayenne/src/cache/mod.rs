@@ -1,5 +1,6 @@
 //! What is kept in memory of data files, for all partitions of a process: parsed footers, which hold a file's layout tree and
 //! the position of every segment, and [`segments`]. Each has a bound of its own.
+pub(crate) mod column_block;
 pub(crate) mod segments;
 
 use std::fmt;

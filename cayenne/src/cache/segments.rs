@@ -1,5 +1,5 @@
-//! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, and decoded blocks of rows
-//! that were asked for by key. Data files never change, so nothing here is ever out of date.
+//! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, decoded columns, and
+//! decoded blocks of rows that were asked for by key. Data files never change, so nothing here is ever out of date.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,6 +11,7 @@ use moka::policy::EvictionPolicy;
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
 
+use super::column_block::ColumnBlock;
 use crate::schema::TableSchema;
 
 /// What an entry costs beside its content, in bytes.
@@ -25,6 +26,8 @@ pub(crate) enum Key {
     Tail(Uuid),
     /// The block of a file that begins with this row.
     Block(Uuid, u64),
+    /// A decoded block of one of the file's columns.
+    Column { file: Uuid, modified: Option<SystemTime>, column: usize, block: u64 },
 }
 
 /// Its content.
@@ -33,6 +36,7 @@ pub(crate) enum Piece {
     Bytes(ByteBuffer),
     /// In the columns of this schema.
     Rows(Arc<TableSchema>, Arc<RecordBatch>),
+    Column(Arc<ColumnBlock>),
 }
 
 /// How the segment cache stands.
@@ -61,6 +65,7 @@ impl Segments {
             let bytes = match piece {
                 Piece::Bytes(bytes) => bytes.len(),
                 Piece::Rows(_, rows) => rows.get_array_memory_size(),
+                Piece::Column(values) => values.bytes(),
             };
             u32::try_from(bytes + OVERHEAD).unwrap_or(u32::MAX)
         };
@@ -80,11 +85,15 @@ impl Segments {
         self.pieces.insert(key, piece).await;
     }
 
+    pub(crate) fn limit_bytes(&self) -> u64 {
+        self.pieces.policy().max_capacity().unwrap_or_default()
+    }
+
     pub(super) async fn stats(&self) -> SegmentStats {
         self.pieces.run_pending_tasks().await;
         SegmentStats {
             bytes: self.pieces.weighted_size(),
-            limit_bytes: self.pieces.policy().max_capacity().unwrap_or_default(),
+            limit_bytes: self.limit_bytes(),
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
         }

@@ -107,7 +107,7 @@ impl ExpressionConverter for ExactConverter {
     }
 }
 
-fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
+pub(super) fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
     if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
         return match binary.op() {
             Operator::And | Operator::Or => is_exact(binary.left(), schema) && is_exact(binary.right(), schema),
@@ -172,7 +172,7 @@ fn casts_alike(cast: &CastExpr, schema: &Schema) -> bool {
 }
 
 /// Whether both types are integers and the second holds every value of the first.
-fn widens(from: &DataType, to: &DataType) -> bool {
+pub(super) fn widens(from: &DataType, to: &DataType) -> bool {
     let keeps_sign = from.is_unsigned_integer() || to.is_signed_integer();
     from.is_integer() && to.is_integer() && (from == to || keeps_sign && from.primitive_width() < to.primitive_width())
 }

@@ -241,7 +241,7 @@ impl PhysicalExpr for Convert {
 }
 
 /// Values of an older form of a field in its newer form.
-fn adapt(array: &ArrayRef, to: &Field) -> ArrowResult<ArrayRef> {
+pub(super) fn adapt(array: &ArrayRef, to: &Field) -> ArrowResult<ArrayRef> {
     if array.data_type() == to.data_type() {
         return Ok(Arc::clone(array));
     }

@@ -84,6 +84,11 @@ impl Hash for JoinKeyHint {
 }
 
 impl JoinKeyHint {
+    /// The table's column, by index, and the keys that it is tested against.
+    pub(super) fn column_and_keys(&self) -> Option<(usize, Arc<KeyFilter>)> {
+        Some((self.key.downcast_ref::<Column>()?.index(), Arc::clone(&self.filter.0)))
+    }
+
     /// The test of membership for a file of `schema`, if there are keys and they are worth testing.
     pub(super) fn membership(&self, schema: &Schema) -> Option<Expression> {
         self.filter.0.selective_keys()?;

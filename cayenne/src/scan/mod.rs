@@ -3,6 +3,7 @@
 //! The plan is `DataSourceExec` over the files that survive pruning, with a `FilterExec` above it for
 //! predicates that the file format would not evaluate exactly as DataFusion does:
 //!
+//! * [`blocks`]: another plan for the same rows, over cached and decoded columns;
 //! * [`by_key`] and [`by_index`]: the key index and secondary indexes say which rows can match;
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
@@ -15,6 +16,7 @@
 //! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`;
 //! * [`table`]: a set of partitions as a DataFusion table.
 
+pub(crate) mod blocks;
 pub(crate) mod by_index;
 pub(crate) mod by_key;
 mod cached;
@@ -161,6 +163,19 @@ fn scan_narrowed(
     request: &ScanRequest,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let predicates = Predicates::split(&request.predicates);
+    let (files, pruning) = pruned_files(table, files, key, total, &predicates, request)?;
+    scan_pruned(pin, table, &files, pruning, &predicates, request)
+}
+
+/// The files, or rows of them, that statistics and secondary indexes leave.
+fn pruned_files(
+    table: &TableSchema,
+    files: Vec<PinnedFile>,
+    key: Option<KeyFacts>,
+    total: usize,
+    predicates: &Predicates,
+    request: &ScanRequest,
+) -> Result<(Vec<PinnedFile>, Pruning)> {
     let keep = prune::prune(&files, &predicates.exact, &table.logical)?;
     let stored = stored(&files, &keep);
     let files: Vec<PinnedFile> = files.into_iter().zip(keep).filter_map(|(file, keep)| keep.then_some(file)).collect();
@@ -176,6 +191,17 @@ fn scan_narrowed(
         lookup,
         count_zones: request.count_zones,
     };
+    Ok((files, pruning))
+}
+
+fn scan_pruned(
+    pin: &PinnedVersion,
+    table: &TableSchema,
+    files: &[PinnedFile],
+    pruning: Pruning,
+    predicates: &Predicates,
+    request: &ScanRequest,
+) -> Result<Arc<dyn ExecutionPlan>> {
     // Rows that are missing here would make a wrong answer about the table.
     let partial = pruning.pruned > 0 || files.iter().any(|file| file.selected_rows().is_some());
 
@@ -190,7 +216,7 @@ fn scan_narrowed(
     let vortex: Arc<dyn FileSource> = Arc::new(vortex.with_scan_concurrency(ahead.per_core()));
     let vortex = if request.in_order { in_order(&vortex)? } else { vortex };
     let source: Arc<dyn FileSource> = Arc::new(CayenneSource::new(vortex, pruning, ahead));
-    let (source, residual) = push_predicates(source, &predicates, table)?;
+    let (source, residual) = push_predicates(source, predicates, table)?;
 
     let mut read: Vec<usize> = match &request.projection {
         Some(projection) => projection.clone(),
@@ -234,7 +260,7 @@ fn scan_narrowed(
     }
     let source = source.try_pushdown_projection(&ProjectionExprs::new(exprs.clone()))?.unwrap_or(source);
     let config = FileScanConfigBuilder::new(ObjectStoreUrl::local_filesystem(), source)
-        .with_file_groups(file_groups(&files, streams, request.row_ids)?)
+        .with_file_groups(file_groups(files, streams, request.row_ids)?)
         .with_statistics(statistics)
         .with_limit(if residual.is_none() { request.limit } else { None })
         // Declared, so that DataFusion neither cuts the files again nor lets one stream take files of another:

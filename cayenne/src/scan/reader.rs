@@ -164,6 +164,13 @@ impl VortexReaderFactory for LocalReaderFactory {
         let Some(pinned) = file.extension::<PinnedFile>() else {
             return Err(DataFusionError::Internal(format!("file '{}' does not come from a partition", file.path())));
         };
+        self.counted(pinned, session)
+    }
+}
+
+impl LocalReaderFactory {
+    /// The bytes of a file, counted as they are read.
+    pub(super) fn counted(&self, pinned: &PinnedFile, session: &VortexSession) -> DFResult<Arc<dyn VortexReadAt>> {
         let reader = pinned.reader(session)?;
         Ok(Arc::new(CountedReads { reader, bytes: self.bytes_read.clone(), reads: self.reads.clone() }))
     }

@@ -44,6 +44,46 @@ pub(crate) struct Pruning {
     pub(crate) count_zones: bool,
 }
 
+impl Pruning {
+    /// Adds its figures to a plan's metrics.
+    pub(super) fn report(&self, metrics: &ExecutionPlanMetricsSet) {
+        let Pruning { total, pruned, rows_by_key, key, stored, ref lookup, .. } = *self;
+        let number = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
+        for (name, count) in [
+            ("files_total", total),
+            ("files_pruned", pruned),
+            ("rows_total", number(stored.rows)),
+            ("rows_pruned", number(stored.rows_pruned)),
+            ("rows_deleted", number(stored.rows_deleted)),
+            ("bytes_total", number(stored.bytes)),
+        ] {
+            MetricBuilder::new(metrics).global_counter(name).add(count);
+        }
+        for (how, count) in key.iter().flat_map(KeyFacts::counts) {
+            MetricBuilder::new(metrics).global_counter(format!("key_lookup({how})")).add(count);
+        }
+        if let Some(rows) = rows_by_key {
+            MetricBuilder::new(metrics).global_counter("rows_by_key").add(number(rows));
+        }
+        if let Some(facts) = lookup {
+            // Metrics are all that comes back from another process: so the name says which index it was.
+            let name = match (&facts.index, facts.reason) {
+                (Some(index), _) => format!("lookup_index{index}"),
+                (None, reason) => format!("lookup_index_none({})", reason.unwrap_or_default()),
+            };
+            MetricBuilder::new(metrics).global_counter(name).add(1);
+            let counts = [
+                ("candidate_files", facts.candidate_files),
+                ("candidate_rows", number(facts.candidate_rows)),
+                ("uncovered_files", facts.uncovered_files),
+            ];
+            for (name, count) in counts.into_iter().filter(|_| facts.index.is_some()) {
+                MetricBuilder::new(metrics).global_counter(name).add(count);
+            }
+        }
+    }
+}
+
 /// What the files of a scan hold, and how much of it was ruled out before anything was read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Stored {
@@ -82,40 +122,7 @@ pub(crate) struct CayenneSource {
 
 impl CayenneSource {
     pub(crate) fn new(vortex: Arc<dyn FileSource>, pruning: Pruning, ahead: ReadAhead) -> Self {
-        let Pruning { total, pruned, rows_by_key, key, stored, ref lookup, .. } = pruning;
-        let number = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
-        for (name, count) in [
-            ("files_total", total),
-            ("files_pruned", pruned),
-            ("rows_total", number(stored.rows)),
-            ("rows_pruned", number(stored.rows_pruned)),
-            ("rows_deleted", number(stored.rows_deleted)),
-            ("bytes_total", number(stored.bytes)),
-        ] {
-            MetricBuilder::new(vortex.metrics()).global_counter(name).add(count);
-        }
-        for (how, count) in key.iter().flat_map(KeyFacts::counts) {
-            MetricBuilder::new(vortex.metrics()).global_counter(format!("key_lookup({how})")).add(count);
-        }
-        if let Some(rows) = rows_by_key {
-            MetricBuilder::new(vortex.metrics()).global_counter("rows_by_key").add(number(rows));
-        }
-        if let Some(facts) = lookup {
-            // Metrics are all that comes back from another process: so the name says which index it was.
-            let name = match (&facts.index, facts.reason) {
-                (Some(index), _) => format!("lookup_index{index}"),
-                (None, reason) => format!("lookup_index_none({})", reason.unwrap_or_default()),
-            };
-            MetricBuilder::new(vortex.metrics()).global_counter(name).add(1);
-            let counts = [
-                ("candidate_files", facts.candidate_files),
-                ("candidate_rows", number(facts.candidate_rows)),
-                ("uncovered_files", facts.uncovered_files),
-            ];
-            for (name, count) in counts.into_iter().filter(|_| facts.index.is_some()) {
-                MetricBuilder::new(vortex.metrics()).global_counter(name).add(count);
-            }
-        }
+        pruning.report(vortex.metrics());
         Self { vortex, pruning, ahead }
     }
 
@@ -157,7 +164,7 @@ impl FileOpener for DamageFinder {
 }
 
 /// The damage of a file that could not be read, or else what the reader said.
-async fn named(error: DataFusionError, pinned: PinnedFile) -> DataFusionError {
+pub(super) async fn named(error: DataFusionError, pinned: PinnedFile) -> DataFusionError {
     let looking = tokio::task::spawn_blocking(move || verify_file(pinned.pin.inner(), &pinned.entry.file));
     match looking.await {
         Ok(Err(damage)) => damage.into(),

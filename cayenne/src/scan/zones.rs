@@ -18,10 +18,8 @@ use vortex_datafusion::convert::ExpressionConverter;
 
 use super::convert::ExactConverter;
 use super::reader::PinnedFile;
+use crate::cache::column_block::ZONE_ROWS;
 use crate::format::session::read_session;
-
-/// Rows of a zone, as files are written.
-const ZONE_ROWS: usize = 8192;
 
 /// Opens files as another opener does, and counts their zones.
 pub(super) struct ZoneCounter {

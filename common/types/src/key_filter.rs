@@ -76,6 +76,12 @@ impl KeySet {
         (self.min, self.max)
     }
 
+    /// The first value and a bit for it and each one after it, unless the set is a Bloom filter.
+    #[must_use]
+    pub fn bitmap(&self) -> Option<(i64, &[u64])> {
+        self.is_bitmap.then_some((self.min, &self.words))
+    }
+
     /// False only for a value that is no key.
     #[inline]
     #[must_use]
@@ -136,6 +142,12 @@ impl KeyFilter {
     pub fn selective_keys(&self) -> Option<&KeySet> {
         let tested = self.tested.load(Relaxed);
         self.keys().filter(|_| tested < SAMPLE_ROWS || self.kept.load(Relaxed) <= tested / 2)
+    }
+
+    /// How many of a thousand tested rows have passed.
+    #[must_use]
+    pub fn kept_per_mille(&self) -> usize {
+        self.kept.load(Relaxed).saturating_mul(1000) / self.tested.load(Relaxed).max(1)
     }
 
     /// Counts rows that were tested, and those of them that passed.

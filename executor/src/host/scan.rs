@@ -99,7 +99,7 @@ fn one_plan(
     if pins.is_empty() {
         return Ok(Arc::new(EmptyExec::new(Arc::clone(schema)).with_partitions(scan.streams)));
     }
-    cayenne::scan(pins, scan).map_err(|e| from_storage(&format!("reading table {}", request.table), e))
+    cayenne::scan_cached(pins, scan).map_err(|e| from_storage(&format!("reading table {}", request.table), e))
 }
 
 /// Every stream reads exactly the partitions that are meant for it.

@@ -1,0 +1,359 @@
+//! Predicates as tests that bounds, packed offsets and dictionaries can decide without building Arrow arrays.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::buffer::BooleanBuffer;
+use arrow::datatypes::{DataType, Schema, SchemaRef};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{ScalarValue, internal_datafusion_err};
+use datafusion::error::Result;
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{
+    BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal, NotExpr,
+};
+use datafusion::physical_expr::utils::collect_columns;
+
+use crate::cache::column_block::{Bounds, is_packable};
+use crate::scan::convert::{is_exact, widens};
+
+/// The longest list of integers that is tested value by value.
+const SHORT_LIST: usize = 8;
+/// A longer list in a dynamic filter is left to its join.
+const MAX_HINT_LIST: usize = 1024;
+
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// A predicate over just the columns that it reads.
+#[derive(Debug)]
+pub(super) struct Bound {
+    /// By their index in the table.
+    pub(super) columns: Vec<usize>,
+    schema: SchemaRef,
+    expr: Expr,
+}
+
+impl Bound {
+    fn new(expr: &Expr, table: &Schema) -> Result<Self> {
+        let columns = columns_of(expr);
+        let renumber = |node: Expr| {
+            let Some(column) = node.downcast_ref::<Column>() else { return Ok(Transformed::no(node)) };
+            let index = columns.partition_point(|index| *index < column.index());
+            Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as Expr))
+        };
+        let expr = Arc::clone(expr).transform(renumber).data()?;
+        Ok(Self { schema: Arc::new(table.project(&columns)?), columns, expr })
+    }
+
+    /// The rows for which it is true.
+    pub(super) fn evaluate(&self, columns: Vec<ArrayRef>, rows: usize) -> Result<BooleanBuffer> {
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
+        let result = self.expr.evaluate(&batch)?.into_array(rows)?;
+        match result.as_boolean_opt() {
+            Some(result) => Ok(result.nulls().map_or_else(|| result.values().clone(), |n| result.values() & n.inner())),
+            None if result.data_type().is_null() => Ok(BooleanBuffer::new_unset(rows)),
+            None => Err(internal_datafusion_err!("the predicate {} is not boolean", self.expr)),
+        }
+    }
+}
+
+/// Passes at least the rows for which a predicate is true.
+#[derive(Debug)]
+pub(super) enum Test {
+    /// Passes every row.
+    Unknown,
+    /// The stored integer is in `low..=high`.
+    Range {
+        column: usize,
+        low: i64,
+        high: i64,
+    },
+    Null {
+        column: usize,
+        is_null: bool,
+    },
+    /// A predicate over one column of strings, which only strings in `low..=high` can pass.
+    Text {
+        predicate: Bound,
+        low: Option<String>,
+        high: Option<String>,
+    },
+    And(Vec<Test>),
+    Or(Vec<Test>),
+}
+
+/// How many rows of a zone or file pass.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verdict {
+    None,
+    Some,
+    All,
+}
+
+/// What is known about the columns of a zone or file without looking at its rows.
+pub(super) trait Summary {
+    fn bounds(&self, column: usize) -> Option<Bounds>;
+
+    fn text_bounds(&self, _column: usize) -> Option<&(String, String)> {
+        None
+    }
+}
+
+impl Test {
+    pub(super) fn range(column: usize, low: i128, high: i128) -> Self {
+        match (i64::try_from(low.max(i64::MIN.into())), i64::try_from(high.min(i64::MAX.into()))) {
+            (Ok(low), Ok(high)) => Self::Range { column, low, high },
+            _ => Self::Range { column, low: i64::MAX, high: i64::MIN },
+        }
+    }
+
+    pub(super) fn verdict(&self, summary: &dyn Summary) -> Verdict {
+        let of = |none: bool, all: bool| match (none, all) {
+            (true, _) => Verdict::None,
+            (_, true) => Verdict::All,
+            _ => Verdict::Some,
+        };
+        match self {
+            Self::Unknown => Verdict::Some,
+            Self::Range { column, low, high } => summary.bounds(*column).map_or(Verdict::Some, |bounds| {
+                let covers = *low <= bounds.min && bounds.max <= *high;
+                of(bounds.min.max(*low) > bounds.max.min(*high), covers && !bounds.has_nulls)
+            }),
+            Self::Null { column, is_null } => summary.bounds(*column).map_or(Verdict::Some, |bounds| {
+                let (no_nulls, only_nulls) = (!bounds.has_nulls, bounds.min > bounds.max);
+                if *is_null { of(no_nulls, only_nulls) } else { of(only_nulls, no_nulls) }
+            }),
+            Self::Text { low: None, high: None, .. } => Verdict::Some,
+            Self::Text { predicate, low, high } => {
+                let excludes = |(min, max): &(String, String)| {
+                    low.as_ref().is_some_and(|low| max < low) || high.as_ref().is_some_and(|high| min > high)
+                };
+                of(summary.text_bounds(predicate.columns[0]).is_some_and(excludes), false)
+            }
+            Self::And(tests) => tests.iter().map(|test| test.verdict(summary)).min().unwrap_or(Verdict::All),
+            Self::Or(tests) => tests.iter().map(|test| test.verdict(summary)).max().unwrap_or(Verdict::None),
+        }
+    }
+
+    fn add_columns(&self, columns: &mut Vec<usize>) {
+        match self {
+            Self::Unknown => {}
+            Self::Range { column, .. } | Self::Null { column, .. } => columns.push(*column),
+            Self::Text { predicate, .. } => columns.push(predicate.columns[0]),
+            Self::And(tests) | Self::Or(tests) => tests.iter().for_each(|test| test.add_columns(columns)),
+        }
+    }
+}
+
+/// One conjunct of a scan's predicates.
+#[derive(Debug)]
+pub(super) struct Condition {
+    pub(super) test: Test,
+    /// The columns that the test reads.
+    pub(super) columns: Vec<usize>,
+    /// Decides the rows that the test leaves open. A hint may have none.
+    pub(super) predicate: Option<Bound>,
+}
+
+impl Condition {
+    fn new(test: Test, predicate: Option<Bound>) -> Self {
+        let mut columns = Vec::new();
+        test.add_columns(&mut columns);
+        columns.dedup();
+        Self { test, columns, predicate }
+    }
+
+    /// Conditions that exactly the wanted rows pass. Those that can fail come last, so that they see the fewest rows.
+    pub(super) fn exact(conjuncts: &[Expr], table: &Schema) -> Result<Vec<Self>> {
+        let (safe, others): (Vec<_>, Vec<_>) = conjuncts.iter().partition(|expr| is_exact(expr, table));
+        let condition = |expr: &Expr| Ok(Self::new(compile(expr, table)?, Some(Bound::new(expr, table)?)));
+        safe.into_iter().chain(others).map(condition).collect()
+    }
+
+    /// A conjunct of a dynamic filter, as far as it is cheap and cannot fail.
+    pub(super) fn hint(expr: &Expr, table: &Schema) -> Result<Self> {
+        let too_long = expr.downcast_ref::<InListExpr>().is_some_and(|list| list.list().len() > MAX_HINT_LIST);
+        let predicate = (!too_long && is_exact(expr, table)).then(|| Bound::new(expr, table)).transpose()?;
+        Ok(Self::new(compile(expr, table)?, predicate))
+    }
+}
+
+/// The column by which a top-k's filter ranks rows first, and whether larger values are better.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Ranking {
+    pub(super) column: usize,
+    pub(super) descending: bool,
+}
+
+impl Ranking {
+    /// Such a filter begins with a strict comparison, apart from tests for NULL. A join's bounds are not strict.
+    pub(super) fn of(filter: &Expr, table: &Schema) -> Option<Self> {
+        let binary = filter.downcast_ref::<BinaryExpr>()?;
+        match binary.op() {
+            Operator::Or => Self::of(binary.left(), table).or_else(|| Self::of(binary.right(), table)),
+            Operator::Gt | Operator::Lt => {
+                let column = packed_column(binary.left(), table)?;
+                Some(Self { column, descending: *binary.op() == Operator::Gt })
+            }
+            _ => None,
+        }
+    }
+
+    /// Sorts the best value first.
+    pub(super) fn key(self, value: i64) -> i64 {
+        if self.descending { !value } else { value }
+    }
+
+    /// Sorts first the zone or file that has the best value.
+    pub(super) fn best(self, bounds: Option<Bounds>) -> i64 {
+        bounds.map_or(i64::MIN, |bounds| self.key(if self.descending { bounds.max } else { bounds.min }))
+    }
+}
+
+/// The conjuncts for the scan, and those for a filter above it, which can be interrupted between rows. If one may be slow,
+/// all that can fail go with it, since it may guard them.
+pub(super) fn split_off_slow(conjuncts: Vec<Expr>, table: &Schema) -> Result<(Vec<Expr>, Vec<Expr>)> {
+    let mut any_slow = false;
+    for conjunct in conjuncts.iter().filter(|conjunct| !is_exact(conjunct, table)) {
+        any_slow |= conjunct.exists(|node| Ok(!is_quick(node)))?;
+    }
+    Ok(conjuncts.into_iter().partition(|conjunct| !any_slow || is_exact(conjunct, table)))
+}
+
+fn is_quick(node: &Expr) -> bool {
+    use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
+    let is_quick = |op: &Operator| {
+        op.is_numerical_operators()
+            || matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom | And | Or)
+    };
+    node.downcast_ref::<BinaryExpr>().is_some_and(|binary| is_quick(binary.op()))
+        || node.is::<Column>()
+        || node.is::<Literal>()
+        || node.is::<CastExpr>()
+        || node.is::<InListExpr>()
+        || node.is::<IsNullExpr>()
+        || node.is::<IsNotNullExpr>()
+        || node.is::<NotExpr>()
+}
+
+/// Whether it is the literal that a dynamic filter begins as.
+pub(super) fn is_true(expr: &Expr) -> bool {
+    expr.downcast_ref::<Literal>().is_some_and(|literal| *literal.value() == ScalarValue::Boolean(Some(true)))
+}
+
+fn columns_of(expr: &Expr) -> Vec<usize> {
+    let mut columns: Vec<usize> = collect_columns(expr).iter().map(Column::index).collect();
+    columns.sort_unstable();
+    columns.dedup();
+    columns
+}
+
+fn compile(expr: &Expr, table: &Schema) -> Result<Test> {
+    if let [column] = columns_of(expr)[..]
+        && table.field(column).data_type().is_string()
+        && (is_exact(expr, table) || !expr.exists(|node| Ok(!is_quick(node)))?)
+    {
+        let (low, high) = text_range(expr).unwrap_or_default();
+        return Ok(Test::Text { predicate: Bound::new(expr, table)?, low, high });
+    }
+    let Some(binary) = expr.downcast_ref::<BinaryExpr>().filter(|binary| binary.op().is_logic_operator()) else {
+        return Ok(integer_test(expr, table).unwrap_or(Test::Unknown));
+    };
+    let sides = vec![compile(binary.left(), table)?, compile(binary.right(), table)?];
+    Ok(if *binary.op() == Operator::And { Test::And(sides) } else { Test::Or(sides) })
+}
+
+/// A comparison with a literal, turned so that the literal is on the right.
+fn comparison(expr: &Expr) -> Option<(&Expr, Operator, &ScalarValue)> {
+    let binary = expr.downcast_ref::<BinaryExpr>()?;
+    match (binary.left().downcast_ref::<Literal>(), binary.right().downcast_ref::<Literal>()) {
+        (_, Some(literal)) => Some((binary.left(), *binary.op(), literal.value())),
+        (Some(literal), _) => Some((binary.right(), binary.op().swap()?, literal.value())),
+        _ => None,
+    }
+}
+
+fn text_range(expr: &Expr) -> Option<(Option<String>, Option<String>)> {
+    let (operand, operator, value) = comparison(expr)?;
+    operand.downcast_ref::<Column>()?;
+    let value = Some(value.try_as_str()??.to_owned());
+    match operator {
+        Operator::Eq => Some((value.clone(), value)),
+        Operator::Gt | Operator::GtEq => Some((value, None)),
+        Operator::Lt | Operator::LtEq => Some((None, value)),
+        _ => None,
+    }
+}
+
+fn integer_test(expr: &Expr, table: &Schema) -> Option<Test> {
+    if let Some(test) = expr.downcast_ref::<IsNullExpr>() {
+        return Some(Test::Null { column: packed_column(test.arg(), table)?, is_null: true });
+    }
+    if let Some(test) = expr.downcast_ref::<IsNotNullExpr>() {
+        return Some(Test::Null { column: packed_column(test.arg(), table)?, is_null: false });
+    }
+    if let Some(list) = expr.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
+        let (column, data_type) = (packed_column(list.expr(), table)?, list.expr().data_type(table).ok()?);
+        let value = |item: &Expr| integer_as(item.downcast_ref::<Literal>()?.value(), &data_type);
+        let values = list.list().iter().map(value).collect::<Option<Vec<i128>>>()?;
+        if values.len() <= SHORT_LIST {
+            return Some(Test::Or(values.into_iter().map(|value| Test::range(column, value, value)).collect()));
+        }
+        return Some(Test::And(vec![Test::range(column, *values.iter().min()?, *values.iter().max()?), Test::Unknown]));
+    }
+    let (operand, operator, value) = comparison(expr)?;
+    let (column, value) = (packed_column(operand, table)?, integer_as(value, &operand.data_type(table).ok()?)?);
+    let below = || Test::range(column, i128::MIN, value.saturating_sub(1));
+    let above = || Test::range(column, value.saturating_add(1), i128::MAX);
+    match operator {
+        Operator::Eq => Some(Test::range(column, value, value)),
+        Operator::NotEq => Some(Test::Or(vec![below(), above()])),
+        Operator::Lt => Some(below()),
+        Operator::LtEq => Some(Test::range(column, i128::MIN, value)),
+        Operator::Gt => Some(above()),
+        Operator::GtEq => Some(Test::range(column, value, i128::MAX)),
+        _ => None,
+    }
+}
+
+/// The column whose stored integers are the expression's.
+fn packed_column(expr: &Expr, table: &Schema) -> Option<usize> {
+    let cast = expr.downcast_ref::<CastExpr>();
+    let column = cast.map_or(expr, CastExpr::expr).downcast_ref::<Column>()?.index();
+    let data_type = table.field(column).data_type();
+    (is_packable(data_type) && cast.is_none_or(|cast| widens(data_type, cast.cast_type()))).then_some(column)
+}
+
+fn integer_as(value: &ScalarValue, data_type: &DataType) -> Option<i128> {
+    stored_integer(value).filter(|_| value.data_type() == *data_type)
+}
+
+/// The integer that stores a value of a packable type.
+pub(super) fn stored_integer(value: &ScalarValue) -> Option<i128> {
+    use ScalarValue as V;
+    match *value {
+        V::Int8(value) => value.map(i128::from),
+        V::Int16(value) => value.map(i128::from),
+        V::UInt8(value) => value.map(i128::from),
+        V::UInt16(value) => value.map(i128::from),
+        V::UInt32(value) => value.map(i128::from),
+        V::Int32(value)
+        | V::Date32(value)
+        | V::Time32Second(value)
+        | V::Time32Millisecond(value)
+        | V::Decimal32(value, ..) => value.map(i128::from),
+        V::Int64(value)
+        | V::Date64(value)
+        | V::Time64Microsecond(value)
+        | V::Time64Nanosecond(value)
+        | V::TimestampSecond(value, _)
+        | V::TimestampMillisecond(value, _)
+        | V::TimestampMicrosecond(value, _)
+        | V::TimestampNanosecond(value, _)
+        | V::Decimal64(value, ..) => value.map(i128::from),
+        V::Decimal128(value, ..) => value,
+        _ => None,
+    }
+}

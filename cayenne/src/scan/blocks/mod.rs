@@ -1,0 +1,98 @@
+//! A scan over cached, decoded column blocks, for reads whose columns fit into the cache.
+//!
+//! A block is decoded from its file when a scan first needs it. Conditions run zone by zone on the narrow decoded values, and
+//! only the rows that pass are widened to Arrow. Dynamic filters are read again for every batch.
+//!
+//! * [`condition`]: turns predicates into tests that bounds, offsets and dictionaries can decide;
+//! * [`select`]: applies them to a zone;
+//! * [`file`]: gets a file's blocks from the cache or decodes them;
+//! * [`stream`]: chooses the order of files, zones and rows, and makes batches;
+//! * [`exec`]: the plan node.
+
+mod condition;
+mod exec;
+mod file;
+mod select;
+mod stream;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow::datatypes::DataType;
+use datafusion::physical_expr::conjunction;
+use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::filter::FilterExecBuilder;
+
+use self::condition::split_off_slow;
+use self::exec::BlockScanExec;
+use self::file::file_bounds;
+use super::reader::PinnedFile;
+use super::{Predicates, ScanRequest, common_schema, mixed, pruned_files, scan, scan_pruned, wanted_files};
+use crate::error::Result;
+use crate::partition::pin::PinnedVersion;
+use crate::schema::TableSchema;
+
+/// What a string is taken to need before it is decoded.
+const STRING_BYTES: u64 = 24;
+/// Files with larger rows are streamed: a block of them would be too large.
+const MAX_ROW_BYTES: u64 = 1024;
+
+/// As [`scan`], but through the cache of decoded blocks if the columns fit there. Repeated scans are then several times
+/// faster, and rows come in no particular order.
+///
+/// # Errors
+/// Those of [`scan`].
+pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
+    let is_plain = !request.row_ids && !request.in_order && request.limit.is_none();
+    let Some(first) = pins.first().filter(|_| is_plain && mixed::by_stored_names(pins).len() == 1) else {
+        return scan(pins, request);
+    };
+    let table = common_schema(pins)?;
+    let (files, key) = wanted_files(pins, request)?;
+    let total = pins.iter().map(|pin| pin.files().len()).sum();
+    let predicates = Predicates::split(&request.predicates);
+    let (files, pruning) = pruned_files(&table, files, key, total, &predicates, request)?;
+    let projection = request.projection.clone().unwrap_or_else(|| (0..table.columns()).collect());
+    let tested = request.predicates.iter().flat_map(collect_columns).map(|column| column.index());
+    let columns: BTreeSet<usize> = tested.chain(projection.iter().copied()).collect();
+    let bytes: Option<u64> = files.iter().map(|file| decoded_bytes(file, &table, &columns)).sum();
+    let room = first.inner().options.cache.segments().limit_bytes() / 2;
+    if columns.last().is_some_and(|last| *last >= table.columns()) || bytes.is_none_or(|bytes| bytes >= room) {
+        return scan_pruned(first, &table, &files, pruning, &predicates, request);
+    }
+    let (exact, residual) = split_off_slow(predicates.exact, &table.logical)?;
+    let (mut read, wanted) = (projection, request.projection.as_ref().map_or(table.columns(), Vec::len));
+    for column in residual.iter().flat_map(collect_columns).map(|column| column.index()).collect::<BTreeSet<_>>() {
+        if !read.contains(&column) {
+            read.push(column);
+        }
+    }
+    let returned = (read.len() > wanted).then(|| (0..wanted).collect());
+    let predicates = Predicates { exact, hints: predicates.hints };
+    let plan = Arc::new(BlockScanExec::try_new(table, &files, &pruning, read, &predicates, request.streams.max(1))?);
+    if residual.is_empty() {
+        return Ok(plan);
+    }
+    let residual = reassign_expr_columns(conjunction(residual), &plan.schema())?;
+    Ok(Arc::new(FilterExecBuilder::new(residual, plan).apply_projection(returned)?.build()?))
+}
+
+/// About what these columns of a file take in the cache. `None` if only the file scan can read them.
+fn decoded_bytes(file: &PinnedFile, table: &TableSchema, columns: &BTreeSet<usize>) -> Option<u64> {
+    let stored = &file.entry.file;
+    let is_wide = stored.summary.bytes > MAX_ROW_BYTES * stored.summary.rows.max(MAX_ROW_BYTES);
+    if is_wide || file.selected_rows().is_some() {
+        return None;
+    }
+    let width = |column: &usize| {
+        let field = table.stored.fields().get(*column)?;
+        let data_type = field.data_type();
+        let same = stored.schema.stored.field_with_name(field.name()).ok()?.data_type() == data_type;
+        let is_flat = !data_type.is_nested() && !matches!(data_type, DataType::Dictionary(..) | DataType::Null);
+        let packed = file_bounds(file, *column).map(|bounds| u64::from(bounds.max.abs_diff(bounds.min).max(1).ilog2()));
+        let plain = data_type.primitive_width().map_or(STRING_BYTES, |width| width as u64);
+        (same && is_flat).then(|| packed.map_or(plain, |bits| (bits / 8 + 1).next_power_of_two()))
+    };
+    Some(columns.iter().map(width).sum::<Option<u64>>()? * stored.summary.rows)
+}
