@@ -156,7 +156,7 @@ impl Resources {
 
 /// The cache comes on top of the memory, so it shrinks with a small one.
 fn default_segment_cache(memory: u64) -> u64 {
-    memory / 4
+    (memory / 64).clamp(256 << 20, 2 << 30).min(memory / 4)
 }
 
 /// The directory for spilled rows, without those of an earlier start. None where the disk is too full even for that: an

@@ -1,0 +1,184 @@
+//! The scan over cached column blocks returns the rows that a filter over the written batch does.
+
+use std::sync::Arc;
+
+use ancho_types::key_filter::{KeyFilter, KeySet};
+use arrow::array::{
+    ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, Float64Array, Int8Array, Int64Array, RecordBatch,
+    StringArray, StringViewArray, TimestampMicrosecondArray, UInt32Array,
+};
+use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
+use arrow::datatypes::Int64Type;
+use cayenne::{Partition, PartitionOptions, ReadCache, ScanRequest, WriteMode, join_key_hint, scan_cached};
+use datafusion::common::DFSchema;
+use datafusion::execution::TaskContext;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::{Column, DynamicFilterPhysicalExpr, lit};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::prelude::SessionContext;
+use futures::TryStreamExt;
+use tempfile::TempDir;
+
+use crate::harness::*;
+
+/// More than a block, and no multiple of a zone.
+const ROWS: i64 = 75_001;
+
+fn rows() -> RecordBatch {
+    let unless = |every: i64| (0..ROWS).map(move |id| (id % every != 0).then_some(id));
+    let decimals = |values: Decimal128Array| Arc::new(values.with_precision_and_scale(30, 2).unwrap()) as ArrayRef;
+    let columns: [(&str, ArrayRef); 12] = [
+        ("id", Arc::new(Int64Array::from_iter_values(0..ROWS))),
+        ("tiny", Arc::new(unless(7).map(|id| id.map(|id| id as i8)).collect::<Int8Array>())),
+        (
+            "wide",
+            Arc::new(Int64Array::from_iter_values((0..ROWS).map(|id| [i64::MIN, -1, id, i64::MAX][id as usize % 4]))),
+        ),
+        ("unsigned", Arc::new(UInt32Array::from_iter_values((0..ROWS).map(|id| u32::MAX - id as u32)))),
+        ("day", Arc::new((0..ROWS).map(|id| (id >= 9000).then_some(id as i32 / 100 - 300)).collect::<Date32Array>())),
+        ("moment", Arc::new(TimestampMicrosecondArray::from_iter_values((0..ROWS).map(|id| id * 1_000_003)))),
+        ("price", decimals(unless(11).map(|id| id.map(|id| i128::from(id % 999 - 500))).collect())),
+        ("huge", decimals((0..ROWS).map(|id| Some(i128::from(id) << if id > 70_000 { 70 } else { 0 })).collect())),
+        (
+            "kind",
+            Arc::new(unless(5).map(|id| id.map(|id| format!("kind number {}", id % 300))).collect::<StringViewArray>()),
+        ),
+        (
+            "digit",
+            Arc::new(
+                (0..ROWS)
+                    .map(|id| Some(if id == 3 { "x".into() } else { (id % 4).to_string() }))
+                    .collect::<StringArray>(),
+            ),
+        ),
+        (
+            "name",
+            Arc::new(unless(13).map(|id| id.map(|id| format!("a long name {id:06}"))).collect::<StringViewArray>()),
+        ),
+        ("ratio", Arc::new(Float64Array::from_iter_values((0..ROWS).map(|id| id as f64 / 8.0)))),
+    ];
+    RecordBatch::try_from_iter_with_nullable(columns.map(|(name, values)| (name, values, true))).unwrap()
+}
+
+async fn stored(dir: &TempDir, cache_bytes: u64) -> (Partition, RecordBatch) {
+    let rows = rows();
+    let cache = ReadCache::new(1 << 20).with_segments(cache_bytes);
+    let options = PartitionOptions { cache, ..PartitionOptions::default() };
+    let partition = Partition::create(dir.path(), identity(), rows.schema(), options).unwrap();
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    (partition, rows)
+}
+
+fn predicate(rows: &RecordBatch, sql: &str) -> Arc<dyn PhysicalExpr> {
+    let (session, schema) = (SessionContext::new(), DFSchema::try_from(rows.schema()).unwrap());
+    let context = datafusion::logical_expr::simplify::SimplifyContext::builder().with_schema(schema.clone().into());
+    let simplifier = datafusion::optimizer::simplify_expressions::ExprSimplifier::new(context.build());
+    let coerced = simplifier.coerce(session.parse_sql_expr(sql, &schema).unwrap(), &schema).unwrap();
+    session.create_physical_expr(simplifier.simplify(coerced).unwrap(), &schema).unwrap()
+}
+
+fn plan(partition: &Partition, predicates: Vec<Arc<dyn PhysicalExpr>>, streams: usize) -> Arc<dyn ExecutionPlan> {
+    let request = ScanRequest { predicates, streams, ..ScanRequest::default() };
+    scan_cached(&[partition.pin(None).unwrap()], &request).unwrap()
+}
+
+fn metric(plan: &Arc<dyn ExecutionPlan>, name: &str) -> usize {
+    plan.metrics().unwrap().sum_by_name(name).unwrap().as_usize()
+}
+
+fn filtered(rows: &RecordBatch, predicate: &Arc<dyn PhysicalExpr>) -> RecordBatch {
+    let passing = predicate.evaluate(rows).unwrap().into_array(rows.num_rows()).unwrap();
+    filter_record_batch(rows, passing.as_boolean()).unwrap()
+}
+
+async fn by_id(plan: Arc<dyn ExecutionPlan>) -> RecordBatch {
+    let all = concat_batches(&plan.schema(), &run(plan).await).unwrap();
+    take_record_batch(&all, &sort_to_indices(all.column(0), None, None).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn conditions_of_every_kind_keep_exactly_their_rows() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    let gone = |id: i64| id == 3 || (65_000..66_000).contains(&id) && id % 3 == 0;
+    delete(&partition, gone).await;
+    let rows = filter_record_batch(&rows, &(0..ROWS).map(|id| Some(!gone(id))).collect::<BooleanArray>()).unwrap();
+    for (number, sql) in [
+        "id >= 0",
+        "id BETWEEN 65530 AND 65540",
+        "tiny < -120 OR tiny IS NULL AND id > 74000",
+        "tiny <> 5 AND id < 900",
+        "tiny IN (1, -128, 127)",
+        "id IN (1, 2, 3, 4, 5, 6, 7, 8, 9, 70000)",
+        "tiny NOT IN (1, 2, 3, 4) AND id > 74500",
+        "wide > -1 AND wide < 100",
+        "wide <= -9223372036854775807 AND id < 100",
+        "unsigned > 4294967200",
+        "day IS NULL AND id > 8000",
+        "day >= DATE '1971-03-20'",
+        "NOT (day < DATE '1971-03-20')",
+        "moment < TIMESTAMP '1970-01-01 00:01:00'",
+        "price < -4 AND tiny > 100",
+        "huge > 699 AND id < 70100",
+        "kind = 'kind number 7'",
+        "kind LIKE '%r 2_' AND id > 60000",
+        "kind IS NULL AND id < 200",
+        "(kind = 'kind number 7' AND tiny > 0) OR (name = 'a long name 070001' AND price < 0)",
+        "CAST(digit AS INT) = 2 AND id < 500",
+        "name >= 'a long name 074990'",
+        "upper(name) LIKE '%0700_0' AND id > 10",
+        "ratio > 9370.5",
+        "tiny > id",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let predicate = predicate(&rows, sql);
+        let found = by_id(plan(&partition, vec![Arc::clone(&predicate)], 1 + number % 2)).await;
+        assert!(found.num_rows() > 0 && found.columns() == filtered(&rows, &predicate).columns(), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn blocks_are_decoded_once_and_only_where_rows_pass() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    for (decoded, cached) in [(13, 0), (0, 13)] {
+        let plan = plan(&partition, vec![predicate(&rows, "id > 74000")], 1);
+        assert_eq!(by_id(Arc::clone(&plan)).await.num_rows(), 1000);
+        assert_eq!(["blocks_decoded", "blocks_cached"].map(|name| metric(&plan, name)), [decoded, cached]);
+        assert_eq!(["zones_total", "zones_pruned"].map(|name| metric(&plan, name)), [10, 9]);
+    }
+    let other = TempDir::new().unwrap();
+    let (partition, _) = stored(&other, 1 << 20).await;
+    assert_eq!(plan(&partition, Vec::new(), 1).name(), "DataSourceExec", "the columns do not fit");
+}
+
+#[tokio::test]
+async fn join_keys_keep_their_rows() {
+    let dir = TempDir::new().unwrap();
+    let (partition, _) = stored(&dir, 256 << 20).await;
+    for keys in [vec![5, 8191, 8192, 65_536, 75_000], vec![5, 70_000, i64::MAX]] {
+        let filter = Arc::new(KeyFilter::default());
+        filter.publish(Arc::new(KeySet::of(&[Arc::new(Int64Array::from(keys.clone())) as ArrayRef]).unwrap()));
+        let found = by_id(plan(&partition, vec![join_key_hint(Column::new("id", 0), filter, true)], 1)).await;
+        let found = found.column(0).as_primitive::<Int64Type>().values();
+        assert!(found.len() < 20 && keys.iter().all(|key| *key >= ROWS || found.contains(key)), "{found:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_top_k_gets_the_best_rows_first_and_few_others() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    let filter = Arc::new(DynamicFilterPhysicalExpr::new(vec![Arc::new(Column::new("id", 0))], lit(true)));
+    let plan = plan(&partition, vec![Arc::clone(&filter) as _], 1);
+    let (mut batches, mut seen) = (plan.execute(0, Arc::new(TaskContext::default())).unwrap(), Vec::new());
+    while let Some(batch) = batches.try_next().await.unwrap() {
+        seen.extend(first_column(&[batch]));
+        seen.sort_unstable_by_key(|id| -id);
+        filter.update(predicate(&rows, &format!("id IS NULL OR id > {}", seen[9]))).unwrap();
+    }
+    assert_eq!(seen[..10], (ROWS - 10..ROWS).rev().collect::<Vec<_>>());
+    assert!(seen.len() < 500, "{} rows", seen.len());
+}
