@@ -1,0 +1,56 @@
+//! Ancho's own implementations of some of DataFusion's operators.
+//!
+//! Plans are optimized, distributed and sent with DataFusion's nodes. The process that runs a node replaces its
+//! implementation last, so the plan keeps its shape, its text and its metrics' places.
+mod aggregate;
+mod join;
+mod node;
+mod sort;
+mod spill;
+mod switches;
+mod window;
+
+use std::{fmt::Debug, sync::Arc};
+
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult, TreeNode},
+    error::Result,
+    execution::{SendableRecordBatchStream, TaskContext},
+    physical_plan::{ExecutionPlan, metrics::MetricsSet},
+    prelude::SessionConfig,
+};
+
+use self::node::ReplacedExec;
+pub use self::switches::{Switches, rule_names};
+
+/// Runs one plan node in place of DataFusion's implementation, with the same inputs, schema, partitioning and order.
+trait Operator: Debug + Send + Sync {
+    /// As [`ExecutionPlan::execute`].
+    fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream>;
+
+    /// What `EXPLAIN ANALYZE` shows at the node.
+    fn metrics(&self) -> MetricsSet;
+}
+
+/// The implementation for a node, if there is one of ours.
+fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    aggregate::operator(node, switches)
+        .or_else(|| join::operator(node, switches))
+        .or_else(|| window::operator(node, switches))
+        .or_else(|| sort::operator(node, switches))
+}
+
+/// The plan with our operators wherever they apply. It is for running here, not for sending.
+///
+/// # Errors
+/// Only what rebuilding a node can raise.
+pub fn replace(plan: Arc<dyn ExecutionPlan>, config: &SessionConfig) -> Result<Arc<dyn ExecutionPlan>> {
+    let switches = config.get_extension::<Switches>().unwrap_or_default();
+    plan.transform_up(|node| {
+        Ok(match ReplacedExec::of(&node, &switches) {
+            Some(replaced) => Transformed::yes(replaced),
+            None => Transformed::no(node),
+        })
+    })
+    .data()
+}
