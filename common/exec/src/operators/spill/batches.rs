@@ -1,0 +1,117 @@
+//! Measures, compacts and gathers the batches that an operator holds.
+use std::sync::Arc;
+
+use arrow::{
+    array::{Array, ArrayData, ArrayRef, AsArray, GenericByteViewArray, RecordBatch, RecordBatchOptions, make_array},
+    compute::interleave,
+    datatypes::{ByteViewType, DataType, SchemaRef},
+};
+use datafusion::error::Result;
+
+/// The bytes of the batch's own rows. Unlike Arrow's sizes, this counts neither the rest of a sliced buffer nor a buffer
+/// that columns share, as those of a batch from the network or from a spill file do.
+pub(in crate::operators) fn used_bytes(batch: &RecordBatch) -> usize {
+    batch.columns().iter().map(|column| array_bytes(column.as_ref())).sum()
+}
+
+fn array_bytes(array: &dyn Array) -> usize {
+    match array.data_type() {
+        DataType::Utf8View => view_bytes(array.as_string_view()),
+        DataType::BinaryView => view_bytes(array.as_binary_view()),
+        data_type => match data_type.primitive_width() {
+            Some(width) => width * array.len() + array.len() / 8,
+            None => {
+                let data = array.to_data();
+                data.get_slice_memory_size().unwrap_or_else(|_| array.get_array_memory_size()) + nested_text(&data)
+            }
+        },
+    }
+}
+
+fn view_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
+    let text = match buffer_bytes(array) {
+        0 => 0,
+        held => held.min(array.total_buffer_bytes_used()),
+    };
+    array.len() * size_of::<u128>() + text
+}
+
+fn buffer_bytes<T: ByteViewType>(array: &GenericByteViewArray<T>) -> usize {
+    array.data_buffers().iter().map(|buffer| buffer.len()).sum()
+}
+
+/// The data buffers of view arrays inside a nested array, which Arrow's slice size leaves out.
+fn nested_text(data: &ArrayData) -> usize {
+    match data.data_type() {
+        DataType::Utf8View | DataType::BinaryView => data.buffers().iter().skip(1).map(|buffer| buffer.len()).sum(),
+        _ => data.child_data().iter().map(nested_text).sum(),
+    }
+}
+
+/// The batch with view arrays that keep little more text alive than they refer to.
+pub(in crate::operators) fn compact(batch: &RecordBatch) -> Result<RecordBatch> {
+    let columns = batch.columns().iter().map(|column| Ok(compacted(column)?.unwrap_or_else(|| Arc::clone(column))));
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    Ok(RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_>>()?, &options)?)
+}
+
+/// `None` if the array is compact already.
+fn compacted(array: &ArrayRef) -> Result<Option<ArrayRef>> {
+    match array.data_type() {
+        DataType::Utf8View => Ok(compacted_views(array.as_string_view())),
+        DataType::BinaryView => Ok(compacted_views(array.as_binary_view())),
+        data_type if data_type.is_primitive() => Ok(None),
+        _ => {
+            let data = array.to_data();
+            let mut children = data.child_data().to_vec();
+            let mut changed = false;
+            for child in &mut children {
+                if let Some(smaller) = compacted(&make_array(child.clone()))? {
+                    *child = smaller.to_data();
+                    changed = true;
+                }
+            }
+            Ok(if changed { Some(make_array(data.into_builder().child_data(children).build()?)) } else { None })
+        }
+    }
+}
+
+fn compacted_views<T: ByteViewType>(array: &GenericByteViewArray<T>) -> Option<ArrayRef> {
+    let held = buffer_bytes(array);
+    let wasteful = held > 0 && held - held / 8 > array.total_buffer_bytes_used();
+    wasteful.then(|| Arc::new(array.gc()) as ArrayRef)
+}
+
+/// One batch of the rows at `rows`, each a batch's index and a row in it. `batches` must not be empty.
+pub(in crate::operators) fn gather(
+    schema: &SchemaRef,
+    batches: &[RecordBatch],
+    rows: &[(usize, usize)],
+) -> Result<RecordBatch> {
+    let mut columns = Vec::with_capacity(schema.fields().len());
+    for column in 0..schema.fields().len() {
+        let arrays: Vec<&dyn Array> = batches.iter().map(|batch| batch.column(column).as_ref()).collect();
+        columns.push(interleave(&arrays, rows)?);
+    }
+    let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{Int64Array, StringViewArray};
+
+    use super::*;
+
+    #[test]
+    fn a_slice_counts_and_keeps_only_its_rows() {
+        let texts = StringViewArray::from_iter_values((0..1000).map(|i| format!("{i:020}")));
+        let columns: [(&str, ArrayRef); 2] =
+            [("n", Arc::new(Int64Array::from_iter_values(0..1000))), ("text", Arc::new(texts))];
+        let slice = RecordBatch::try_from_iter(columns).unwrap().slice(500, 16);
+        assert_eq!(used_bytes(&slice), 16 * 8 + 2 + 16 * 16 + 16 * 20);
+        let compact = compact(&slice).unwrap();
+        assert_eq!(compact, slice);
+        assert_eq!(buffer_bytes(compact.column(1).as_string_view()), 16 * 20);
+    }
+}

@@ -1,0 +1,142 @@
+//! Splits rows into spill files by the hash of their keys.
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    common::hash_utils::{RandomState, create_hashes},
+    error::Result,
+    execution::TaskContext,
+    physical_plan::metrics::SpillMetrics,
+};
+
+use super::{Spilled, Writer, gather, used_bytes};
+
+/// Input is held until it has this many bytes, so that the batches of a partition are not tiny.
+const BUFFER_BYTES: usize = 2 << 20;
+/// Or this many batches, each of which may keep larger buffers alive.
+const BUFFER_BATCHES: usize = 64;
+/// Differs from the seeds of shuffles, joins and aggregates.
+const SEED: u64 = 0x5851_f42d_4c95_7f2d;
+/// 2^64 divided by the golden ratio.
+const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// Rows with equal keys, NULLs included, go to the same partition, in their input order. Two partitioners agree if their
+/// `parts`, `level` and key types are equal.
+#[derive(Debug)]
+pub(in crate::operators) struct Partitioner {
+    schema: SchemaRef,
+    seed: u64,
+    batch_rows: usize,
+    writers: Vec<Writer>,
+    held: Vec<RecordBatch>,
+    held_bytes: usize,
+    /// For each partition, its rows in `held`.
+    rows: Vec<Vec<(usize, usize)>>,
+}
+
+impl Partitioner {
+    /// `level` seeds the hash: a partition that is split again needs another.
+    pub(in crate::operators) fn new(
+        context: &TaskContext,
+        schema: SchemaRef,
+        parts: usize,
+        level: u32,
+        metrics: SpillMetrics,
+    ) -> Result<Self> {
+        let writers = (0..parts).map(|_| Writer::new(context, Arc::clone(&schema), metrics.clone()));
+        Ok(Self {
+            writers: writers.collect::<Result<_>>()?,
+            schema,
+            seed: SEED.wrapping_add(u64::from(level).wrapping_mul(SPREAD)),
+            batch_rows: context.session_config().batch_size(),
+            held: Vec::new(),
+            held_bytes: 0,
+            rows: vec![Vec::new(); parts],
+        })
+    }
+
+    /// `keys` have one value for each row of `batch`.
+    pub(in crate::operators) fn push(&mut self, batch: &RecordBatch, keys: &[ArrayRef]) -> Result<()> {
+        if batch.num_rows() == 0 {
+            return Ok(());
+        }
+        let mut hashes = vec![0; batch.num_rows()];
+        create_hashes(keys, &RandomState::with_seed(self.seed), &mut hashes)?;
+        let parts = self.rows.len() as u64;
+        for (row, hash) in hashes.into_iter().enumerate() {
+            let mixed = (hash ^ (hash >> 32) ^ self.seed).wrapping_mul(SPREAD) >> 32;
+            self.rows[((mixed * parts) >> 32) as usize].push((self.held.len(), row));
+        }
+        self.held.push(batch.clone());
+        self.held_bytes += used_bytes(batch) + batch.num_rows() * size_of::<(usize, usize)>();
+        if self.held_bytes >= BUFFER_BYTES || self.held.len() >= BUFFER_BATCHES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    /// One entry for each partition, empty ones included.
+    pub(in crate::operators) fn finish(mut self) -> Result<Vec<Spilled>> {
+        self.flush()?;
+        self.writers.into_iter().map(Writer::finish).collect()
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        for (writer, rows) in self.writers.iter_mut().zip(&mut self.rows) {
+            for chunk in std::mem::take(rows).chunks(self.batch_rows) {
+                writer.push(&gather(&self.schema, &self.held, chunk)?)?;
+            }
+        }
+        self.held.clear();
+        self.held_bytes = 0;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use arrow::{
+        array::{AsArray, Int64Array},
+        datatypes::Int64Type,
+    };
+    use datafusion::physical_plan::{common::collect, metrics::ExecutionPlanMetricsSet};
+
+    use super::*;
+
+    async fn split(batches: &[RecordBatch], level: u32) -> Vec<Vec<RecordBatch>> {
+        let metrics = SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0);
+        let mut partitioner =
+            Partitioner::new(&TaskContext::default(), batches[0].schema(), 4, level, metrics).unwrap();
+        for batch in batches {
+            partitioner.push(batch, batch.columns()).unwrap();
+        }
+        let mut parts = Vec::new();
+        for spilled in partitioner.finish().unwrap() {
+            let batches = collect(spilled.read().unwrap()).await.unwrap();
+            assert_eq!(batches.iter().map(RecordBatch::num_rows).sum::<usize>(), spilled.rows());
+            parts.push(batches);
+        }
+        parts
+    }
+
+    #[tokio::test]
+    async fn equal_keys_stay_together_and_the_next_level_splits_them_anew() {
+        let keys: ArrayRef = Arc::new((0..400).map(|i| (i > 0).then_some(i)).collect::<Int64Array>());
+        let batch = RecordBatch::try_from_iter([("k", keys)]).unwrap();
+        let parts = split(&[batch.clone(), batch], 0).await;
+        let mut found: HashMap<Option<i64>, Vec<usize>> = HashMap::new();
+        for (part, batches) in parts.iter().enumerate() {
+            for key in batches.iter().flat_map(|batch| batch.column(0).as_primitive::<Int64Type>().iter()) {
+                found.entry(key).or_default().push(part);
+            }
+        }
+        assert_eq!(found.len(), 400);
+        assert!(found.values().all(|parts| parts.len() == 2 && parts[0] == parts[1]));
+        assert!(split(&parts[0], 1).await.iter().all(|batches| !batches.is_empty()));
+    }
+}
