@@ -20,7 +20,7 @@ use super::{
 const WAITING_BATCHES: usize = 1;
 
 enum Message {
-    Rows { batch: RecordBatch, bytes: usize },
+    Rows { sender: String, batch: RecordBatch, bytes: usize },
     Deletes(RecordBatch),
     Finish(Option<TransactionPart>),
 }
@@ -88,9 +88,9 @@ impl FeedSender {
         self.hand_on(Message::Deletes(names)).await
     }
 
-    /// Hands rows of about `bytes` on; waits while the writer is behind. `false` when the writer has ended.
-    pub(super) async fn send(&self, batch: RecordBatch, bytes: usize) -> bool {
-        self.hand_on(Message::Rows { batch, bytes }).await
+    /// Hands a sender's rows of about `bytes` on; waits while the writer is behind. `false` when the writer has ended.
+    pub(super) async fn send(&self, sender: &str, batch: RecordBatch, bytes: usize) -> bool {
+        self.hand_on(Message::Rows { sender: sender.to_owned(), batch, bytes }).await
     }
 
     async fn hand_on(&self, message: Message) -> bool {
@@ -124,10 +124,10 @@ async fn run(
             }
         };
         match message {
-            Some(Message::Rows { batch, bytes }) => tokio::select! {
+            Some(Message::Rows { sender, batch, bytes }) => tokio::select! {
                 biased;
                 () = write.cancel.cancelled() => return given_up(),
-                taken = part.take_in(batch, bytes) => taken?,
+                taken = part.take_in(&sender, batch, bytes) => taken?,
             },
             Some(Message::Deletes(names)) => part.delete(&names)?,
             Some(Message::Finish(within)) => return part.finish(within).await,

@@ -23,6 +23,7 @@ mod feed;
 mod open_write;
 mod part_writer;
 mod registry;
+mod runs;
 mod seal;
 mod stage;
 

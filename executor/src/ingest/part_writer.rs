@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use super::{
     encoders::{Buffered, EncoderPermit, Encoders, OpenPart, leaf_columns},
     open_write::WriteForm,
+    runs::{Runs, ZONE_ROWS},
 };
 use crate::storage::from_storage;
 
@@ -16,8 +17,8 @@ use crate::storage::from_storage;
 const FAIR_FILE_BYTES: usize = 64 << 20;
 /// Ending a file of no more bytes is waiting for the disk rather than encoding, and needs no turn.
 const SMALL_FILE_BYTES: usize = 256 << 10;
-/// Small batches are joined up to this many rows before they are encoded: one zone of a file.
-const JOINED_ROWS: usize = 8192;
+/// Small batches are joined up to this many rows before they are encoded.
+const JOINED_ROWS: usize = ZONE_ROWS;
 
 /// The writer of one part.
 pub(super) struct PartWriter {
@@ -30,11 +31,13 @@ pub(super) struct PartWriter {
     columns: u32,
     partition: Partition,
     schema: SchemaRef,
-    held: Vec<RecordBatch>,
+    held: Runs,
     held_bytes: Buffered,
     /// There exactly while a file is open.
     permit: Option<EncoderPermit>,
     file_bytes: usize,
+    /// Rows in the open file, which tell where its zones begin.
+    file_rows: usize,
     /// Names of rows taken in, and the rows that they name.
     named: u64,
     deleted: u64,
@@ -76,10 +79,11 @@ impl PartWriter {
             columns: leaf_columns(partition.schema().fields()),
             partition: partition.clone(),
             schema: partition.schema(),
-            held: Vec::new(),
+            held: Runs::default(),
             held_bytes: Buffered::none(encoders),
             permit: None,
             file_bytes: 0,
+            file_rows: 0,
             named: 0,
             deleted: 0,
             base_version,
@@ -92,8 +96,8 @@ impl PartWriter {
         self.permit.is_some()
     }
 
-    /// Takes in rows of about `bytes`. May wait for a file to be opened.
-    pub(super) async fn take_in(&mut self, batch: RecordBatch, bytes: usize) -> Result<()> {
+    /// Takes in a sender's rows of about `bytes`. May wait for a file to be opened.
+    pub(super) async fn take_in(&mut self, sender: &str, batch: RecordBatch, bytes: usize) -> Result<()> {
         // Rows have the columns of the table as the sender knows it, which may be older or newer than what is here.
         if !same_types(&batch, &self.schema) {
             return Err(Error::stale_route(format!(
@@ -103,17 +107,18 @@ impl PartWriter {
         }
         // Now, and not when the rows are written: the sender is told at once.
         self.writer.check(&batch).map_err(|e| fault(&self.partition, &self.doing, e))?;
-        if self.has_file() {
-            self.file_bytes += bytes;
-            self.write(batch).await?;
-            if self.file_bytes >= FAIR_FILE_BYTES && self.encoders.is_wanted() {
-                self.end_file().await?;
-            }
-            return Ok(());
+        self.held.push(sender, batch, bytes);
+        let (had_file, limit) = (self.has_file(), self.encoders.buffer_limit());
+        // One sender's rows are a single run anyway.
+        if (had_file && self.held.senders() == 1) || !self.held_bytes.add(bytes) {
+            self.write_held().await?;
+        } else if self.held.bytes() >= limit {
+            self.write_runs(limit).await?;
         }
-        self.held.push(batch);
-        let fits = self.held_bytes.add(bytes);
-        if !fits || self.held_bytes.bytes() >= self.encoders.buffer_limit() { self.open_file().await } else { Ok(()) }
+        if had_file && self.has_file() && self.file_bytes >= FAIR_FILE_BYTES && self.encoders.is_wanted() {
+            self.end_file().await?;
+        }
+        Ok(())
     }
 
     /// Deletes the rows of these names.
@@ -132,9 +137,7 @@ impl PartWriter {
             ))
             .with(Condition::TooManyRows));
         }
-        if !self.held.is_empty() {
-            self.open_file().await?;
-        }
+        self.write_held().await?;
         if self.file_bytes > SMALL_FILE_BYTES {
             self.end_file().await?;
         }
@@ -158,30 +161,69 @@ impl PartWriter {
         let _turn = self.turns.acquire().await;
         self.writer.end_file().await.map_err(|e| fault(&self.partition, &self.doing, e))?;
         self.permit = None;
+        self.file_rows = 0;
         Ok(())
     }
 
-    /// Opens a file for the rows that wait.
-    async fn open_file(&mut self) -> Result<()> {
-        self.permit = Some(self.encoders.acquire(self.columns).await?);
-        self.file_bytes = self.held_bytes.bytes();
-        for batch in joined(std::mem::take(&mut self.held))? {
-            self.write(batch).await?;
+    /// Writes all rows that wait, sender by sender.
+    async fn write_held(&mut self) -> Result<()> {
+        for sender in 0..self.held.senders() {
+            let before = self.held.bytes();
+            let run = self.held.take_all(sender);
+            self.write_run(run, before - self.held.bytes()).await?;
         }
         self.held_bytes.clear();
         Ok(())
     }
 
-    async fn write(&mut self, batch: RecordBatch) -> Result<()> {
+    /// Writes the longest runs until fewer than `limit` bytes wait.
+    async fn write_runs(&mut self, limit: usize) -> Result<()> {
+        if !self.has_file() {
+            // A new file may have to end as soon as it is idle, so it gets all that it can.
+            for sender in 0..self.held.senders() {
+                self.write_zones(sender).await?;
+            }
+        }
+        while self.held.bytes() >= limit
+            && let Some(sender) = self.held.largest()
+        {
+            self.write_zones(sender).await?;
+        }
+        self.held_bytes.clear();
+        if self.held_bytes.add(self.held.bytes()) { Ok(()) } else { self.write_held().await }
+    }
+
+    async fn write_zones(&mut self, sender: usize) -> Result<()> {
+        let before = self.held.bytes();
+        let run = self.held.take_zones(sender, self.file_rows);
+        self.write_run(run, before - self.held.bytes()).await
+    }
+
+    async fn write_run(&mut self, run: Vec<RecordBatch>, bytes: usize) -> Result<()> {
+        let batches = joined(run)?;
+        let share = bytes / batches.len().max(1);
+        for batch in batches {
+            self.write(batch, share).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, batch: RecordBatch, bytes: usize) -> Result<()> {
         if self.permit.is_none() {
-            // The last file reached its size in the middle of the rows that waited.
             self.permit = Some(self.encoders.acquire(self.columns).await?);
             self.file_bytes = 0;
         }
+        self.file_bytes += bytes;
+        self.file_rows += batch.num_rows();
         let _turn = self.turns.acquire().await;
+        let was_open = self.writer.has_open_file();
         self.writer.write(batch).await.map_err(|e| fault(&self.partition, &self.doing, e))?;
         if !self.writer.has_open_file() {
             self.permit = None;
+            // Otherwise the rows wait in the writer, as too few for a file.
+            if was_open {
+                self.file_rows = 0;
+            }
         }
         Ok(())
     }

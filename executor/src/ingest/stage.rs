@@ -124,7 +124,7 @@ impl Ingest {
             let (taken, received) = if batch.deletes {
                 (route.feed.delete(rows).await, Received { rows: 0, deletes: count })
             } else {
-                (route.feed.send(rows, bytes).await, Received { rows: count, deletes: 0 })
+                (route.feed.send(sender, rows, bytes).await, Received { rows: count, deletes: 0 })
             };
             if !taken {
                 return Err(fault_of(write));

@@ -10,7 +10,10 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::plan::write::{PartitionWriteExec, WriteTarget, output_schema};
+use ancho_common::plan::{
+    changes::WriteForm,
+    write::{PartitionWriteExec, WriteTarget, output_schema},
+};
 use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
@@ -116,7 +119,20 @@ impl ExtensionPlanner for WritePlanner {
         _: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let (Some(write), [input]) = (node.as_any().downcast_ref::<WriteNode>(), inputs) else { return Ok(None) };
-        Ok(Some(Arc::new(PartitionWriteExec::try_new(Arc::clone(input), Arc::clone(&write.target))?)))
+        let exec = PartitionWriteExec::try_new(Arc::clone(input), Arc::clone(&write.target))?;
+        // The optimizer would drop a sort that nothing requires.
+        let is_ordered = write.target.form == WriteForm::Rows && ends_with_sort(&write.input);
+        Ok(Some(Arc::new(if is_ordered { exec.keeping_order() } else { exec })))
+    }
+}
+
+fn ends_with_sort(mut plan: &LogicalPlan) -> bool {
+    loop {
+        plan = match plan {
+            LogicalPlan::Projection(projection) => projection.input.as_ref(),
+            LogicalPlan::SubqueryAlias(alias) => alias.input.as_ref(),
+            other => return matches!(other, LogicalPlan::Sort(_)),
+        };
     }
 }
 

@@ -20,9 +20,12 @@ use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::{DataFusionError, Result},
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
+    physical_expr::{
+        Distribution, EquivalenceProperties, LexOrdering, OrderingRequirements, Partitioning, PhysicalExpr,
+    },
     physical_plan::{
-        DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties,
+        DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, InputDistributionRequirements,
+        PlanProperties,
         execution_plan::{Boundedness, EmissionType},
         metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet},
         stream::RecordBatchStreamAdapter,
@@ -86,6 +89,8 @@ pub fn output_schema() -> SchemaRef {
 pub struct PartitionWriteExec {
     input: Arc<dyn ExecutionPlan>,
     target: Arc<WriteTarget>,
+    /// Only the optimizer needs it, so it does not travel with the plan.
+    order: Option<LexOrdering>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -113,7 +118,13 @@ impl PartitionWriteExec {
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        Ok(Self { input, target, properties, metrics: ExecutionPlanMetricsSet::new() })
+        Ok(Self { input, target, order: None, properties, metrics: ExecutionPlanMetricsSet::new() })
+    }
+
+    /// The same, which takes its rows as one stream in the order that its input has now, if it has any.
+    #[must_use]
+    pub fn keeping_order(self) -> Self {
+        Self { order: self.input.output_ordering().cloned(), ..self }
     }
 
     /// What is written.
@@ -148,6 +159,17 @@ impl ExecutionPlan for PartitionWriteExec {
         vec![&self.input]
     }
 
+    fn required_input_ordering(&self) -> Vec<Option<OrderingRequirements>> {
+        vec![self.order.clone().map(OrderingRequirements::from)]
+    }
+
+    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
+        InputDistributionRequirements::new(vec![match self.order {
+            Some(_) => Distribution::SinglePartition,
+            None => Distribution::UnspecifiedDistribution,
+        }])
+    }
+
     fn apply_expressions(
         &self,
         _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
@@ -157,7 +179,7 @@ impl ExecutionPlan for PartitionWriteExec {
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = children.pop().ok_or_else(|| DataFusionError::Internal("a write needs one input".into()))?;
-        Ok(Arc::new(Self::try_new(input, Arc::clone(&self.target))?))
+        Ok(Arc::new(Self { order: self.order.clone(), ..Self::try_new(input, Arc::clone(&self.target))? }))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
