@@ -12,5 +12,6 @@ pub(crate) mod late_timestamps;
 pub(crate) mod record;
 pub(crate) mod resident;
 pub(crate) mod sizes;
+pub(crate) mod statistics;
 pub(crate) mod tail;
 pub(crate) mod writer;

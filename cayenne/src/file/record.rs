@@ -5,6 +5,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::resident::Resident;
+use super::statistics::Entry;
 use crate::lookup_index::record::RunRecord;
 use crate::stats::DataSummary;
 
@@ -43,4 +44,6 @@ pub(crate) struct FileRecord {
     pub(crate) write_id: Uuid,
     /// Its runs of indexes, when it is new.
     pub(crate) runs: Vec<RunRecord>,
+    /// Its optimizer statistics, when it is new.
+    pub(crate) statistics: Vec<Entry>,
 }

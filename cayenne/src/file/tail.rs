@@ -67,6 +67,7 @@ pub(crate) async fn encode(
         deleted_rows: 0,
         write_id,
         runs: Vec::new(),
+        statistics: Vec::new(),
     };
     check_content(&written, &record).map_err(|detail| damaged(context, &record.path, detail))?;
     context.options.cache.segments().put(Key::Tail(file), Piece::Bytes(buffer)).await;

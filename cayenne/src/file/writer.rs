@@ -27,6 +27,7 @@ use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
 use super::record::{FileRecord, Storage};
 use super::resident::{Reclaim, ResidentWriter};
+use super::statistics::StatisticsBuilder;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::context::FileContext;
@@ -61,6 +62,8 @@ pub(crate) struct DataFileWriter {
     target_bytes: u64,
     summary: SummaryBuilder,
     index: Collector,
+    /// None in memory, where the limit on a partition's size would not cover them.
+    statistics: Option<StatisticsBuilder>,
     /// Of the encoder's buffers; goes with them.
     memory: Option<MemoryReservation>,
     /// The pool has no room for more of them.
@@ -86,6 +89,7 @@ impl DataFileWriter {
         context.check_space()?;
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &context.place, &schema.logical)).transpose()?;
         let index = Collector::new(context, schema, file, pool)?;
+        let statistics = (!context.in_memory()).then(|| StatisticsBuilder::new(schema, file));
         context.step(Step::CreateFile)?;
         let resident = context.in_memory().then(|| ResidentWriter::new(context, reclaim, rewrites));
         let file: Box<dyn Medium> = match &resident {
@@ -137,6 +141,7 @@ impl DataFileWriter {
             target_bytes: options.target_file_bytes.unwrap_or(context.tuning().target_file_bytes),
             summary: SummaryBuilder::new(&schema.logical),
             index,
+            statistics,
             memory,
             short_of_memory: false,
         })
@@ -165,6 +170,9 @@ impl DataFileWriter {
     pub(crate) async fn write(&mut self, batch: RecordBatch) -> Result<()> {
         self.summary.update(&batch);
         self.index.push(&batch).await;
+        if let Some(statistics) = &mut self.statistics {
+            statistics.push(&batch);
+        }
         self.raw_bytes += slice_bytes(&batch);
         if let Some(memory) = &self.memory {
             self.short_of_memory = !encoder_memory::follow(memory, &self.schema.logical, self.raw_bytes);
@@ -225,6 +233,7 @@ impl DataFileWriter {
             deleted_rows: 0,
             write_id,
             runs,
+            statistics: self.statistics.take().map(|builder| builder.finish(digest.bytes)).unwrap_or_default(),
         };
         self.context.step(Step::VerifyFile)?;
         Ok(FileRecord { sums: self.verify(&record).await?, ..record })

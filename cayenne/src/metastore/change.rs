@@ -4,6 +4,7 @@ use rusqlite::{Transaction, params};
 use uuid::Uuid;
 
 use super::runs::insert_runs;
+use super::statistics::insert_statistics;
 use super::{Committed, Metastore, signed};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
@@ -265,6 +266,7 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
             stats
         ])?;
         insert_runs(tx, &file.path, &file.runs)?;
+        insert_statistics(tx, &file.path, &file.statistics)?;
         if let Storage::NewInTail(bytes) = &file.storage {
             run(tx, "INSERT INTO tail (path, content) VALUES (?1, ?2)", params![file.path, bytes.as_ref()])?;
         }

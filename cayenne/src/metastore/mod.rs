@@ -12,6 +12,7 @@ mod format;
 mod read;
 mod runs;
 mod schemas;
+mod statistics;
 mod sync_group;
 mod table_settings;
 mod transfer;

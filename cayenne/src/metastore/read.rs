@@ -176,6 +176,7 @@ impl Metastore {
                 deleted_rows: unsigned(row.get(9)?),
                 write_id: Uuid::nil(),
                 runs: Vec::new(),
+                statistics: Vec::new(),
             };
             Ok((record, row.get(1)?, row.get(4)?, row.get(5)?))
         };

@@ -228,6 +228,7 @@ pub(super) fn record_of(
         deleted_rows: 0,
         write_id,
         runs: Vec::new(),
+        statistics: Vec::new(),
     })
 }
 

@@ -80,11 +80,11 @@ impl Cache {
         let mut entries = self.entries.lock();
         let entry = entries.entry(table.id).or_insert_with(|| Entry::new(now));
         entry.used = now;
-        let base = match entry.statistics.as_deref() {
+        let base = match &entry.statistics {
             // A transaction's older snapshot must not displace what is known of the newer table.
             Some(known) if known.version > table.version => return Step::Proceed,
-            Some(known) if known.fits(table) && !known.is_stale(table, now) => known.clone(),
-            _ => TableStatistics::empty(table, now),
+            Some(known) if known.fits(table) && !known.is_stale(table, now) => Arc::clone(known),
+            _ => Arc::new(TableStatistics::empty(table, now)),
         };
         let backs_off = entry.failed.is_some_and(|failed| now < failed + BACKOFF);
         if backs_off || needs.missing_from(&base).is_empty() {
@@ -97,7 +97,8 @@ impl Cache {
         }
         let (sender, receiver) = watch::channel(());
         entry.collection = Some((receiver, deadline));
-        Step::Collect(sender, base)
+        drop(entries);
+        Step::Collect(sender, Arc::unwrap_or_clone(base))
     }
 
     /// Records the outcome of a collection; `None` is a failure.

@@ -18,6 +18,7 @@ use super::{
     estimator::Estimator,
     needs::{self, Needs},
     queries::{QueryRunner, complete},
+    stored,
     table::{TableStatistics, row_count},
 };
 use crate::{distribute::topology::Topology, refusal::PlanResult};
@@ -50,7 +51,8 @@ pub fn collect<'a>(attempt: &'a dyn QueryRunner, plan: &LogicalPlan) -> BoxFutur
     })
 }
 
-/// `ANALYZE`: counts the distinct values of all columns, and samples again those that were sampled.
+/// `ANALYZE`: stores what data files lack, counts the distinct values of all columns, and samples again those that were
+/// sampled.
 ///
 /// # Errors
 /// The table cannot be read.
@@ -60,6 +62,7 @@ pub fn analyze<'a>(attempt: &'a dyn QueryRunner, table: &'a Arc<Table>) -> BoxFu
         let cache = cache.ok_or_else(|| Error::internal("this session keeps no statistics"))?;
         let mut statistics = TableStatistics::empty(table, Instant::now());
         if row_count(table) > 0.0 {
+            stored::store_missing(attempt.session_state(), table).await;
             let filtered = cache.get(table).map(|old| old.sampled_columns().collect()).unwrap_or_default();
             let needs = Needs { keys: (0..table.schema.0.fields().len()).collect(), filtered }.collectable(table);
             statistics = complete(attempt, table, &needs, statistics).await?;
@@ -83,7 +86,13 @@ fn readable(topology: &Topology, planned: &Table) -> Option<Arc<Table>> {
 }
 
 /// Returns when the cache has what is needed, cannot get it, or the deadline has passed.
-async fn ensure(attempt: &dyn QueryRunner, cache: &Arc<Cache>, table: Arc<Table>, needs: &Needs, deadline: Instant) {
+pub(super) async fn ensure(
+    attempt: &dyn QueryRunner,
+    cache: &Arc<Cache>,
+    table: Arc<Table>,
+    needs: &Needs,
+    deadline: Instant,
+) {
     let (claim, base) = loop {
         match cache.next_step(&table, needs, Instant::now(), deadline) {
             Step::Proceed => return,

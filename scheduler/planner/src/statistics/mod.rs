@@ -1,9 +1,9 @@
 //! Optimizer statistics and the cardinality estimator. They choose among equivalent plans and decide no answer.
 //!
-//! Row counts and column bounds come from the cluster state. Distinct counts and row samples are collected by internal
-//! queries when a plan with a join first needs them, and are cached in the scheduler's memory.
+//! Row counts and column bounds come from the cluster state. Distinct counts and row samples come from the executors,
+//! which keep them with the data files, when a plan with a join first needs them. The scheduler caches them in memory.
 //!
-//! * `needs` – which statistics a plan needs; `collection` gets them from the `cache` or through `queries`
+//! * `needs` – which statistics a plan needs; `collection` gets them from the `cache`, as `stored`, or else by `queries`
 //! * `table`, `sample` – what is collected
 //! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
 //! * `sample_filters` – evaluates predicates on samples
@@ -18,6 +18,7 @@ mod profile;
 mod queries;
 mod sample;
 mod sample_filters;
+mod stored;
 mod table;
 #[cfg(test)]
 mod tests;

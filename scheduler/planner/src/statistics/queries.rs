@@ -1,4 +1,4 @@
-//! The internal queries that count distinct values and draw samples.
+//! Completes a table's statistics: from what the executors store, or else by internal queries.
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -19,6 +19,7 @@ use futures::future::BoxFuture;
 use super::{
     needs::Needs,
     sample::{MAX_CHARACTERS, MAX_COLUMNS, SAMPLE_ROWS, Sample, column_name, is_text, sampling_rate},
+    stored,
     table::{TableStatistics, number, row_count},
 };
 use crate::{catalog::table::AnchoTable, refusal::PlanResult};
@@ -46,7 +47,7 @@ pub(super) async fn complete(
     mut statistics: TableStatistics,
 ) -> PlanResult<TableStatistics> {
     let Needs { mut keys, mut filtered } = needs.missing_from(&statistics);
-    // One query does for a small table: its sample has every row.
+    // The sample of a small table has every row, and so gives exact counts.
     if row_count(table) <= SAMPLE_ROWS && keys.len() + needs.filtered.len() <= MAX_COLUMNS {
         filtered.extend(&needs.filtered);
         filtered.append(&mut keys);
@@ -56,16 +57,29 @@ pub(super) async fn complete(
         let others: Vec<usize> = statistics.sampled_columns().filter(|column| !filtered.contains(column)).collect();
         let room = MAX_COLUMNS.saturating_sub(filtered.len());
         filtered.extend(others.into_iter().take(room));
-        let plan = sample_plan(runner.session_state(), table, &filtered)?;
-        let batches = runner.fetch_all(plan).await?;
+        if sampling_rate(table, &filtered) >= 1.0 {
+            keys.retain(|key| !filtered.contains(key));
+        }
+    }
+    let stored = stored::fetch(runner.session_state(), table, &keys, &filtered).await;
+    let (distinct, batches) = stored.map(|stored| (stored.distinct, stored.sample)).unzip();
+    if !filtered.is_empty() {
+        let batches = match batches {
+            Some(batches) => batches,
+            None => {
+                let plan = sample_plan(runner.session_state(), table, &filtered)?;
+                runner.fetch_all(plan).await?
+            }
+        };
         let sample = Sample::try_new(table, &filtered, &batches)?;
         if sample.complete {
             statistics.distinct.extend(&sample.distinct);
-            keys.retain(|key| !filtered.contains(key));
         }
         statistics.sample = Some(Arc::new(sample));
     }
-    if !keys.is_empty() {
+    if let Some(distinct) = distinct {
+        statistics.distinct.extend(distinct);
+    } else if !keys.is_empty() {
         let plan = count_plan(runner.session_state(), table, &keys)?;
         let batches = runner.fetch_all(plan).await?;
         let counts = counts(&keys, &batches).ok_or_else(|| Error::internal("distinct counts are missing"))?;

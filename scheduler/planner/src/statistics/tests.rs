@@ -24,6 +24,7 @@ use futures::future::BoxFuture;
 use super::{
     Estimator, QueryRunner,
     cache::{BACKOFF, Cache, Step},
+    collection::ensure,
     needs::{self, Needs},
     queries::complete,
     table::TableStatistics,
@@ -233,6 +234,33 @@ fn one_statement_collects_while_others_wait_until_its_deadline() {
     cache.finish(table.id, None, now);
     assert!(matches!(step(&cache, &table, now), Step::Proceed));
     assert!(matches!(step(&cache, &table, now + BACKOFF), Step::Collect(..)));
+}
+
+/// Its queries never end.
+struct Stuck(SessionState);
+
+impl QueryRunner for Stuck {
+    fn session_state(&self) -> &SessionState {
+        &self.0
+    }
+
+    fn detached(&self) -> PlanResult<Box<dyn QueryRunner>> {
+        Ok(Box::new(Self(self.0.clone())))
+    }
+
+    fn fetch_all(&self, _: LogicalPlan) -> BoxFuture<'_, PlanResult<Vec<RecordBatch>>> {
+        Box::pin(std::future::pending())
+    }
+}
+
+#[tokio::test]
+async fn planning_goes_on_at_the_deadline_and_so_does_the_collection() {
+    let (cache, table) = (Arc::new(Cache::default()), Arc::new(table(1, "t", 100, &[("k", 10)]).0));
+    let (runner, needs) = (Stuck(SessionContext::new().state()), Needs { keys: [0].into(), filtered: BTreeSet::new() });
+    let deadline = Instant::now() + Duration::from_millis(20);
+    ensure(&runner, &cache, Arc::clone(&table), &needs, deadline).await;
+    assert!(cache.get(&table).is_none());
+    assert!(matches!(step(&cache, &table, Instant::now()), Step::Wait(_, until) if until == deadline));
 }
 
 #[test]

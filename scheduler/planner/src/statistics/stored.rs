@@ -1,0 +1,100 @@
+//! Asks the executors for the sketches and samples that they keep with a table's data files.
+use std::collections::{BTreeMap, BTreeSet};
+
+use ancho_common::{
+    error::{Error, Result},
+    ipc,
+    plan::stable_scan::wire::{MAX_MESSAGE, encode_partition},
+    schema,
+    sketch::Sketch,
+};
+use ancho_control::state::{Partition, Table};
+use ancho_proto::v1::{StableScanRequest, StatisticsReply, StatisticsRequest, statistics_client::StatisticsClient};
+use arrow::array::RecordBatch;
+use datafusion::execution::SessionState;
+use futures::future::try_join_all;
+
+use super::sample::sampling_rate;
+use crate::distribute::topology::Topology;
+
+/// The merged answers of all executors.
+pub(super) struct Stored {
+    pub(super) distinct: BTreeMap<usize, f64>,
+    /// The sampled columns, in ascending order.
+    pub(super) sample: Vec<RecordBatch>,
+}
+
+/// `None` if the executors cannot tell, such as those of an older release.
+pub(super) async fn fetch(
+    session: &SessionState,
+    table: &Table,
+    counted: &BTreeSet<usize>,
+    sampled: &BTreeSet<usize>,
+) -> Option<Stored> {
+    let request = StatisticsRequest {
+        rate: sampling_rate(table, sampled),
+        counted: counted.iter().map(|column| *column as u64).collect(),
+        ..StatisticsRequest::default()
+    };
+    let replies = ask_primaries(session, table, sampled, request).await?;
+    let mut sketches = vec![Sketch::default(); counted.len()];
+    let mut sample = Vec::new();
+    for reply in replies {
+        for (column, sketch) in sketches.iter_mut().enumerate() {
+            sketch.merge(&Sketch::decode(reply.sketches.get(column)?)?);
+        }
+        for bytes in &reply.sample {
+            sample.push(ipc::read_batch(bytes).ok().filter(|batch| batch.num_columns() == sampled.len())?);
+        }
+    }
+    Some(Stored { distinct: counted.iter().copied().zip(sketches.iter().map(Sketch::estimate)).collect(), sample })
+}
+
+/// Has the executors compute and store the statistics that data files lack, if they can.
+pub(super) async fn store_missing(session: &SessionState, table: &Table) {
+    let request = StatisticsRequest { analyze: true, ..StatisticsRequest::default() };
+    ask_primaries(session, table, &BTreeSet::new(), request).await;
+}
+
+/// The primaries wrote the files; followers hold copies, which come without statistics.
+async fn ask_primaries(
+    session: &SessionState,
+    table: &Table,
+    sampled: &BTreeSet<usize>,
+    template: StatisticsRequest,
+) -> Option<Vec<StatisticsReply>> {
+    let topology = session.config().get_extension::<Topology>()?;
+    let partitions: Vec<&Partition> = table.partitions.values().filter(|partition| partition.rows > 0).collect();
+    if partitions.iter().any(|partition| partition.version == 0 || topology.state.serving_primary(partition).is_none())
+    {
+        return None;
+    }
+    let mut scans: BTreeMap<String, StableScanRequest> = BTreeMap::new();
+    for placed in topology.place(table, &partitions, true).ok()? {
+        let scan = scans.entry(placed.owner.url).or_insert_with(|| StableScanRequest {
+            executor_id: placed.owner.executor,
+            table: table.name.to_string(),
+            schema: schema::to_ipc(&table.schema.0).into(),
+            projection: sampled.iter().map(|column| *column as u64).collect(),
+            ..StableScanRequest::default()
+        });
+        scan.partitions.push(encode_partition(&placed.scan));
+    }
+    let mut calls = Vec::new();
+    for (url, scan) in scans {
+        calls.push(call(&topology, url, StatisticsRequest { scan: Some(scan), ..template.clone() }));
+    }
+    match try_join_all(calls).await {
+        Ok(replies) => Some(replies),
+        Err(error) => {
+            tracing::info!(table = %table.name, %error, "the executors gave no statistics");
+            None
+        }
+    }
+}
+
+async fn call(topology: &Topology, url: String, request: StatisticsRequest) -> Result<StatisticsReply> {
+    let mut client = StatisticsClient::new(topology.channels.get(&url)?).max_decoding_message_size(MAX_MESSAGE);
+    let reply = client.collect(request).await.map_err(|status| Error::of_call("the scheduler", &url, status))?;
+    Ok(reply.into_inner())
+}
