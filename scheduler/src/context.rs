@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     files::{AnnouncedFiles, CallOpener, Purpose},
-    plan_cache::RecentPlans,
+    plan_cache::{RecentPlans, queries::QueryCache},
     snapshot::Publisher,
     write::{
         load::{Begun, TableLoad},
@@ -44,6 +44,7 @@ pub struct QueryEngine {
     writer: Writer,
     publisher: Publisher,
     pub(crate) recent: RecentPlans,
+    pub(crate) queries: Arc<QueryCache>,
     patience: Patience,
     pub(crate) transactions: Transactions,
     /// The transaction whose statements it runs; otherwise each commits by itself.
@@ -93,6 +94,7 @@ impl QueryEngine {
             writer,
             publisher,
             recent,
+            queries: Arc::default(),
             patience,
             transactions,
             within: None,

@@ -25,7 +25,10 @@ use datafusion::{
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
-use futures::{StreamExt, TryStreamExt, future::BoxFuture};
+use futures::{
+    FutureExt, StreamExt, TryStreamExt,
+    future::{BoxFuture, join_all},
+};
 use parking_lot::Mutex;
 use url::Url;
 
@@ -35,6 +38,7 @@ use crate::{
     optimizer::{cost_phase::CostPhase, join_filters::JoinFilters},
     recursion,
     refusal::{PlanError, PlanResult, Replan},
+    reuse::{ReusablePlan, memo::Memo},
     session,
     statistics::{self, Estimator},
     subqueries,
@@ -71,6 +75,9 @@ struct Read {
 
 /// How long an owner may take to accept a connection before it is said not to answer.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Scalar subqueries that run at once, if none of them needs much memory.
+const CONCURRENT_SUBQUERIES: usize = 4;
 
 impl Attempt {
     /// In this session.
@@ -165,16 +172,25 @@ impl Attempt {
 
     /// The same, with what `EXPLAIN` shows of it.
     pub(crate) async fn planned(&self, plan: LogicalPlan) -> PlanResult<Planned> {
+        self.planned_with(plan, &Memo::default()).await
+    }
+
+    async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         gather::check(&plan, &self.session)?;
         let started = Instant::now();
-        let plan = self.run_subqueries(plan).await?;
+        let found = subqueries::find(&plan)?;
+        let values = self.run_subqueries(&found, memo).await?;
         *self.subqueries.lock() += started.elapsed();
-        let mut plan = self.session.optimize(&plan)?;
+        // Later runs skip both closures, so these must not read rows.
+        let (mut plan, costs) = memo.optimized(&self.session, &values, || {
+            let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
+            self.session.optimize(&plan)
+        })?;
         let phase = CostPhase::of(&self.session, &plan)?;
         let mut costed = None;
         if let Some(phase) = &phase {
-            let estimator = statistics::collect(self, &plan).await;
-            plan = phase.rewrite(plan, &estimator, &self.session);
+            let mut estimator = statistics::collect(self, &plan).await;
+            plan = costs.costed(&mut estimator, |estimator| phase.rewrite(plan, estimator, &self.session));
             costed = Some((plan.clone(), estimator));
         }
         let plan = self.gather_recursive(plan).await?;
@@ -233,7 +249,20 @@ impl Attempt {
     /// # Errors
     /// See [`Attempt::physical`]; later errors come with the stream.
     pub async fn stream(&self, plan: LogicalPlan) -> PlanResult<SendableRecordBatchStream> {
-        let physical = self.physical(plan).await?;
+        self.stream_with(plan, &Memo::default()).await
+    }
+
+    /// The same, without optimizing what an earlier run has. The plan must be valid on this attempt's state.
+    ///
+    /// # Errors
+    /// As [`Attempt::stream`].
+    pub async fn stream_reusing(&mut self, reusable: &ReusablePlan) -> PlanResult<SendableRecordBatchStream> {
+        self.session.execution_props_mut().alias_generator = Arc::clone(&reusable.aliases);
+        self.stream_with(reusable.plan().clone(), &reusable.memo).await
+    }
+
+    async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
+        let physical = self.planned_with(plan, memo).await?.physical;
         let context = crate::batch_size::task_context(&self.session, &physical);
         let rows = execute_stream(physical, context)?;
         let running = self.running.clone();
@@ -252,16 +281,30 @@ impl Attempt {
         Box::pin(async move { Ok(self.stream(plan).await?.try_collect().await?) })
     }
 
-    async fn run_subqueries(&self, plan: LogicalPlan) -> PlanResult<LogicalPlan> {
-        let mut values: HashMap<LogicalPlan, ScalarValue> = HashMap::new();
-        for subquery in subqueries::find(&plan)? {
+    /// The values of scalar subqueries, or the error of the first that fails.
+    async fn run_subqueries(&self, found: &[LogicalPlan], memo: &Memo) -> PlanResult<Vec<ScalarValue>> {
+        let at_once = if found.iter().all(subqueries::is_streaming) { CONCURRENT_SUBQUERIES } else { 1 };
+        let mut values = Vec::new();
+        for group in found.chunks(at_once) {
+            let mut running = Vec::new();
+            for subquery in group {
+                running.push(self.scalar(subquery, memo.subquery(values.len() + running.len())));
+            }
+            let joined = join_all(running).boxed();
+            for value in joined.await {
+                values.push(value?);
+            }
+        }
+        Ok(values)
+    }
+
+    fn scalar<'a>(&'a self, subquery: &'a LogicalPlan, memo: Memo) -> BoxFuture<'a, PlanResult<ScalarValue>> {
+        Box::pin(async move {
             // Two rows are enough to know that there are too many.
             let limited = LogicalPlanBuilder::from(subquery.clone()).limit(0, Some(2))?.build()?;
-            let rows = self.collect(limited).await?;
-            let value = subqueries::value_of(&subquery, &rows)?;
-            values.insert(subquery, value);
-        }
-        Ok(subqueries::replace(plan, &values)?)
+            let rows: Vec<RecordBatch> = self.stream_with(limited, &memo).await?.try_collect().await?;
+            Ok(subqueries::value_of(subquery, &rows)?)
+        })
     }
 
     async fn gather_recursive(&self, plan: LogicalPlan) -> PlanResult<LogicalPlan> {

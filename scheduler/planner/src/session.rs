@@ -1,5 +1,8 @@
 //! The session that a statement is planned and run in.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ancho_common::{
     error::{Error, Result},
@@ -23,6 +26,8 @@ use datafusion::{
     prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExt, LocalWorkerContext, SessionStateBuilderExt};
+use http::HeaderMap;
+use parking_lot::Mutex;
 use url::Url;
 
 use super::{
@@ -63,6 +68,8 @@ pub struct Sessions {
     channels: Channels,
     name: Option<Arc<NodeName>>,
     statistics: Option<Arc<Cache>>,
+    /// The options header by the number of streams, the only DataFusion option in which new sessions differ.
+    headers: Arc<Mutex<BTreeMap<usize, HeaderMap>>>,
 }
 
 impl Sessions {
@@ -100,6 +107,7 @@ impl Sessions {
             channels: parts.channels.clone(),
             name: None,
             statistics: None,
+            headers: Arc::default(),
         })
     }
 
@@ -205,8 +213,9 @@ impl Sessions {
         let catalogs = MemoryCatalogProviderList::new();
         let catalog = AnchoCatalog::new(Arc::clone(state)).with_loads(self.loads.clone());
         catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
-        let mut session =
-            SessionStateBuilder::new_from_existing(base.clone()).with_catalog_list(Arc::new(catalogs)).build();
+        // Not through the builder, which would register every function again.
+        let mut session = base.clone();
+        session.register_catalog_list(Arc::new(catalogs));
         let config = session.config_mut();
         config.options_mut().execution.target_partitions = streams;
         config.set_extension(Arc::new(Topology {
@@ -225,7 +234,7 @@ impl Sessions {
         config.set_distributed_max_tasks_per_stage(if runs_here { 1 } else { urls.len().max(2) })?;
         config.set_distributed_compression(compression(&urls))?;
         config.set_distributed_worker_resolver(Workers(healthy.unwrap_or(urls)));
-        let mut header = options_header(config.options())?;
+        let mut header = self.header(config)?;
         if let Some(name) = &self.name {
             config.set_extension(Arc::clone(name));
             name.write_to(&mut header);
@@ -237,6 +246,16 @@ impl Sessions {
         let options = Arc::clone(session.config().options());
         session.execution_props_mut().mark_start_execution(options);
         Ok((session, running))
+    }
+
+    fn header(&self, config: &SessionConfig) -> Result<HeaderMap> {
+        let mut headers = self.headers.lock();
+        if let Some(header) = headers.get(&config.target_partitions()) {
+            return Ok(header.clone());
+        }
+        let header = options_header(config.options())?;
+        headers.insert(config.target_partitions(), header.clone());
+        Ok(header)
     }
 }
 

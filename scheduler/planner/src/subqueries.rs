@@ -79,6 +79,39 @@ fn runs_alone(subquery: &Subquery) -> Result<bool> {
     Ok(alone)
 }
 
+/// Whether a subquery only scans, filters and aggregates into a few values. Such ones hold next to no memory, so several
+/// can run at once.
+pub(crate) fn is_streaming(subquery: &LogicalPlan) -> bool {
+    let walk = subquery.apply_with_subqueries(|node| {
+        let streams = match node {
+            LogicalPlan::Aggregate(aggregate) => {
+                aggregate.group_expr.is_empty() && aggregate.aggr_expr.iter().all(has_small_state)
+            }
+            LogicalPlan::TableScan(_)
+            | LogicalPlan::Filter(_)
+            | LogicalPlan::Projection(_)
+            | LogicalPlan::SubqueryAlias(_)
+            | LogicalPlan::Limit(_)
+            | LogicalPlan::EmptyRelation(_) => true,
+            _ => false,
+        };
+        Ok(if streams { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+    });
+    matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
+fn has_small_state(aggregate: &Expr) -> bool {
+    match aggregate {
+        Expr::Alias(alias) => has_small_state(&alias.expr),
+        Expr::AggregateFunction(call) => {
+            matches!(call.func.name(), "count" | "sum" | "avg" | "min" | "max")
+                && !call.params.distinct
+                && call.params.order_by.is_empty()
+        }
+        _ => false,
+    }
+}
+
 /// The value of a scalar subquery from its rows: NULL for none, an error for more than one.
 ///
 /// # Errors
@@ -123,4 +156,26 @@ pub fn replace(plan: LogicalPlan, values: &HashMap<LogicalPlan, ScalarValue>) ->
         if rewritten.transformed { rewritten.map_data(LogicalPlan::recompute_schema) } else { Ok(rewritten) }
     })
     .data()
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::prelude::SessionContext;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_subqueries_without_state_are_streaming() {
+        let session = SessionContext::new().state();
+        for (sql, streaming) in [
+            ("SELECT count(*) + avg(value) FROM range(3) WHERE value > 0", true),
+            ("SELECT value FROM range(3) LIMIT 1", true),
+            ("SELECT count(DISTINCT value) FROM range(3)", false),
+            ("SELECT median(value) FROM range(3)", false),
+            ("SELECT max(value) FROM range(3) GROUP BY value % 2", false),
+            ("SELECT max(value) FROM range(3) WHERE value IN (SELECT 1)", false),
+        ] {
+            assert_eq!(is_streaming(&session.create_logical_plan(sql).await.unwrap()), streaming, "{sql}");
+        }
+    }
 }

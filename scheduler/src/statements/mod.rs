@@ -4,6 +4,7 @@
 pub mod alter;
 mod analyze;
 mod arrow_types;
+mod caching;
 pub mod copy;
 pub mod ddl;
 pub mod dml;

@@ -3,7 +3,10 @@ use std::sync::Arc;
 
 use ancho_common::error::Result;
 use ancho_control::state::lookup::existing;
-use ancho_frontend::{binding::as_operand, service::PreparedStatement};
+use ancho_frontend::{
+    binding::as_operand,
+    service::{PreparedStatement, StatementKind},
+};
 use ancho_planner::explain;
 use ancho_sql::{
     ast::parameters_in_values,
@@ -17,6 +20,7 @@ use arrow::{
 use datafusion::logical_expr::LogicalPlan;
 
 use super::{
+    caching::Parsed,
     ddl,
     dml::{self, with_typed_parameters},
     statement::Statement,
@@ -29,14 +33,23 @@ impl QueryEngine {
         sql: &str,
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
+        if let Some(query) = self.cached(sql, parameters)
+            && let Some(wanted) = query.wanted.clone()
+        {
+            let state = self.state().await?;
+            if query.plan.is_valid_on(&state) {
+                let schema = Arc::clone(&query.schema);
+                return Ok(PreparedStatement { schema, parameters: wanted, kind: StatementKind::Query });
+            }
+        }
         let statement = Statement::parse(sql)?;
         let kind = statement.kind();
         let state = self.state().await?;
         let attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());
         let (schema, parameters) = match &statement {
-            Statement::Query(statement) => {
-                let statement = &super::show_create::resolved(statement, &state)?;
+            Statement::Query(written) => {
+                let statement = &super::show_create::resolved(written, &state)?;
                 let unbound = attempt.logical(statement.clone(), None).await?;
                 let wanted = parameter_schema(&unbound)?;
                 let plan =
@@ -48,8 +61,11 @@ impl QueryEngine {
                     true => attempt.announced(&without_aliased(plan.clone())?)?,
                     false => attempt.announced(&plan)?,
                 };
-                let planned = Planned { state: Arc::clone(&state), plan, schema: Arc::clone(&schema) };
-                self.recent.put(sql, parameters, planned);
+                let parsed = Parsed { sql, parameters, statement: written };
+                if self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, Some(Arc::clone(&wanted))).is_none() {
+                    let planned = Planned { state: Arc::clone(&state), plan, schema: Arc::clone(&schema) };
+                    self.recent.put(sql, parameters, planned);
+                }
                 (schema, wanted)
             }
             Statement::Explain { inner, .. } => {

@@ -1,5 +1,5 @@
 //! Runs statements that return rows.
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use ancho_common::error::{Error, Result};
 use ancho_frontend::service::{QueryStream, StatementKind};
@@ -11,59 +11,97 @@ use datafusion::{
 };
 use futures::{StreamExt, stream};
 
-use super::statement::Statement;
-use crate::{context::QueryEngine, plan_cache::Planned, retry::surface};
+use super::{caching::Parsed, statement::Statement};
+use crate::{
+    context::QueryEngine,
+    plan_cache::{Planned, queries::CachedQuery},
+    retry::surface,
+};
 
 /// Time for the tasks of a failed query to end and give their memory back.
 const RELEASE_TIME: Duration = Duration::from_millis(250);
 
+/// The text of a query, with its cached plan or its syntax tree.
+struct Query<'a> {
+    sql: &'a str,
+    cached: Option<Arc<CachedQuery>>,
+    parsed: Option<DfStatement>,
+}
+
+impl Query<'_> {
+    fn statement(&self) -> Result<Cow<'_, DfStatement>> {
+        if let Some(statement) = &self.parsed {
+            return Ok(Cow::Borrowed(statement));
+        }
+        match Statement::parse(self.sql)? {
+            Statement::Query(statement) => Ok(Cow::Owned(statement)),
+            _ => Err(Error::internal("a cached statement is no query")),
+        }
+    }
+}
+
 impl QueryEngine {
     pub(crate) async fn run_query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        match Statement::parse(sql)? {
-            Statement::Query(statement) => {
-                let announced = self.recent.take(sql, parameters.as_ref());
-                let engine = self.hinted(sql)?;
-                let error = match engine.rows(&statement, parameters.as_ref(), announced).await {
-                    Ok(rows) => return Ok(rows),
-                    Err(error) => error,
-                };
-                let Some(engine) = engine.without_estimates_after(&error) else { return Err(error) };
-                tracing::debug!(%error, "planning a query again without estimates");
-                tokio::time::sleep(RELEASE_TIME).await;
-                Box::pin(engine.rows(&statement, parameters.as_ref(), None)).await
-            }
-            Statement::Explain { inner, analyze, verbose, tree } => {
-                self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await
-            }
-            other => match other.kind() {
-                StatementKind::Update => Err(Error::invalid("this statement yields no rows; run it as an update")),
-                StatementKind::Query => Err(Error::internal("a query of unknown form")),
+        let statement = match self.cached(sql, parameters.as_ref()) {
+            Some(cached) => Query { sql, cached: Some(cached), parsed: None },
+            None => match Statement::parse(sql)? {
+                Statement::Query(statement) => Query { sql, cached: None, parsed: Some(statement) },
+                Statement::Explain { inner, analyze, verbose, tree } => {
+                    return self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await;
+                }
+                other => {
+                    return Err(match other.kind() {
+                        StatementKind::Update => Error::invalid("this statement yields no rows; run it as an update"),
+                        StatementKind::Query => Error::internal("a query of unknown form"),
+                    });
+                }
             },
-        }
+        };
+        let announced = self.recent.take(sql, parameters.as_ref());
+        let engine = self.hinted(sql)?;
+        let error = match engine.rows(&statement, parameters.as_ref(), announced).await {
+            Ok(rows) => return Ok(rows),
+            Err(error) => error,
+        };
+        let Some(engine) = engine.without_estimates_after(&error) else { return Err(error) };
+        tracing::debug!(%error, "planning a query again without estimates");
+        tokio::time::sleep(RELEASE_TIME).await;
+        Box::pin(engine.rows(&statement, parameters.as_ref(), None)).await
     }
 
     /// `announced` is the plan that the client was told the columns of, if it is at hand.
     async fn rows(
         &self,
-        statement: &DfStatement,
+        query: &Query<'_>,
         parameters: Option<&RecordBatch>,
         announced: Option<Planned>,
     ) -> Result<QueryStream> {
         let announced = announced.as_ref();
-        self.attempts(|state, attempt| async move {
+        self.attempts(|state, mut attempt| async move {
+            let cached = query.cached.as_ref().filter(|cached| cached.plan.is_valid_on(&state));
             let announced = announced.filter(|planned| planned.holds_on(&state));
-            let plan = match announced {
-                Some(planned) => planned.plan.clone(),
-                None => attempt.logical(super::show_create::resolved(statement, &state)?, parameters).await?,
+            let (schema, stream) = if let Some(cached) = cached {
+                (Arc::clone(&cached.schema), attempt.stream_reusing(&cached.plan).await)
+            } else if let Some(planned) = announced {
+                if let Some(batch) = local_answer(&attempt, &planned.plan).await? {
+                    return Ok(single(batch));
+                }
+                (Arc::clone(&planned.schema), attempt.stream(planned.plan.clone()).await)
+            } else {
+                let statement = query.statement()?;
+                let plan = attempt.logical(super::show_create::resolved(&statement, &state)?, parameters).await?;
+                if let Some(batch) = local_answer(&attempt, &plan).await? {
+                    return Ok(single(batch));
+                }
+                let schema = attempt.announced(&plan)?;
+                let parsed = Parsed { sql: query.sql, parameters, statement: &statement };
+                let cached = self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, None);
+                match cached {
+                    Some(cached) => (schema, attempt.stream_reusing(&cached.plan).await),
+                    None => (schema, attempt.stream(plan).await),
+                }
             };
-            if let Some(batch) = local_answer(&attempt, &plan).await? {
-                return Ok(single(batch));
-            }
-            let schema = match announced {
-                Some(planned) => Arc::clone(&planned.schema),
-                None => attempt.announced(&plan)?,
-            };
-            let stream = match attempt.stream(plan).await {
+            let stream = match stream {
                 Ok(stream) => started(stream).await,
                 Err(error) => Err(error),
             };

@@ -18,7 +18,7 @@ use ancho_core::{
 use datafusion::{
     config::ConfigOptions,
     execution::{
-        SessionStateBuilder,
+        SessionState, SessionStateBuilder,
         runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
     },
     prelude::SessionConfig,
@@ -167,9 +167,10 @@ pub struct WorkerParts {
 #[must_use]
 pub fn worker(parts: WorkerParts) -> Worker {
     let runtime = Arc::clone(&parts.runtime);
+    let template = Arc::new(task_template(&runtime));
     Worker::from_session_builder(move |context: WorkerQueryContext| {
-        let parts = parts.clone();
-        async move { Ok(worker_session(context, &parts)?.build()) }
+        let (parts, template) = (parts.clone(), Arc::clone(&template));
+        async move { Ok(build_like(&template, worker_session(context, &parts)?)) }
     })
     .with_runtime_env(runtime)
     .with_version(plan_key())
@@ -194,11 +195,38 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
     if let Some(end) = end_of_call().or_else(|| parts.running.end_of(&context.headers)) {
         builder.config().get_or_insert_default().set_extension(Arc::new(EndOfTask(end)));
     }
+    Ok(builder)
+}
+
+/// A session with all functions. Making and registering them costs more than a small task.
+fn task_template(runtime: &Arc<RuntimeEnv>) -> SessionState {
+    let mut config = SessionConfig::new();
+    apply_safe_defaults(&mut config);
+    let builder = SessionStateBuilder::new().with_default_features().with_config(config);
+    build_with_functions(builder.with_runtime_env(Arc::clone(runtime)))
+}
+
+/// The session of a task. Only the builder's configuration and runtime count.
+fn build_like(template: &SessionState, mut builder: SessionStateBuilder) -> SessionState {
+    let same_runtime = builder.runtime_env().as_ref().is_some_and(|own| Arc::ptr_eq(own, template.runtime_env()));
+    // Some functions take in the time zone when they are registered.
+    let zone = &template.config().options().execution.time_zone;
+    match builder.config().take_if(|config| same_runtime && config.options().execution.time_zone == *zone) {
+        Some(config) => {
+            let mut session = template.clone();
+            *session.config_mut() = config;
+            session
+        }
+        None => build_with_functions(builder),
+    }
+}
+
+fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
     let functions = builder.scalar_functions().get_or_insert_default();
     functions.extend(functions::all());
     functions.extend(crate::functions::functions());
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
-    Ok(builder)
+    builder.build()
 }
 
 /// Puts the process's parts into a session.
@@ -304,6 +332,25 @@ mod tests {
         assert!(error.message.contains("ancho-9") && error.message.contains(&plan_key()), "{error}");
         headers.remove(PLAN_KEY_HEADER);
         assert!(check_plan_key(&headers).is_err());
+    }
+
+    #[test]
+    fn a_task_has_its_own_options_and_runtime_and_all_functions() {
+        let shared = Arc::new(RuntimeEnv::default());
+        let template = task_template(&shared);
+        let own = Arc::new(RuntimeEnv::default());
+        for (runtime, zone, is_copied) in
+            [(&shared, "+00:00", true), (&shared, "+02:00", false), (&own, "+00:00", false)]
+        {
+            let mut config = SessionConfig::new().with_batch_size(7);
+            config.options_mut().execution.time_zone = Some(zone.to_owned());
+            let builder = SessionStateBuilder::new().with_default_features().with_config(config);
+            let session = build_like(&template, builder.with_runtime_env(Arc::clone(runtime)));
+            assert_eq!(session.session_id() == template.session_id(), is_copied);
+            assert_eq!(session.config().batch_size(), 7);
+            assert!(Arc::ptr_eq(session.runtime_env(), runtime));
+            assert!(["bucket", "abs"].iter().all(|name| session.scalar_functions().contains_key(*name)));
+        }
     }
 
     #[test]

@@ -23,6 +23,13 @@ impl Estimator {
         Self(Arc::new(Model { tables, samples: SampleFilters::new(properties) }))
     }
 
+    /// Whether both have the same collected statistics, and so give the same estimates.
+    pub(crate) fn has_statistics_of(&self, other: &Self) -> bool {
+        let (own, others) = (&self.0.tables, &other.0.tables);
+        own.len() == others.len()
+            && own.iter().all(|(id, statistics)| others.get(id).is_some_and(|other| Arc::ptr_eq(statistics, other)))
+    }
+
     /// The rows of a plan: at least 1, and finite.
     #[must_use]
     pub fn rows(&self, plan: &LogicalPlan) -> f64 {

@@ -1,8 +1,13 @@
-//! Plans of queries that were announced to a client and wait for being run.
+//! Plans that are kept from one call to the next.
+//!
+//! `queries` keeps those that serve many runs. The others, such as plans of transactions and over system tables, wait
+//! here between being announced to a client and being run.
 //!
 //! Flight SQL asks for a query's columns in one call and for its rows in the next. The second need not plan again, as
 //! long as it comes soon, to the same scheduler, and sees the same state. Otherwise it plans: a ticket carries all of its
 //! statement, and nothing here is needed to run it.
+pub(crate) mod queries;
+
 use std::{
     collections::VecDeque,
     sync::Arc,

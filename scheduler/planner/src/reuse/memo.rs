@@ -1,0 +1,207 @@
+//! Remembers what the optimizer made of one query and of each of its scalar subqueries, and from which inputs.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::limits::watch::checkpoint;
+use ancho_control::state::Table;
+use datafusion::{common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan};
+use datafusion_distributed::DistributedConfig;
+use metrics::counter;
+use parking_lot::Mutex;
+
+use super::inspect::inspect;
+use crate::{distribute::topology::Topology, optimizer::hints::DisabledRules, statistics::Estimator};
+
+/// Most memory for the optimized plans of one statement.
+const MAX_BYTES: usize = 8 << 20;
+
+/// The place of one plan among those of its statement. The default remembers nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Memo {
+    shared: Option<Arc<Shared>>,
+    /// The numbers of the scalar subqueries that lead to the plan.
+    path: Vec<usize>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    tables: Vec<Arc<Table>>,
+    entries: Mutex<HashMap<Vec<usize>, Arc<Entry>>>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    inputs: Inputs,
+    optimized: LogicalPlan,
+    /// That plan after the cost-based phase, and the estimator that it was made with.
+    costed: Mutex<Option<(LogicalPlan, Estimator)>>,
+    bytes: usize,
+}
+
+/// What an optimized plan depends on, besides its statement, tables and statistics.
+#[derive(Debug, PartialEq)]
+struct Inputs {
+    /// Of its scalar subqueries, which run every time.
+    values: Vec<ScalarValue>,
+    disabled_rules: Option<Arc<DisabledRules>>,
+    /// Fewer without co-located joins.
+    physical_rules: usize,
+    gather_and_bounds: Option<(bool, bool)>,
+    tasks: usize,
+    streams: usize,
+}
+
+impl Inputs {
+    fn of(session: &SessionState, values: &[ScalarValue]) -> Result<Self> {
+        let config = session.config();
+        Ok(Self {
+            values: values.to_vec(),
+            disabled_rules: config.get_extension::<DisabledRules>(),
+            physical_rules: session.physical_optimizers().len(),
+            gather_and_bounds: config.get_extension::<Topology>().map(|topology| (topology.gather, topology.bounds)),
+            tasks: DistributedConfig::from_config_options(session.config_options())?.max_tasks_per_stage,
+            streams: config.target_partitions(),
+        })
+    }
+}
+
+impl Memo {
+    /// For a statement that reads these tables.
+    pub(super) fn over(tables: Vec<Arc<Table>>) -> Self {
+        Self { shared: Some(Arc::new(Shared { tables, entries: Mutex::default() })), path: Vec::new() }
+    }
+
+    /// The place of this plan's scalar subquery with this number.
+    pub(crate) fn subquery(&self, number: usize) -> Self {
+        Self { shared: self.shared.clone(), path: self.path.iter().copied().chain([number]).collect() }
+    }
+
+    /// The size of all plans of the statement.
+    pub(super) fn bytes(&self) -> usize {
+        self.shared.as_ref().map_or(0, |shared| shared.entries.lock().values().map(|entry| entry.bytes).sum())
+    }
+
+    /// What `optimize` gives, which is called unless the latest run had the same inputs.
+    pub(crate) fn optimized(
+        &self,
+        session: &SessionState,
+        values: &[ScalarValue],
+        optimize: impl FnOnce() -> Result<LogicalPlan>,
+    ) -> Result<(LogicalPlan, CostMemo)> {
+        let Some(shared) = &self.shared else { return Ok((optimize()?, CostMemo(None))) };
+        let inputs = Inputs::of(session, values)?;
+        let known = shared.entries.lock().get(&self.path).cloned();
+        if let Some(entry) = known.filter(|entry| entry.inputs == inputs) {
+            counter!("ancho_scheduler_reused_plans_total").increment(1);
+            return Ok((entry.optimized.clone(), CostMemo(Some(entry))));
+        }
+        let plan = optimize()?;
+        let entry = shared.keep(&self.path, inputs, &plan);
+        Ok((plan, CostMemo(entry)))
+    }
+}
+
+impl Shared {
+    fn keep(&self, path: &[usize], inputs: Inputs, plan: &LogicalPlan) -> Option<Arc<Entry>> {
+        // Twice, for the costed plan.
+        let bytes = 2 * inspect(plan, &self.tables)?.bytes + ScalarValue::size_of_vec(&inputs.values);
+        let mut entries = self.entries.lock();
+        entries.remove(path);
+        if entries.values().map(|entry| entry.bytes).sum::<usize>() + bytes > MAX_BYTES {
+            return None;
+        }
+        let entry = Arc::new(Entry { inputs, optimized: plan.clone(), costed: Mutex::default(), bytes });
+        entries.insert(path.to_vec(), Arc::clone(&entry));
+        Some(entry)
+    }
+}
+
+/// Remembers what the cost-based phase made of one optimized plan.
+pub(crate) struct CostMemo(Option<Arc<Entry>>);
+
+impl CostMemo {
+    /// What `rewrite` gives, which is called unless the latest run had the statistics of `estimator`. In that case
+    /// `estimator` becomes that run's, which has evaluated the plan's predicates on the samples already.
+    pub(crate) fn costed(
+        &self,
+        estimator: &mut Estimator,
+        rewrite: impl FnOnce(&Estimator) -> LogicalPlan,
+    ) -> LogicalPlan {
+        let Some(entry) = &self.0 else { return rewrite(estimator) };
+        if let Some((plan, known)) = entry.costed.lock().as_ref()
+            && known.has_statistics_of(estimator)
+        {
+            *estimator = known.clone();
+            return plan.clone();
+        }
+        let plan = rewrite(estimator);
+        // The phase skips its rules once the statement is cancelled or out of time.
+        if checkpoint().is_ok() {
+            *entry.costed.lock() = Some((plan.clone(), estimator.clone()));
+        }
+        plan
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{
+        execution::SessionStateBuilder,
+        logical_expr::{LogicalPlanBuilder, lit},
+        prelude::SessionConfig,
+    };
+
+    use super::*;
+
+    fn session(streams: usize) -> SessionState {
+        let config = SessionConfig::new().with_option_extension(DistributedConfig::default());
+        SessionStateBuilder::new().with_config(config.with_target_partitions(streams)).build()
+    }
+
+    fn select(text: &str) -> LogicalPlan {
+        LogicalPlanBuilder::empty(true).project([lit(text).alias("x")]).unwrap().build().unwrap()
+    }
+
+    /// Whether the memo has the optimizer run, which gives a plan with this constant.
+    fn optimizes(memo: &Memo, session: &SessionState, value: i64, constant: &str) -> bool {
+        let mut called = false;
+        let optimize = || {
+            called = true;
+            Ok(select(constant))
+        };
+        let (plan, _) = memo.optimized(session, &[ScalarValue::from(value)], optimize).unwrap();
+        assert_eq!(plan, select(constant));
+        called
+    }
+
+    #[test]
+    fn a_plan_is_reused_only_in_its_place_and_with_the_same_inputs() {
+        let (memo, two) = (Memo::over(Vec::new()), session(2));
+        assert!(optimizes(&memo, &two, 1, "a"));
+        assert!(optimizes(&memo.subquery(0), &two, 1, "b"));
+        assert!(!optimizes(&memo, &two, 1, "a") && !optimizes(&memo.subquery(0), &two, 1, "b"));
+        assert!(optimizes(&memo, &two, 2, "c"));
+        assert!(optimizes(&memo, &session(4), 2, "d"));
+        let mut hinted = session(4);
+        hinted.config_mut().set_extension(Arc::new(DisabledRules::of("/*+ disable_rules(all) */").unwrap()));
+        assert!(optimizes(&memo, &hinted, 2, "e"));
+        assert!(!optimizes(&memo, &hinted, 2, "e"));
+    }
+
+    #[test]
+    fn the_plans_of_a_statement_are_bounded() {
+        let (memo, session, large) = (Memo::over(Vec::new()), session(2), "x".repeat(MAX_BYTES / 3));
+        assert!(optimizes(&memo, &session, 1, &large) && !optimizes(&memo, &session, 1, &large));
+        assert!((0..2).all(|_| optimizes(&memo.subquery(0), &session, 1, &large)));
+        assert!((MAX_BYTES / 2..MAX_BYTES).contains(&memo.bytes()));
+    }
+
+    #[test]
+    fn the_cost_based_phase_runs_once_for_each_optimized_plan() {
+        let (memo, session) = (Memo::over(Vec::new()), session(2));
+        let costed = |value: i64, constant: &str| {
+            let (_, costs) = memo.optimized(&session, &[ScalarValue::from(value)], || Ok(select("a"))).unwrap();
+            costs.costed(&mut Estimator::default(), |_| select(constant))
+        };
+        assert_eq!([costed(1, "b"), costed(1, "c"), costed(2, "d")], ["b", "b", "d"].map(select));
+    }
+}
