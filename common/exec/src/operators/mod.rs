@@ -13,15 +13,16 @@ mod window;
 use std::{fmt::Debug, sync::Arc};
 
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult, TreeNode},
+    common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_plan::{ExecutionPlan, metrics::MetricsSet},
     prelude::SessionConfig,
 };
+use datafusion_distributed::NetworkBoundaryExt;
 
 use self::node::ReplacedExec;
-pub use self::switches::{Switches, rule_names};
+pub use self::switches::{BLOCK_SCAN, Switches, rule_names};
 
 /// Runs one plan node in place of DataFusion's implementation, with the same inputs, schema, partitioning and order.
 trait Operator: Debug + Send + Sync {
@@ -40,17 +41,17 @@ fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Ar
         .or_else(|| sort::operator(node, switches))
 }
 
-/// The plan with our operators wherever they apply. It is for running here, not for sending.
+/// The plan with our operators wherever they apply. Stages below it stay as they are.
 ///
 /// # Errors
 /// Only what rebuilding a node can raise.
 pub fn replace(plan: Arc<dyn ExecutionPlan>, config: &SessionConfig) -> Result<Arc<dyn ExecutionPlan>> {
     let switches = config.get_extension::<Switches>().unwrap_or_default();
-    plan.transform_up(|node| {
-        Ok(match ReplacedExec::of(&node, &switches) {
-            Some(replaced) => Transformed::yes(replaced),
-            None => Transformed::no(node),
-        })
-    })
-    .data()
+    // Other stages are replaced where they run.
+    let stop_at_stages = |node: Arc<dyn ExecutionPlan>| {
+        let next = if node.is_network_boundary() { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue };
+        Ok(Transformed::new(node, false, next))
+    };
+    let replace = |node| Ok(ReplacedExec::of(&node, &switches).map_or_else(|| Transformed::no(node), Transformed::yes));
+    plan.transform_down_up(stop_at_stages, replace).data()
 }
