@@ -28,6 +28,7 @@ use datafusion::{
 use super::{
     checked_total::{self, State},
     decimals::{check_precision, explained, scale},
+    group_totals::CountsAndTotals,
     narrow_decimals::widened,
     quotient::{Division, narrowed},
 };
@@ -153,7 +154,11 @@ impl AggregateUDFImpl for ExactAverage {
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
         let Some(inner) = self.inner(args.expr_fields)? else { return self.inner.create_groups_accumulator(args) };
         let result = args.return_type().clone();
-        Ok(Box::new(Average { totals: self.inner.create_groups_accumulator(inner.args(args))?, result }))
+        let totals: Box<dyn GroupsAccumulator> = match CountsAndTotals::of(inner.input[0].data_type()) {
+            Some(totals) => Box::new(totals),
+            None => self.inner.create_groups_accumulator(inner.args(args))?,
+        };
+        Ok(Box::new(Average { totals, result }))
     }
 
     fn reverse_expr(&self) -> ReversedUDAF {

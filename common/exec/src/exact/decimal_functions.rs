@@ -18,7 +18,7 @@ use datafusion::{
     physical_expr_common::datum::apply,
 };
 
-use super::kernels;
+use super::{date_kernels, kernels};
 
 /// What a function computes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -28,16 +28,18 @@ pub(crate) enum Kernel {
     Multiply,
     /// The cast of an `Int32` or `Int64` to the narrowest decimal that holds all its values.
     FromInteger,
+    /// The cast of a timestamp without a time zone to a date.
+    ToDate,
 }
 
 impl Kernel {
     /// In the order of declaration.
-    pub(crate) const ALL: [Self; 4] = [Self::Add, Self::Subtract, Self::Multiply, Self::FromInteger];
+    pub(crate) const ALL: [Self; 5] = [Self::Add, Self::Subtract, Self::Multiply, Self::FromInteger, Self::ToDate];
 
     pub(crate) fn function(self) -> Arc<ScalarUDF> {
-        static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 4]> = LazyLock::new(|| {
+        static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 5]> = LazyLock::new(|| {
             Kernel::ALL.map(|kernel| {
-                let operands = if kernel == Kernel::FromInteger { 1 } else { 2 };
+                let operands = if kernel.operator().is_some() { 2 } else { 1 };
                 let signature = Signature::any(operands, Volatility::Immutable);
                 Arc::new(ScalarUDF::from(DecimalFunction { kernel, signature }))
             })
@@ -50,7 +52,7 @@ impl Kernel {
             Self::Add => Some(Operator::Plus),
             Self::Subtract => Some(Operator::Minus),
             Self::Multiply => Some(Operator::Multiply),
-            Self::FromInteger => None,
+            Self::FromInteger | Self::ToDate => None,
         }
     }
 }
@@ -68,6 +70,7 @@ impl ScalarUDFImpl for DecimalFunction {
             Kernel::Subtract => "ancho_decimal_subtract",
             Kernel::Multiply => "ancho_decimal_multiply",
             Kernel::FromInteger => "ancho_integer_to_decimal",
+            Kernel::ToDate => "ancho_timestamp_to_date",
         }
     }
 
@@ -80,8 +83,9 @@ impl ScalarUDFImpl for DecimalFunction {
             (Some(op), [a @ DataType::Decimal128(..), b @ DataType::Decimal128(..)]) => {
                 BinaryTypeCoercer::new(a, &op, b).get_result_type()
             }
-            (None, [DataType::Int32]) => Ok(DataType::Decimal128(10, 0)),
-            (None, [DataType::Int64]) => Ok(DataType::Decimal128(20, 0)),
+            (None, [DataType::Timestamp(_, None)]) if self.kernel == Kernel::ToDate => Ok(DataType::Date32),
+            (None, [DataType::Int32]) if self.kernel == Kernel::FromInteger => Ok(DataType::Decimal128(10, 0)),
+            (None, [DataType::Int64]) if self.kernel == Kernel::FromInteger => Ok(DataType::Decimal128(20, 0)),
             _ => plan_err!("{} does not take arguments of types {:?}", self.name(), args),
         }
     }
@@ -96,6 +100,7 @@ impl ScalarUDFImpl for DecimalFunction {
         let result = args.return_field.data_type();
         match (self.kernel.operator(), args.args.as_slice()) {
             (Some(op), [left, right]) => arithmetic(op, left, right, result),
+            (None, [timestamps]) if self.kernel == Kernel::ToDate => to_dates(timestamps),
             (None, [integers]) => from_integers(integers, result),
             (_, other) => internal_err!("{} of {} operands", self.name(), other.len()),
         }
@@ -126,4 +131,13 @@ fn from_integers(integers: &ColumnarValue, result: &DataType) -> Result<Columnar
         return integers.cast_to(result, None);
     };
     Ok(ColumnarValue::Array(Arc::new(decimals.with_data_type(result.clone()))))
+}
+
+fn to_dates(timestamps: &ColumnarValue) -> Result<ColumnarValue> {
+    if let ColumnarValue::Array(array) = timestamps
+        && let Some(dates) = date_kernels::dates(array.as_ref())
+    {
+        return Ok(ColumnarValue::Array(dates));
+    }
+    timestamps.cast_to(&DataType::Date32, None)
 }

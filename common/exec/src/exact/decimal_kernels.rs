@@ -1,4 +1,4 @@
-//! Replaces the decimal operators of projections and aggregate arguments with faster functions.
+//! Replaces the decimal operators and casts to dates of projections and aggregate arguments with faster functions.
 //!
 //! This is the last physical rule, so pushdown, pruning and common subexpression elimination have seen the operators,
 //! and columns have their names.
@@ -58,6 +58,11 @@ impl PhysicalOptimizerRule for DecimalKernels {
 /// Whether the expression is a call that this rule makes, which takes no longer than an operator.
 pub(crate) fn is_kernel(expr: &Arc<dyn PhysicalExpr>) -> bool {
     ScalarFunctionExpr::try_downcast_func::<DecimalFunction>(expr.as_ref()).is_some()
+}
+
+/// The expression with the calls that this rule makes.
+pub(crate) fn with_kernels(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Arc<dyn PhysicalExpr> {
+    rewrite(expr, schema, MAX_DEPTH).unwrap_or_else(|| Arc::clone(expr))
 }
 
 fn in_projection(old: &ProjectionExec) -> Option<Arc<dyn ExecutionPlan>> {
@@ -134,11 +139,11 @@ fn as_call(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<Arc<dyn Phys
     static OPTIONS: LazyLock<Arc<ConfigOptions>> = LazyLock::new(Arc::default);
     let kernel = match expr.downcast_ref::<BinaryExpr>() {
         Some(binary) => Kernel::ALL.into_iter().find(|kernel| kernel.operator() == Some(*binary.op()))?,
-        None if expr.is::<CastExpr>() => Kernel::FromInteger,
-        None => return None,
+        None if *expr.downcast_ref::<CastExpr>()?.cast_type() == DataType::Date32 => Kernel::ToDate,
+        None => Kernel::FromInteger,
     };
     let field = expr.return_field(schema).ok()?;
-    if !matches!(field.data_type(), DataType::Decimal128(..)) {
+    if kernel != Kernel::ToDate && !matches!(field.data_type(), DataType::Decimal128(..)) {
         return None;
     }
     let args = expr.children().into_iter().cloned().collect();

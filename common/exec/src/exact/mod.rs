@@ -10,6 +10,7 @@
 //! * `decimals` rounds quotients of decimals and checks results against their precision; `average` does so for `avg`.
 //! * `kernels` skips the check per row where a batch cannot overflow. [`decimal_kernels`] puts it into physical plans, as
 //!   calls of `decimal_functions`.
+//! * `group_totals` has the inner loops of `sum` and `avg`; `date_kernels` computes dates and years without a calendar.
 //! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
 //! * [`case`] computes the branches of a CASE for their own rows only.
 //! * [`named_cast`] is a cast that shows in names.
@@ -23,10 +24,12 @@
 pub(crate) mod average;
 pub mod case;
 mod checked_total;
+mod date_kernels;
 pub(crate) mod decimal_functions;
 pub mod decimal_kernels;
 pub(crate) mod decimals;
 pub mod floats;
+mod group_totals;
 pub mod interval_length;
 #[cfg(test)]
 mod kernel_tests;

@@ -29,10 +29,10 @@ use datafusion::{
         utils::{AggregateOrderSensitivity, format_state_name},
     },
 };
-use datafusion_functions_aggregate_common::aggregate::groups_accumulator::accumulate::NullState;
 
 use super::{
     checked_total::{self, State},
+    group_totals::{self, Seen, kept_rows},
     kernels::excess_bits,
     narrow_decimals::widened,
     operators::sql_name,
@@ -79,8 +79,7 @@ fn out_of_range(total: &DataType) -> DataFusionError {
 
 /// The type that partial totals travel in.
 fn state_type(total: &DataType) -> DataType {
-    let scale = if let DataType::Decimal128(_, scale) = total { *scale } else { 0 };
-    DataType::Decimal128(DECIMAL128_MAX_PRECISION, scale)
+    if let DataType::Decimal128(..) = total { total.clone() } else { DataType::Decimal128(DECIMAL128_MAX_PRECISION, 0) }
 }
 
 impl AggregateUDFImpl for CheckedSum {
@@ -131,7 +130,8 @@ impl AggregateUDFImpl for CheckedSum {
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
         let total = args.return_field.data_type();
-        if can_overflow(total) {
+        // Narrow decimals are added here for speed only.
+        if can_overflow(total) || matches!(total, DataType::Decimal128(..)) {
             return Ok(Box::new(ExactGroups::new(total.clone())));
         }
         self.inner.create_groups_accumulator(args)
@@ -350,19 +350,19 @@ impl Accumulator for DistinctTotal {
 struct ExactGroups {
     data_type: DataType,
     totals: Vec<i128>,
-    nulls: NullState,
+    seen: Seen,
     /// A decimal total did not fit 128 bits.
     overflowed: bool,
 }
 
 impl ExactGroups {
     fn new(data_type: DataType) -> Self {
-        Self { data_type, totals: Vec::new(), nulls: NullState::new(), overflowed: false }
+        Self { data_type, totals: Vec::new(), seen: Seen::default(), overflowed: false }
     }
 
     fn partial(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
         let totals = emit_to.take_needed(&mut self.totals);
-        let nulls = self.nulls.build(emit_to);
+        let nulls = self.seen.emit(emit_to);
         if !totals.iter().all(|total| is_decimal(*total)) {
             return Err(out_of_range(&self.data_type));
         }
@@ -381,17 +381,11 @@ fn add_to_groups<T: ArrowPrimitiveType + Send>(
 where
     T::Native: Into<i128>,
 {
-    let ExactGroups { totals, nulls, overflowed, .. } = groups;
-    totals.resize(group_count, 0);
-    // With a slice, and a flag that is written only on overflow, the loop stores nothing but the total.
-    let totals = totals.as_mut_slice();
-    nulls.accumulate(group_indices, values.as_primitive::<T>(), filter, group_count, move |group, value| {
-        let (sum, wrapped) = totals[group].overflowing_add(value.into());
-        totals[group] = sum;
-        if wrapped {
-            *overflowed = true;
-        }
-    });
+    let kept = kept_rows(values.as_ref(), filter);
+    let values: &[T::Native] = values.as_primitive::<T>().values();
+    groups.totals.resize(group_count, 0);
+    groups.seen.update(group_indices, kept.as_ref(), group_count);
+    groups.overflowed |= group_totals::add(&mut groups.totals, values, group_indices, kept.as_ref());
     if groups.overflowed { Err(out_of_range(&groups.data_type)) } else { Ok(()) }
 }
 
@@ -459,7 +453,7 @@ impl GroupsAccumulator for ExactGroups {
     }
 
     fn size(&self) -> usize {
-        self.totals.capacity() * size_of::<i128>() + self.nulls.size()
+        self.totals.capacity() * size_of::<i128>() + self.seen.size()
     }
 }
 

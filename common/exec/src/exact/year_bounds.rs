@@ -82,6 +82,9 @@ impl ScalarUDFImpl for DatePart {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let Some(years) = super::date_kernels::years(&arguments) {
+            return Ok(years);
+        }
         crate::workarounds::time::extract::of_interval(&arguments)
             .unwrap_or_else(|| self.engine.invoke_with_args(arguments))
     }

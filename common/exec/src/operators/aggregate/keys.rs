@@ -1,0 +1,195 @@
+//! Numbers the groups of an aggregate, from 0 without gaps.
+use std::{ops::Range, sync::Arc};
+
+use arrow::{
+    array::{Array, ArrayRef, AsArray, UInt32Array},
+    compute::take,
+    datatypes::{DataType, Schema, SchemaRef},
+};
+use datafusion::{
+    error::Result,
+    logical_expr::EmitTo,
+    physical_plan::aggregates::{
+        group_values::{GroupValues, new_group_values},
+        order::GroupOrdering,
+    },
+};
+
+use super::{columns::Encoder, strings::Dictionary, words::WordTable};
+
+/// Each string column costs a lookup of its own. In wider keys they tend to have many values, and one lookup is faster.
+const MAX_COLUMNS_WITH_STRINGS: usize = 4;
+
+pub(super) enum Keys {
+    Encoded(Box<EncodedKeys>),
+    /// For types and values that have no encoding.
+    Generic(Box<dyn GroupValues>),
+}
+
+impl Keys {
+    pub(super) fn new(schema: &SchemaRef) -> Result<Self> {
+        Ok(match EncodedKeys::new(schema) {
+            Some(keys) => Self::Encoded(Box::new(keys)),
+            None => Self::Generic(generic(schema)?),
+        })
+    }
+
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Self::Encoded(keys) => keys.len(),
+            Self::Generic(keys) => keys.len(),
+        }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Encoded(keys) => keys.size(),
+            Self::Generic(keys) => keys.size(),
+        }
+    }
+
+    /// Replaces `groups` with the number of each row.
+    pub(super) fn intern(&mut self, columns: &[ArrayRef], groups: &mut Vec<usize>) -> Result<()> {
+        match self {
+            Self::Generic(keys) => keys.intern(columns, groups),
+            Self::Encoded(keys) => {
+                if keys.intern(columns, groups)? {
+                    return Ok(());
+                }
+                *self = Self::Generic(keys.to_generic()?);
+                self.intern(columns, groups)
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<KeyList> {
+        Ok(match self {
+            Self::Encoded(mut keys) => {
+                keys.table.close();
+                keys.encoders.iter_mut().filter_map(|encoder| encoder.dictionary.as_mut()).for_each(Dictionary::close);
+                KeyList::Encoded(keys)
+            }
+            Self::Generic(mut keys) => KeyList::Arrays(keys.emit(EmitTo::All)?),
+        })
+    }
+}
+
+fn generic(schema: &SchemaRef) -> Result<Box<dyn GroupValues>> {
+    new_group_values(Arc::clone(schema), &GroupOrdering::None)
+}
+
+pub(super) struct EncodedKeys {
+    schema: SchemaRef,
+    encoders: Vec<Encoder>,
+    table: WordTable,
+    /// The words of the current batch.
+    words: Vec<Vec<i64>>,
+}
+
+impl EncodedKeys {
+    fn new(schema: &SchemaRef) -> Option<Self> {
+        let encoders: Vec<Encoder> =
+            schema.fields().iter().map(|field| Encoder::new(field.data_type())).collect::<Option<_>>()?;
+        let width = encoders.len();
+        if width > MAX_COLUMNS_WITH_STRINGS && encoders.iter().any(|encoder| encoder.dictionary.is_some()) {
+            return None;
+        }
+        let words = vec![Vec::new(); width];
+        Some(Self { schema: Arc::clone(schema), encoders, table: WordTable::new(width), words })
+    }
+
+    /// The dictionary of a key that is one string. Its codes are the group numbers, and the table stays empty.
+    fn only_dictionary(&self) -> Option<&Dictionary> {
+        match self.encoders.as_slice() {
+            [only] => only.dictionary.as_ref(),
+            _ => None,
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.only_dictionary().map_or(self.table.len(), Dictionary::len)
+    }
+
+    fn size(&self) -> usize {
+        let dictionaries = self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref());
+        self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>()
+    }
+
+    /// Returns false, and adds no group, if a value has no encoding.
+    fn intern(&mut self, columns: &[ArrayRef], groups: &mut Vec<usize>) -> Result<bool> {
+        for ((encoder, values), words) in self.encoders.iter_mut().zip(columns).zip(&mut self.words) {
+            if !encoder.encode(values, words)? {
+                return Ok(false);
+            }
+        }
+        if self.only_dictionary().is_some() {
+            groups.clear();
+            groups.extend(self.words[0].iter().map(|code| *code as usize));
+        } else {
+            self.table.intern(&self.words, groups);
+        }
+        Ok(true)
+    }
+
+    fn decode(&self, groups: Range<usize>) -> Result<Vec<ArrayRef>> {
+        if self.only_dictionary().is_some() {
+            let codes: Vec<i64> = groups.map(|group| group as i64).collect();
+            return Ok(vec![self.encoders[0].decode(&codes)?]);
+        }
+        let encoders = self.encoders.iter().enumerate();
+        encoders.map(|(column, encoder)| encoder.decode(&self.table.column(column)[groups.clone()])).collect()
+    }
+
+    /// DataFusion's table with the same groups under the same numbers.
+    fn to_generic(&self) -> Result<Box<dyn GroupValues>> {
+        let fields: Vec<_> = self.schema.fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
+        let schema = Arc::new(Schema::new(fields));
+        let (columns, mut groups) = (self.decode(0..self.len())?, Vec::new());
+        let mut keys = generic(&schema)?;
+        keys.intern(&columns, &mut groups)?;
+        if !groups.iter().copied().eq(0..self.len()) {
+            // It numbers the keys of a batch out of order if their hashes collide.
+            keys = generic(&schema)?;
+            for group in 0..self.len() {
+                let row: Vec<ArrayRef> = columns.iter().map(|column| column.slice(group, 1)).collect();
+                keys.intern(&row, &mut groups)?;
+            }
+        }
+        Ok(keys)
+    }
+}
+
+/// The keys of all groups, by number.
+pub(super) enum KeyList {
+    Encoded(Box<EncodedKeys>),
+    Arrays(Vec<ArrayRef>),
+}
+
+impl KeyList {
+    pub(super) fn columns(&self, groups: Range<usize>) -> Result<Vec<ArrayRef>> {
+        match self {
+            Self::Encoded(keys) => keys.decode(groups),
+            Self::Arrays(columns) => columns.iter().map(|column| copy_of(column, groups.clone())).collect(),
+        }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Encoded(keys) => keys.size(),
+            Self::Arrays(columns) => columns.iter().map(|column| column.get_array_memory_size()).sum(),
+        }
+    }
+}
+
+/// Some rows in buffers of their own. An operator that holds a slice would be charged for the whole column.
+pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef> {
+    if rows.len() == column.len() {
+        return Ok(Arc::clone(column));
+    }
+    let taken = take(column.as_ref(), &UInt32Array::from_iter_values(rows.start as u32..rows.end as u32), None)?;
+    Ok(match taken.data_type() {
+        DataType::Utf8View => Arc::new(taken.as_string_view().gc()),
+        DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),
+        _ => taken,
+    })
+}

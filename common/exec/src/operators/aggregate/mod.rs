@@ -1,0 +1,137 @@
+//! A hash aggregate for unordered input, in place of `AggregateExec`.
+//!
+//! It uses the aggregates' own accumulators and state formats, so its steps can be mixed with DataFusion's.
+//!
+//! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, and `words` maps rows of
+//!   words to numbers, through an array if their ranges are dense and through the hash table of `index` otherwise.
+//! * `table` holds the groups with their accumulators.
+//! * `stream` drives a table: it emits early, stops aggregating or spills.
+mod columns;
+mod index;
+mod keys;
+mod stream;
+mod strings;
+mod table;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::{ops::Range, sync::Arc};
+
+use arrow::datatypes::{FieldRef, Schema, SchemaRef};
+use datafusion::{
+    error::Result,
+    execution::{SendableRecordBatchStream, TaskContext},
+    physical_expr::{PhysicalExpr, aggregate::AggregateFunctionExpr},
+    physical_plan::{
+        ExecutionPlan, InputOrderMode,
+        aggregates::{AggregateExec, AggregateMode},
+        metrics::{ExecutionPlanMetricsSet, MetricsSet},
+    },
+};
+
+use super::{Operator, Switches};
+use crate::exact::decimal_kernels::with_kernels;
+
+const RULE: &str = "ancho_hash_aggregate";
+
+pub(super) const RULES: &[&str] = &[RULE];
+
+pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    let aggregate = node.downcast_ref::<AggregateExec>().filter(|_| switches.is_on(RULE))?;
+    Some(Arc::new(HashAggregate::of(aggregate)?))
+}
+
+#[derive(Debug)]
+struct HashAggregate {
+    input: Arc<dyn ExecutionPlan>,
+    spec: Arc<Spec>,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+/// What a node computes.
+#[derive(Debug)]
+struct Spec {
+    keys: Vec<Arc<dyn PhysicalExpr>>,
+    calls: Vec<Call>,
+    /// The input holds partial states instead of rows.
+    merges: bool,
+    /// The output holds partial states, and may repeat a group.
+    is_partial: bool,
+    key_schema: SchemaRef,
+    /// Keys and partial states, as they are spilled.
+    state_schema: SchemaRef,
+    schema: SchemaRef,
+}
+
+/// One aggregate function of a node.
+#[derive(Debug)]
+struct Call {
+    function: Arc<AggregateFunctionExpr>,
+    arguments: Vec<Arc<dyn PhysicalExpr>>,
+    filter: Option<Arc<dyn PhysicalExpr>>,
+    /// Its columns in a batch of partial states.
+    state: Range<usize>,
+}
+
+impl HashAggregate {
+    fn of(node: &AggregateExec) -> Option<Self> {
+        let (merges, is_partial) = match node.mode() {
+            AggregateMode::Partial => (false, true),
+            AggregateMode::Final | AggregateMode::FinalPartitioned => (true, false),
+            AggregateMode::Single | AggregateMode::SinglePartitioned => (false, false),
+            AggregateMode::PartialReduce => return None,
+        };
+        let group_by = node.group_expr();
+        let is_supported = group_by.is_single()
+            && !group_by.expr().is_empty()
+            && matches!(group_by.groups(), [nulled] if !nulled.contains(&true))
+            && *node.input_order_mode() == InputOrderMode::Linear
+            && node.properties().output_ordering().is_none()
+            && node.limit_options().is_none()
+            && node.aggr_expr().len() == node.filter_expr().len()
+            && node.aggr_expr().iter().all(|function| function.order_bys().is_empty());
+        if !is_supported {
+            return None;
+        }
+        let input_schema = node.input().schema();
+        let key_schema = group_by.group_schema(&input_schema).ok()?;
+        let mut fields: Vec<FieldRef> = key_schema.fields().to_vec();
+        let mut calls = Vec::new();
+        for (function, filter) in node.aggr_expr().iter().zip(node.filter_expr()) {
+            let start = fields.len();
+            fields.extend(function.state_fields().ok()?);
+            calls.push(Call {
+                function: Arc::clone(function),
+                arguments: function.expressions(),
+                filter: filter.clone(),
+                state: start..fields.len(),
+            });
+        }
+        if merges && fields.len() > input_schema.fields().len() {
+            return None;
+        }
+        let fields: Vec<_> = fields.iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
+        let spec = Spec {
+            keys: group_by.expr().iter().map(|(key, _)| with_kernels(key, &input_schema)).collect(),
+            calls,
+            merges,
+            is_partial,
+            key_schema,
+            state_schema: Arc::new(Schema::new(fields)),
+            schema: node.schema(),
+        };
+        Some(Self { input: Arc::clone(node.input()), spec: Arc::new(spec), metrics: ExecutionPlanMetricsSet::new() })
+    }
+}
+
+impl Operator for HashAggregate {
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let input = self.input.execute(partition, Arc::clone(&context))?;
+        stream::aggregate(Arc::clone(&self.spec), input, context, &self.metrics, partition)
+    }
+
+    fn metrics(&self) -> MetricsSet {
+        self.metrics.clone_inner()
+    }
+}

@@ -1,0 +1,235 @@
+//! Runs one stream of an aggregate within its share of memory.
+//!
+//! When the pool refuses, a partial aggregate emits its groups and starts again. Any other writes their states to hash
+//! partitions on disk, and later merges each partition by itself, splitting it again if need be.
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use arrow::array::RecordBatch;
+use datafusion::{
+    common::resources_datafusion_err,
+    error::{DataFusionError, Result},
+    execution::{
+        SendableRecordBatchStream, TaskContext,
+        memory_pool::{MemoryConsumer, MemoryReservation},
+    },
+    physical_plan::{
+        metrics::{BaselineMetrics, Count, ExecutionPlanMetricsSet, MetricBuilder, RecordOutput, SpillMetrics},
+        stream::RecordBatchStreamAdapter,
+    },
+};
+use futures::{StreamExt, stream::try_unfold};
+
+use super::{
+    Spec,
+    table::{Output, Table},
+};
+use crate::operators::spill::{Partitioner, Spilled};
+
+const PARTITIONS: usize = 16;
+
+/// A partition that is too large after this many splits has groups that are too large by themselves.
+const MAX_SPLITS: u32 = 4;
+
+/// A table of at most this many bytes is kept even if the pool refuses it: it is no larger than the buffers of a spill.
+const MIN_SPILL_BYTES: usize = 1 << 20;
+
+/// Group numbers have 32 bits.
+const MAX_GROUPS: usize = 1 << 30;
+
+/// Longest time between two returns to the runtime.
+const TURN: Duration = Duration::from_millis(10);
+
+pub(super) fn aggregate(
+    spec: Arc<Spec>,
+    input: SendableRecordBatchStream,
+    context: Arc<TaskContext>,
+    metrics: &ExecutionPlanMetricsSet,
+    partition: usize,
+) -> Result<SendableRecordBatchStream> {
+    let schema = Arc::clone(&spec.schema);
+    let options = &context.session_config().options().execution;
+    let reduction = spec.is_partial.then(|| Reduction {
+        min_rows: options.skip_partial_aggregation_probe_rows_threshold,
+        max_ratio: options.skip_partial_aggregation_probe_ratio_threshold,
+        rows: 0,
+        emitted: 0,
+        is_skipping: false,
+        skipped: MetricBuilder::new(metrics).counter("skipped_aggregation_rows", partition),
+    });
+    let consumer = MemoryConsumer::new(format!("HashAggregate[{partition}]")).with_can_spill(true);
+    let aggregation = Aggregation {
+        table: Table::new(&spec)?,
+        reservation: consumer.register(context.memory_pool()),
+        baseline: BaselineMetrics::new(metrics, partition),
+        spill_metrics: SpillMetrics::new(metrics, partition),
+        input: Some(input),
+        splits: 0,
+        output: None,
+        partitioner: None,
+        waiting: Vec::new(),
+        turn: Instant::now(),
+        reduction,
+        spec,
+        context,
+    };
+    let batches = try_unfold(Box::new(aggregation), |mut aggregation| async move {
+        let batch = aggregation.next_batch().await?;
+        Ok::<_, DataFusionError>(batch.map(|batch| (batch, aggregation)))
+    });
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+}
+
+/// How much a partial aggregate reduces its input.
+struct Reduction {
+    min_rows: usize,
+    /// Of groups to rows.
+    max_ratio: f64,
+    rows: usize,
+    /// Groups that have left the table.
+    emitted: usize,
+    is_skipping: bool,
+    skipped: Count,
+}
+
+impl Reduction {
+    /// Whether aggregating is not worth its cost, with `groups` in the table.
+    fn is_poor(&self, groups: usize) -> bool {
+        // While the table fills, even a few repeated keys foretell many more.
+        let is_filling = self.emitted == 0 && self.rows < self.min_rows.saturating_mul(8);
+        let max_ratio = if is_filling { self.max_ratio + (1.0 - self.max_ratio) * 0.75 } else { self.max_ratio };
+        self.rows >= self.min_rows && (self.emitted + groups) as f64 > max_ratio * self.rows as f64
+    }
+}
+
+struct Aggregation {
+    spec: Arc<Spec>,
+    context: Arc<TaskContext>,
+    /// The node's input, or a spilled partition.
+    input: Option<SendableRecordBatchStream>,
+    /// How often the rows of `input` have been partitioned.
+    splits: u32,
+    table: Table,
+    /// Groups on their way to the partitioner if there is one, and to the consumer otherwise.
+    output: Option<Output>,
+    partitioner: Option<Partitioner>,
+    /// Spilled partitions, with their number of splits.
+    waiting: Vec<(Spilled, u32)>,
+    reduction: Option<Reduction>,
+    reservation: MemoryReservation,
+    baseline: BaselineMetrics,
+    spill_metrics: SpillMetrics,
+    turn: Instant,
+}
+
+impl Aggregation {
+    async fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
+        loop {
+            if self.turn.elapsed() >= TURN {
+                tokio::task::yield_now().await;
+                self.turn = Instant::now();
+            }
+            let batch = if self.output.is_some() {
+                self.timed(Self::emit)?
+            } else if let Some(input) = &mut self.input {
+                let batch = input.next().await.transpose()?;
+                self.timed(|this| this.consume(batch))?
+            } else if self.timed(Self::open_partition)? {
+                None
+            } else {
+                return Ok(None);
+            };
+            if let Some(batch) = batch {
+                return Ok(Some(batch.record_output(&self.baseline)));
+            }
+        }
+    }
+
+    fn timed<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let time = self.baseline.elapsed_compute().clone();
+        let _timer = time.timer();
+        work(self)
+    }
+
+    /// Takes the next batch of the input, or its end. Returns a batch that passes through.
+    fn consume(&mut self, batch: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
+        let Some(batch) = batch else {
+            self.input = None;
+            return self.flush().map(|()| None);
+        };
+        if batch.num_rows() == 0 {
+            return Ok(None);
+        }
+        if let Some(reduction) = self.reduction.as_ref().filter(|reduction| reduction.is_skipping) {
+            reduction.skipped.add(batch.num_rows());
+            return self.table.pass_through(&batch).map(Some);
+        }
+        self.table.add(&batch, self.splits > 0)?;
+        let refusal = self.reserve().err();
+        if let Some(reduction) = &mut self.reduction {
+            reduction.rows += batch.num_rows();
+            reduction.is_skipping = reduction.is_poor(self.table.len());
+            if reduction.is_skipping || refusal.is_some() {
+                reduction.emitted += self.table.len();
+                self.flush()?;
+            }
+        } else if let Some(refusal) = refusal {
+            if self.splits == MAX_SPLITS {
+                return Err(refusal);
+            }
+            if self.partitioner.is_none() {
+                let (schema, metrics) = (Arc::clone(&self.spec.state_schema), self.spill_metrics.clone());
+                self.partitioner = Some(Partitioner::new(&self.context, schema, PARTITIONS, self.splits, metrics)?);
+            }
+            self.flush()?;
+        }
+        Ok(None)
+    }
+
+    fn reserve(&self) -> Result<()> {
+        if self.table.len() > MAX_GROUPS {
+            return Err(resources_datafusion_err!("an aggregate has too many groups"));
+        }
+        let size = self.table.size();
+        self.reservation.try_resize(size).or_else(|refusal| if size <= MIN_SPILL_BYTES { Ok(()) } else { Err(refusal) })
+    }
+
+    /// Moves the table's groups to the output.
+    fn flush(&mut self) -> Result<()> {
+        if self.table.len() > 0 {
+            let table = std::mem::replace(&mut self.table, Table::new(&self.spec)?);
+            let output = table.finish(self.partitioner.is_some())?;
+            self.reservation.resize(self.reservation.size().min(output.size()));
+            self.output = Some(output);
+        }
+        Ok(())
+    }
+
+    /// Spills or returns the next batch of the output.
+    fn emit(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(output) = &mut self.output else { return Ok(None) };
+        let batch = output.next_batch(self.context.session_config().batch_size())?;
+        if output.is_exhausted() {
+            self.output = None;
+            self.reservation.free();
+        }
+        let Some(partitioner) = &mut self.partitioner else { return Ok(Some(batch)) };
+        partitioner.push(&batch, &batch.columns()[..self.spec.keys.len()])?;
+        Ok(None)
+    }
+
+    /// Makes a spilled partition the input, and returns whether there was one.
+    fn open_partition(&mut self) -> Result<bool> {
+        if let Some(partitioner) = self.partitioner.take() {
+            let splits = self.splits + 1;
+            let partitions = partitioner.finish()?.into_iter().filter(|partition| partition.rows() > 0);
+            self.waiting.extend(partitions.map(|partition| (partition, splits)));
+        }
+        let Some((partition, splits)) = self.waiting.pop() else { return Ok(false) };
+        self.input = Some(partition.read()?);
+        self.splits = splits;
+        Ok(true)
+    }
+}
