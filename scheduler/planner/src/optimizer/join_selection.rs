@@ -16,6 +16,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
     error::Result,
+    execution::SessionState,
     logical_expr::{
         Expr, Extension, Join, LogicalPlan, UserDefinedLogicalNode, UserDefinedLogicalNodeCore,
         physical_planning_context::PhysicalPlanningContext,
@@ -29,9 +30,16 @@ use datafusion::{
     physical_planner::{ExtensionPlanner, PhysicalPlanner},
 };
 
-use super::join_distribution::{emits_build_side, is_whole, meets};
+use super::{
+    hints::DisabledRules,
+    hot_keys::{self, Skew},
+    join_distribution::{emits_build_side, is_whole, meets},
+};
 use crate::{
-    cost::size::{Cluster, Exchange, Size, largest_input},
+    cost::{
+        join_plan::JoinPlan,
+        size::{Cluster, Exchange, largest_input},
+    },
     statistics::Estimator,
 };
 
@@ -39,25 +47,39 @@ use crate::{
 pub const NAME: &str = "ancho_select_joins";
 
 /// How a join runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Hash)]
 struct Choice {
     /// The right input becomes the build side.
     swap: bool,
     exchange: Exchange,
+    /// Joins may rely on where buckets lie.
+    colocate: bool,
+    /// Applies if the inputs are shuffled.
+    skew: Option<Skew>,
 }
 
 /// The plan with a choice above each join; `None` if it reads something of unknown size.
-pub(super) fn annotate(plan: &LogicalPlan, estimator: &Estimator, cluster: &Cluster) -> Result<Option<LogicalPlan>> {
+pub(super) fn annotate(
+    plan: &LogicalPlan,
+    estimator: &Estimator,
+    cluster: &Cluster,
+    session: &SessionState,
+) -> Result<Option<LogicalPlan>> {
     if largest_input(plan).is_none() {
         return Ok(None);
     }
+    let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
+    let spreads_hot_keys = !disabled.contains(hot_keys::NAME);
     // Chosen on the way down, where the estimator still sees plain inputs.
     let choices: RefCell<Vec<Choice>> = RefCell::default();
     let choose = |node: LogicalPlan| -> Result<Transformed<LogicalPlan>> {
         if let LogicalPlan::Join(join) = &node {
-            let (swap, build, probe) =
-                sides(join, estimator).ok_or_else(|| internal_datafusion_err!("a join's input has no size"))?;
-            choices.borrow_mut().push(Choice { swap, exchange: cluster.exchange(&build, &probe) });
+            let plan =
+                JoinPlan::of(join, estimator).ok_or_else(|| internal_datafusion_err!("a join's input has no size"))?;
+            let may_salt = spreads_hot_keys && !plan.is_broadcast(cluster);
+            let skew = if may_salt { hot_keys::detect(join, estimator, cluster.tasks) } else { None };
+            let exchange = plan.exchange(cluster);
+            choices.borrow_mut().push(Choice { swap: plan.swap, exchange, colocate: cluster.colocate, skew });
         }
         Ok(Transformed::no(node))
     };
@@ -77,15 +99,7 @@ pub(super) fn annotate(plan: &LogicalPlan, estimator: &Estimator, cluster: &Clus
 /// Whether the right input is the build side.
 #[must_use]
 pub fn builds_on_right(join: &Join, estimator: &Estimator) -> bool {
-    sides(join, estimator).is_some_and(|(swap, ..)| swap)
-}
-
-/// Whether the inputs are swapped, and the sizes of the build side and the probe side.
-fn sides(join: &Join, estimator: &Estimator) -> Option<(bool, Size, Size)> {
-    let (left, right) = (Size::of(&join.left, estimator)?, Size::of(&join.right, estimator)?);
-    // A null-aware hash join exists for one side only.
-    let may_swap = join.join_type.supports_swap() && (!join.null_aware || join.on.is_empty());
-    Some(if may_swap && right.is_smaller_than(&left) { (true, right, left) } else { (false, left, right) })
+    JoinPlan::of(join, estimator).is_some_and(|plan| plan.swap)
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
@@ -117,7 +131,7 @@ impl UserDefinedLogicalNodeCore for ChosenJoin {
 
     fn with_exprs_and_inputs(&self, _: Vec<Expr>, mut inputs: Vec<LogicalPlan>) -> Result<Self> {
         let join = inputs.pop().ok_or_else(|| internal_datafusion_err!("a chosen join needs one input"))?;
-        Ok(Self { join, choice: self.choice })
+        Ok(Self { join, choice: self.choice.clone() })
     }
 }
 
@@ -137,11 +151,11 @@ impl ExtensionPlanner for ChosenJoinPlanner {
         _: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let (Some(chosen), [input]) = (node.as_any().downcast_ref::<ChosenJoin>(), inputs) else { return Ok(None) };
-        with_names(apply(input, chosen.choice)?, chosen.join.schema()).map(Some)
+        with_names(apply(input, &chosen.choice)?, chosen.join.schema()).map(Some)
     }
 }
 
-fn apply(plan: &Arc<dyn ExecutionPlan>, choice: Choice) -> Result<Arc<dyn ExecutionPlan>> {
+fn apply(plan: &Arc<dyn ExecutionPlan>, choice: &Choice) -> Result<Arc<dyn ExecutionPlan>> {
     // A projection above the join drops the keys that were computed for it.
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
         let options = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
@@ -149,10 +163,19 @@ fn apply(plan: &Arc<dyn ExecutionPlan>, choice: Choice) -> Result<Arc<dyn Execut
     }
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
         let mode = partition_mode(join, choice)?;
-        return match choice.swap {
+        let finish = |join: &HashJoinExec| match choice.swap {
             true => join.swap_inputs(mode),
             false => join.builder().with_partition_mode(mode).build_exec(),
         };
+        if let Some(skew) = &choice.skew
+            && mode == PartitionMode::Partitioned
+            && !is_whole(join)
+            && !(choice.colocate && meets(join)?)
+            && let Some(salted) = hot_keys::salted(join, skew, finish)?
+        {
+            return Ok(salted);
+        }
+        return finish(join);
     }
     match (plan.downcast_ref::<NestedLoopJoinExec>(), plan.downcast_ref::<CrossJoinExec>()) {
         (Some(join), _) if choice.swap => join.swap_inputs(),
@@ -161,7 +184,7 @@ fn apply(plan: &Arc<dyn ExecutionPlan>, choice: Choice) -> Result<Arc<dyn Execut
     }
 }
 
-fn partition_mode(join: &HashJoinExec, choice: Choice) -> Result<PartitionMode> {
+fn partition_mode(join: &HashJoinExec, choice: &Choice) -> Result<PartitionMode> {
     // Null-aware joins and plans in one stream leave no choice.
     if *join.partition_mode() != PartitionMode::Auto {
         return Ok(*join.partition_mode());

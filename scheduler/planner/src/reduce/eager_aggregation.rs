@@ -5,7 +5,7 @@
 //! have repeated the rows behind it.
 use std::sync::Arc;
 
-use ancho_common::exact::sum::checked_sum;
+use ancho_common::{exact::sum::checked_sum, workarounds::logical::unaliased};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::{Column, DFSchema, JoinType},
@@ -15,7 +15,7 @@ use datafusion::{
 
 use super::{
     expressions::{has_plain_equality, is_deterministic, is_safe_value},
-    lineage::{Place, has_plain_groups, names_clash, unaliased},
+    lineage::{Place, has_plain_groups, names_clash},
     rewrite_candidates,
 };
 use crate::{cost::Rule, statistics::Estimator};

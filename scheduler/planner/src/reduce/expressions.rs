@@ -1,15 +1,16 @@
 //! Which expressions may be evaluated twice, or for rows that they did not see before.
+use ancho_common::workarounds::logical::unaliased;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::{
     common::{
-        Column, DFSchema,
+        Column, DFSchema, ScalarValue,
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
     error::Result,
-    logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator},
+    logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, utils::merge_schema},
 };
 
-use crate::cost::infallible::always_fits;
+use crate::cost::infallible::{always_fits, is_infallible};
 
 /// Checking a type takes time in proportion to the expression, so larger ones are not examined.
 const MAX_DEPTH: usize = 12;
@@ -28,6 +29,31 @@ pub(super) fn is_deterministic(node: &LogicalPlan) -> bool {
         Ok(reads_elsewhere || part.is_volatile_node())
     };
     node.expressions().iter().all(|expr| matches!(expr.exists(varies), Ok(false)))
+}
+
+/// Whether no row can make a node's own expressions raise an error. A scan's filters are those of the filter above it.
+pub(super) fn cannot_fail(node: &LogicalPlan) -> bool {
+    if matches!(node, LogicalPlan::TableScan(_)) {
+        return true;
+    }
+    let schema = merge_schema(&node.inputs());
+    node.expressions().iter().all(|expr| never_fails(unaliased(expr), &schema))
+}
+
+fn never_fails(expr: &Expr, schema: &DFSchema) -> bool {
+    let is_positive = |argument: &Expr| matches!(argument, Expr::Literal(ScalarValue::Int64(Some(1..)), _));
+    // These take any string to a string, so their argument can stand for them.
+    let without_calls = expr.clone().transform_up(|part| {
+        if let Expr::ScalarFunction(call) = &part
+            && matches!(call.name(), "substr" | "left" | "lower" | "upper")
+            && let Some((text, others)) = call.args.split_first()
+            && others.iter().all(is_positive)
+        {
+            return Ok(Transformed::yes(text.clone()));
+        }
+        Ok(Transformed::no(part))
+    });
+    without_calls.is_ok_and(|expr| is_infallible(&expr.data, schema))
 }
 
 /// Whether equal values of a type are identical. Floats have two zeros, and intervals are compared by length.
@@ -77,7 +103,10 @@ pub(super) fn rename_columns(expr: &Expr, rename: impl Fn(&Column) -> Option<Col
 #[cfg(test)]
 mod tests {
     use arrow::datatypes::{Field, Schema};
-    use datafusion::logical_expr::{cast, col};
+    use datafusion::{
+        functions::unicode::substr,
+        logical_expr::{cast, col, lit},
+    };
 
     use super::*;
 
@@ -102,6 +131,15 @@ mod tests {
         assert!(!safe("i", DataType::Decimal128(11, 2)));
         assert!(!safe("d", DataType::Decimal128(10, 3)));
         assert!(!safe("s", DataType::Int64));
+    }
+
+    #[test]
+    fn a_substring_of_positive_length_never_fails() {
+        let prefix = |length: Expr| substr().call(vec![col("s"), lit(1_i64), length]);
+        assert!(never_fails(&prefix(lit(2_i64)).eq(lit("ab")), &schema()));
+        assert!(!never_fails(&prefix(lit(-2_i64)), &schema()));
+        assert!(!never_fails(&prefix(col("i")), &schema()));
+        assert!(!never_fails(&cast(prefix(lit(2_i64)), DataType::Int64), &schema()));
     }
 
     #[test]

@@ -1,4 +1,5 @@
 //! Follows columns down a plan, along the inputs to which a filter on them could be pushed.
+use ancho_common::workarounds::logical::unaliased;
 use datafusion::{
     common::{
         Column, DFSchema, JoinType,
@@ -60,6 +61,33 @@ impl<'a> Place<'a> {
         found
     }
 
+    /// The scans, each with its filter, from which a single column gets its values, also through unions. Unlike the
+    /// equivalents, one of them may lack some of the values.
+    pub fn scans(self) -> Vec<Self> {
+        let mut found = Vec::new();
+        for place in self.equivalents() {
+            if is_scan(place.node) {
+                found.push(place);
+            } else if let LogicalPlan::Union(union) = place.node {
+                let branches = (0..union.inputs.len()).filter_map(|input| place.in_input(input, place.columns.clone()));
+                found.extend(branches.flat_map(Self::scans));
+            }
+        }
+        found.truncate(MAX_PLACES);
+        found
+    }
+
+    /// The place at the end of a path that [`Self::scans`] has taken from here.
+    pub fn follow(self, path: &[usize]) -> Option<Self> {
+        path.iter().try_fold(self, |place, input| {
+            if matches!(place.node, LogicalPlan::Union(_)) {
+                return place.in_input(*input, place.columns.clone());
+            }
+            let below = place.below()?;
+            if below.path.last() == Some(input) { Some(below) } else { place.equated_with(&below).pop() }
+        })
+    }
+
     /// The columns by name, unless a name is ambiguous.
     pub fn names(&self) -> Option<Vec<Column>> {
         let schema = self.node.schema();
@@ -103,11 +131,20 @@ fn origin(node: &LogicalPlan, column: usize) -> Option<(usize, usize)> {
             Some((0, index_of(projection.expr.get(column)?, projection.input.schema())?))
         }
         // A filter stays next to its scan, which evaluates it.
-        LogicalPlan::Filter(filter) if matches!(filter.input.as_ref(), LogicalPlan::TableScan(_)) => None,
+        LogicalPlan::Filter(_) if is_scan(node) => None,
         LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => Some((0, column)),
         LogicalPlan::Aggregate(aggregate) if has_plain_groups(aggregate) => {
             let key = index_of(aggregate.group_expr.get(column)?, aggregate.input.schema())?;
             has_plain_equality(aggregate.schema.field(column).data_type()).then_some((0, key))
+        }
+        LogicalPlan::Window(window) => {
+            let schema = window.input.schema();
+            let is_partitioned = |call: &Expr| {
+                matches!(unaliased(call), Expr::WindowFunction(function)
+                    if function.params.partition_by.iter().any(|key| index_of(key, schema) == Some(column)))
+            };
+            let is_plain = has_plain_equality(schema.fields().get(column)?.data_type());
+            (is_plain && window.window_expr.iter().all(is_partitioned)).then_some((0, column))
         }
         LogicalPlan::Join(join) if !join.null_aware => origin_in_join(join, column),
         _ => None,
@@ -125,10 +162,17 @@ fn origin_in_join(join: &Join, column: usize) -> Option<(usize, usize)> {
     }
 }
 
+/// Whether a node is a scan, or the filter right above one.
+fn is_scan(node: &LogicalPlan) -> bool {
+    let input = if let LogicalPlan::Filter(filter) = node { filter.input.as_ref() } else { node };
+    matches!(input, LogicalPlan::TableScan(_))
+}
+
 fn is_barrier(node: &LogicalPlan) -> bool {
     // An aggregate such as `array_agg` sees the order of a subquery, which a join would lose.
     let is_sort = |below: &LogicalPlan| -> Result<bool> { Ok(matches!(below, LogicalPlan::Sort(_))) };
-    let may_see_order = matches!(node, LogicalPlan::Aggregate(_)) && !matches!(node.exists(is_sort), Ok(false));
+    let may_see_order = matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_))
+        && !matches!(node.exists(is_sort), Ok(false));
     may_see_order || !is_deterministic(node)
 }
 
@@ -141,14 +185,6 @@ pub(super) fn has_plain_groups(aggregate: &Aggregate) -> bool {
 /// The index of the column that an expression is, under any alias.
 fn index_of(expr: &Expr, schema: &DFSchema) -> Option<usize> {
     schema.maybe_index_of_column(unaliased(expr).try_as_col()?)
-}
-
-/// An expression without the aliases around it.
-pub(super) fn unaliased(mut expr: &Expr) -> &Expr {
-    while let Expr::Alias(alias) = expr {
-        expr = alias.expr.as_ref();
-    }
-    expr
 }
 
 /// Whether a column name could refer to either schema.
@@ -200,6 +236,7 @@ mod tests {
         assert_eq!(tables("SELECT a.v, b.v FROM a JOIN b ON a.k = b.k").await, ["a"]);
         assert_eq!(tables("SELECT a.k, b.v FROM a LEFT JOIN b ON a.k = b.k").await, ["a"]);
         assert_eq!(tables("SELECT k AS j, count(*) FROM a GROUP BY k").await, ["a"]);
+        assert_eq!(tables("SELECT k, sum(v) OVER (PARTITION BY k) FROM a").await, ["a"]);
     }
 
     #[tokio::test]
@@ -211,6 +248,7 @@ mod tests {
             "SELECT f, count(*) FROM a GROUP BY f",
             "SELECT max(v), k FROM a GROUP BY k",
             "SELECT k FROM a LIMIT 3",
+            "SELECT k, sum(v) OVER (PARTITION BY k), count(v) OVER (PARTITION BY v) FROM a",
             "SELECT k, row_number() OVER (ORDER BY v) FROM a",
         ] {
             assert_eq!(tables(query).await, Vec::<String>::new(), "{query}");

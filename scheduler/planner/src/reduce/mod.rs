@@ -3,11 +3,16 @@
 //! * `semi_joins` moves a semi or anti join down to the input that has its key.
 //! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
 //! * `eager_aggregation` groups an input of a join before the join.
+//! * `scan_keys` filters a scan by the keys of a join in another stage; `exchanges` tells where stages end.
+//! * `copies` makes the semi joins of `aggregate_keys` and `scan_keys`.
 //! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
 mod aggregate_keys;
+mod copies;
 mod eager_aggregation;
+pub(crate) mod exchanges;
 mod expressions;
 mod lineage;
+pub(crate) mod scan_keys;
 mod semi_joins;
 
 use std::sync::Arc;

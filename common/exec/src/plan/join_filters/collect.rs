@@ -15,7 +15,10 @@ use arrow::{
 use datafusion::{
     common::{Statistics, tree_node::TreeNodeRecursion},
     error::{DataFusionError, Result},
-    execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},
+    execution::{
+        RecordBatchStream, SendableRecordBatchStream, TaskContext,
+        memory_pool::{MemoryConsumer, MemoryReservation},
+    },
     physical_expr::PhysicalExpr,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
@@ -41,6 +44,8 @@ pub(super) struct Subscription {
 pub struct JoinKeysExec {
     input: Arc<dyn ExecutionPlan>,
     subscriptions: OnceLock<Vec<Subscription>>,
+    /// The published sets, which live as long as the plan.
+    memory: OnceLock<Arc<MemoryReservation>>,
     metrics: ExecutionPlanMetricsSet,
 }
 
@@ -48,7 +53,7 @@ impl JoinKeysExec {
     /// Over the build side of a join.
     #[must_use]
     pub fn new(input: Arc<dyn ExecutionPlan>) -> Self {
-        Self { input, subscriptions: OnceLock::new(), metrics: ExecutionPlanMetricsSet::new() }
+        Self { input, subscriptions: OnceLock::new(), memory: OnceLock::new(), metrics: ExecutionPlanMetricsSet::new() }
     }
 
     /// Concurrent callers return only when the first has finished.
@@ -97,7 +102,17 @@ impl ExecutionPlan for JoinKeysExec {
         for subscription in self.subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream) {
             columns.entry(subscription.column).or_default().filters.push(Arc::clone(&subscription.keys));
         }
-        let collecting = Collecting { input: self.input.execute(stream, context)?, columns, rows: 0 };
+        let pool = context.memory_pool();
+        let keys = (!columns.is_empty()).then(|| Keys {
+            columns,
+            rows: 0,
+            // Limited to a fair share, since it can be given up: the join must not run short for a filter's sake.
+            collected: MemoryConsumer::new(format!("JoinKeys[{stream}]")).with_can_spill(true).register(pool),
+            published: Arc::clone(
+                self.memory.get_or_init(|| Arc::new(MemoryConsumer::new("JoinFilters").register(pool))),
+            ),
+        });
+        let collecting = Collecting { input: self.input.execute(stream, context)?, keys };
         Ok(counted(Box::pin(collecting), Figures::of_passage(&self.metrics, stream)))
     }
 
@@ -120,36 +135,44 @@ impl ExecutionPlan for JoinKeysExec {
 
 #[derive(Default)]
 struct KeyColumn {
-    /// The join holds the same buffers, and has reserved their memory.
     arrays: Vec<ArrayRef>,
     filters: Vec<Arc<KeyFilter>>,
 }
 
-struct Collecting {
-    input: SendableRecordBatchStream,
-    /// Emptied when the keys cannot become complete.
+/// The keys of one stream so far.
+struct Keys {
     columns: BTreeMap<usize, KeyColumn>,
     rows: usize,
+    collected: MemoryReservation,
+    published: Arc<MemoryReservation>,
 }
 
-impl Collecting {
-    fn add(&mut self, batch: &RecordBatch) {
+impl Keys {
+    /// `None` if there are too many for a filter, or for the memory pool.
+    fn with(mut self, batch: &RecordBatch) -> Option<Self> {
         self.rows += batch.num_rows();
-        if self.rows > MAX_KEYS {
-            self.columns.clear();
-        }
         for (index, column) in &mut self.columns {
-            column.arrays.push(Arc::clone(batch.column(*index)));
+            let array = batch.column(*index);
+            self.collected.try_grow(array.len() * array.data_type().primitive_width()?).ok()?;
+            column.arrays.push(Arc::clone(array));
         }
+        (self.rows <= MAX_KEYS).then_some(self)
     }
 
-    fn publish(&mut self) {
-        for column in std::mem::take(&mut self.columns).into_values() {
-            if let Some(keys) = KeySet::of(&column.arrays).map(Arc::new) {
+    fn publish(self) {
+        for column in self.columns.into_values() {
+            let keys = KeySet::of(&column.arrays).filter(|keys| self.published.try_grow(keys.bytes()).is_ok());
+            if let Some(keys) = keys.map(Arc::new) {
                 column.filters.iter().for_each(|filter| filter.publish(Arc::clone(&keys)));
             }
         }
     }
+}
+
+struct Collecting {
+    input: SendableRecordBatchStream,
+    /// `None` when the keys are not wanted, or cannot become complete.
+    keys: Option<Keys>,
 }
 
 impl Stream for Collecting {
@@ -157,10 +180,10 @@ impl Stream for Collecting {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = ready!(self.input.poll_next_unpin(context));
-        match &next {
-            Some(Ok(batch)) => self.add(batch),
-            Some(Err(_)) => self.columns.clear(),
-            None => self.publish(),
+        match (self.keys.take(), &next) {
+            (Some(keys), Some(Ok(batch))) => self.keys = keys.with(batch),
+            (Some(keys), None) => keys.publish(),
+            _ => {}
         }
         Poll::Ready(next)
     }
@@ -169,5 +192,36 @@ impl Stream for Collecting {
 impl RecordBatchStream for Collecting {
     fn schema(&self) -> SchemaRef {
         self.input.schema()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Int64Array;
+    use datafusion::{
+        datasource::memory::MemorySourceConfig, execution::runtime_env::RuntimeEnvBuilder, physical_plan::collect,
+    };
+
+    use super::*;
+
+    /// Whether 1,000 keys get their filter, and the bytes that stay reserved.
+    async fn published(memory: usize) -> (bool, usize) {
+        let keys: ArrayRef = Arc::new(Int64Array::from_iter_values((0..1000_i64).map(|key| key * 64)));
+        let batch = RecordBatch::try_from_iter([("k", keys)]).unwrap();
+        let input = MemorySourceConfig::try_new_exec(&[vec![batch.clone()]], batch.schema(), None).unwrap();
+        let (node, filter) = (Arc::new(JoinKeysExec::new(input)), Arc::new(KeyFilter::default()));
+        node.subscribe_once(|| vec![Subscription { stream: 0, column: 0, keys: Arc::clone(&filter) }]);
+        let runtime = RuntimeEnvBuilder::new().with_memory_limit(memory, 1.0).build_arc().unwrap();
+        let context = Arc::new(TaskContext::default().with_runtime(Arc::clone(&runtime)));
+        assert_eq!(collect(node.clone(), context).await.unwrap(), [batch]);
+        (filter.keys().is_some(), runtime.memory_pool.reserved())
+    }
+
+    #[tokio::test]
+    async fn a_filter_is_charged_to_the_pool_or_left_out() {
+        let (is_published, reserved) = published(1 << 20).await;
+        assert!(is_published && (1_000..=64_000).contains(&reserved), "{reserved}");
+        assert_eq!(published(8_500).await, (false, 0));
+        assert_eq!(published(100).await, (false, 0));
     }
 }

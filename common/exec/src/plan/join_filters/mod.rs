@@ -3,7 +3,7 @@
 //! [`insert`] puts a [`JoinKeysExec`] above the build side of each join that has such a scan in its own stage. Only that
 //! node travels. Where the task runs, `link` finds the scans again and gives them empty filters, which the node fills
 //! when its input ends. A join polls its probe side only after that. Nothing waits for a filter: a file that is opened
-//! earlier is read in full.
+//! earlier is read in full, and so is every file if the memory pool has no room for the filter.
 //!
 //! A broadcast join has one set of keys for all streams. A co-located join has one for each stream.
 mod collect;

@@ -14,6 +14,7 @@ use datafusion::{
     physical_expr::{
         PhysicalExpr, ScalarFunctionExpr,
         expressions::{BinaryExpr, CastExpr, Column},
+        window::WindowExpr,
     },
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
@@ -24,7 +25,9 @@ use datafusion::{
         joins::{HashJoinExec, PartitionMode},
         projection::ProjectionExec,
         repartition::RepartitionExec,
+        sorts::{sort::SortExec, sort_preserving_merge::SortPreservingMergeExec},
         union::UnionExec,
+        windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
 use datafusion_distributed::DistributedLeafExec;
@@ -90,6 +93,8 @@ pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
             }
             // A filter may remove only some rows of a group. The join drops that group, but `sum(a) / sum(b)` sees it first.
             None if node.downcast_ref::<AggregateExec>().is_some_and(|a| fallible || returns_text(a)) => {}
+            // The same holds for the rows of a window's partition.
+            None if window_functions(node).is_some_and(|all| fallible || !all.iter().all(returns_primitive)) => {}
             None => {
                 let fallible = fallible || has_fallible(node);
                 let inputs = sources(node, column, per_stream);
@@ -114,6 +119,15 @@ fn is_fallible(expr: &Arc<dyn PhysicalExpr>) -> bool {
 /// Whether an aggregate function returns something that a cast may fail to parse, such as `min` of strings.
 fn returns_text(aggregate: &AggregateExec) -> bool {
     aggregate.aggr_expr().iter().any(|function| !function.field().data_type().is_primitive())
+}
+
+fn returns_primitive(function: &Arc<dyn WindowExpr>) -> bool {
+    function.field().is_ok_and(|field| field.data_type().is_primitive())
+}
+
+fn window_functions(node: &Plan) -> Option<&[Arc<dyn WindowExpr>]> {
+    let bounded = node.downcast_ref::<BoundedWindowAggExec>().map(BoundedWindowAggExec::window_expr);
+    bounded.or_else(|| node.downcast_ref::<WindowAggExec>().map(WindowAggExec::window_expr))
 }
 
 fn has_fallible(node: &Plan) -> bool {
@@ -153,6 +167,8 @@ fn sources(node: &Plan, column: usize, per_stream: bool) -> Vec<Output<'_>> {
         node.is::<PacedExec>() || node.is::<CooperativeExec>() || node.is::<BarrierExec>() || node.is::<JoinKeysExec>();
     let mixes_streams = node.is::<RepartitionExec>()
         || node.is::<CoalescePartitionsExec>()
+        || node.is::<SortExec>()
+        || node.is::<SortPreservingMergeExec>()
         || node.is::<UnionExec>()
         || node.name() == "ChildrenIsolatorUnionExec";
     if keeps_streams || (mixes_streams && !per_stream) {
@@ -170,6 +186,11 @@ fn single_source(node: &Plan, column: usize) -> Option<Output<'_>> {
     }
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         return key(&projection.expr().get(column)?.expr, projection.input());
+    }
+    if let Some(functions) = window_functions(node) {
+        let is_key = |key: &Arc<dyn PhysicalExpr>| key.downcast_ref::<Column>().is_some_and(|c| c.index() == column);
+        let input = node.children().pop()?;
+        return functions.iter().all(|function| function.partition_by().iter().any(is_key)).then_some((input, column));
     }
     let aggregate = node.downcast_ref::<AggregateExec>()?;
     if !aggregate.group_expr().is_single() || aggregate.limit_options().is_some() {

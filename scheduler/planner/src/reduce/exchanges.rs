@@ -1,0 +1,43 @@
+//! Predicts where the rows of a logical plan will pass through an exchange. Only costs depend on the answer.
+use datafusion::logical_expr::{Expr, Join, LogicalPlan};
+
+use super::lineage::Place;
+use crate::{
+    cost::{buckets::bucket_count, join_plan::JoinPlan, size::Cluster},
+    distribute::partitioners::Partitioners,
+    statistics::Estimator,
+};
+
+/// What decides on exchanges, besides sizes.
+#[derive(Debug)]
+pub(crate) struct Exchanges {
+    pub cluster: Cluster,
+    pub partitioners: Partitioners,
+}
+
+impl Exchanges {
+    /// Whether a node shuffles or broadcasts this input. `key` is the origin of one of its group or partition keys.
+    pub(super) fn moves(&self, node: &LogicalPlan, input: usize, key: &Place<'_>, estimator: &Estimator) -> bool {
+        match node {
+            LogicalPlan::Join(join) if !self.is_colocated(join) => JoinPlan::of(join, estimator)
+                .is_some_and(|plan| input == usize::from(plan.swap) || !plan.is_broadcast(&self.cluster)),
+            LogicalPlan::Aggregate(_) | LogicalPlan::Window(_) => self.buckets(key.clone()).is_none(),
+            _ => false,
+        }
+    }
+
+    /// Whether a pair of the join's keys comes from tables that are bucketed alike on it.
+    fn is_colocated(&self, join: &Join) -> bool {
+        let buckets = |input: &LogicalPlan, key: &Expr| {
+            self.buckets(Place::new(input, vec![input.schema().maybe_index_of_column(key.try_as_col()?)?]))
+        };
+        join.on
+            .iter()
+            .any(|(left, right)| buckets(&join.left, left).is_some_and(|n| buckets(&join.right, right) == Some(n)))
+    }
+
+    fn buckets(&self, column: Place<'_>) -> Option<u32> {
+        let origin = column.descent().last().filter(|_| self.cluster.colocate)?;
+        bucket_count(origin.node, &Expr::Column(origin.names()?.pop()?), &self.partitioners)
+    }
+}
