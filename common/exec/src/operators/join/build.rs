@@ -1,0 +1,178 @@
+//! A build side in memory, and the decision whether it fits.
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+use arrow::{
+    array::{Array, ArrayRef, AsArray, RecordBatch, new_empty_array},
+    buffer::{BooleanBuffer, NullBuffer},
+    compute::concat,
+    datatypes::DataType,
+};
+use datafusion::{
+    common::utils::memory::RecordBatchMemoryCounter,
+    error::{DataFusionError, Result},
+    execution::{
+        TaskContext,
+        memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool, MemoryReservation},
+    },
+};
+
+use super::{
+    gather::{batch_of, buffer_bytes, compact},
+    spec::{Spec, evaluate},
+    table::{MAX_ROWS, ROW_BYTES, Table},
+};
+
+/// Rows of a build side that are not indexed yet.
+///
+/// The reservation is not a spillable one: a table that is being probed cannot give memory back, and an equal share among
+/// all spillable operators would send joins to disk while most of the pool is free. It limits itself instead.
+pub(super) struct Collected {
+    spec: Arc<Spec>,
+    spills: bool,
+    batches: Vec<RecordBatch>,
+    rows: usize,
+    bytes: usize,
+    /// Counts the buffers of nested columns, which slices share.
+    nested: RecordBatchMemoryCounter,
+    pool: Arc<dyn MemoryPool>,
+    reservation: MemoryReservation,
+}
+
+impl Collected {
+    pub(super) fn new(spec: &Arc<Spec>, context: &TaskContext) -> Self {
+        let pool = Arc::clone(context.memory_pool());
+        Self {
+            spec: Arc::clone(spec),
+            spills: spec.spills && context.runtime_env().disk_manager.tmp_files_enabled(),
+            batches: Vec::new(),
+            rows: 0,
+            bytes: 0,
+            nested: RecordBatchMemoryCounter::new(),
+            reservation: MemoryConsumer::new("HashJoinInput").register(&pool),
+            pool,
+        }
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// Keeps the batch, and says whether there is room for more. Without room a join that cannot spill fails.
+    pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<bool> {
+        let columns = batch.columns().iter().cloned().map(compact).collect();
+        let batch = batch_of(batch.schema_ref(), columns, batch.num_rows())?;
+        for (index, column) in batch.columns().iter().enumerate() {
+            self.bytes += match flat_bytes(column) {
+                Some(bytes) => bytes,
+                None => self.nested.count_batch(&batch.project(&[index])?),
+            };
+        }
+        self.rows += batch.num_rows();
+        self.batches.push(batch);
+        if self.spills {
+            return Ok(self.rows < MAX_ROWS && self.reserve(self.bytes + self.rows * ROW_BYTES));
+        }
+        if self.rows >= MAX_ROWS {
+            return Err(DataFusionError::ResourcesExhausted("a join's build side has too many rows".into()));
+        }
+        self.reservation.try_resize(self.bytes).map(|()| true)
+    }
+
+    fn limit(&self) -> usize {
+        match self.pool.memory_limit() {
+            MemoryLimit::Finite(limit) => limit,
+            MemoryLimit::Infinite | MemoryLimit::Unknown => usize::MAX,
+        }
+    }
+
+    /// What a join gets even from a full pool, so that it makes headway.
+    fn minimum(&self) -> usize {
+        (self.limit() / 128).min(2 << 20)
+    }
+
+    /// A large build side leaves half of the pool to other operators, unless spilling would also cost a sort.
+    fn reserve(&self, bytes: usize) -> bool {
+        if bytes <= self.minimum() {
+            self.reservation.resize(bytes);
+            return true;
+        }
+        let others = self.pool.reserved().saturating_sub(self.reservation.size());
+        let modest = bytes <= self.limit() / 32 || others + bytes <= self.limit() / 2;
+        (modest || self.spec.ordered) && self.reservation.try_resize(bytes).is_ok()
+    }
+
+    /// The rows, and the reservation that covers them.
+    pub(super) fn into_batches(self) -> (Vec<RecordBatch>, MemoryReservation) {
+        (self.batches, self.reservation)
+    }
+
+    pub(super) fn index(self) -> Result<Build> {
+        let spare = self.minimum();
+        let Self { spec, spills, batches, rows, bytes, reservation, .. } = self;
+        let fields = spec.build_schema.fields();
+        let mut pieces: Vec<Vec<ArrayRef>> = vec![Vec::new(); fields.len()];
+        for batch in batches {
+            pieces.iter_mut().zip(batch.columns()).for_each(|(pieces, column)| pieces.push(Arc::clone(column)));
+        }
+        // Column by column, so that only one is in memory twice.
+        let mut columns = Vec::with_capacity(fields.len());
+        for (pieces, field) in pieces.into_iter().zip(fields) {
+            let pieces: Vec<&dyn Array> = pieces.iter().map(|piece| piece.as_ref()).collect();
+            columns.push(if pieces.is_empty() { new_empty_array(field.data_type()) } else { concat(&pieces)? });
+        }
+        let batch = batch_of(&spec.build_schema, columns, rows)?;
+        let keys = evaluate(&spec.build_keys, &batch)?;
+        let key_nulls = keys.first().filter(|_| spec.null_aware).and_then(|key| key.logical_nulls());
+        let table = Table::new(keys, spec.nulls_match, spare)?;
+        let tracked = if spec.tracks_build() { rows } else { 0 };
+        let bytes = bytes + table.bytes() + tracked;
+        if spills {
+            reservation.resize(bytes);
+        } else {
+            reservation.try_resize(bytes)?;
+        }
+        let matched = std::iter::repeat_with(AtomicBool::default).take(tracked).collect();
+        Ok(Build { batch, table, matched, key_nulls, reservation })
+    }
+}
+
+/// The bytes of a column's own rows, if it has no children.
+fn flat_bytes(column: &ArrayRef) -> Option<usize> {
+    match column.data_type() {
+        DataType::Utf8View => Some(column.len() * 16 + buffer_bytes(column.as_string_view())),
+        DataType::BinaryView => Some(column.len() * 16 + buffer_bytes(column.as_binary_view())),
+        _ => Some(column.to_data()).filter(|data| data.child_data().is_empty())?.get_slice_memory_size().ok(),
+    }
+}
+
+/// A build side, or a part of one, that streams can probe at the same time.
+pub(super) struct Build {
+    pub(super) batch: RecordBatch,
+    pub(super) table: Table,
+    /// Empty unless the join [tracks](Spec::tracks_build) it.
+    matched: Vec<AtomicBool>,
+    /// For `NOT IN`.
+    pub(super) key_nulls: Option<NullBuffer>,
+    reservation: MemoryReservation,
+}
+
+impl Build {
+    pub(super) fn bytes(&self) -> usize {
+        self.reservation.size()
+    }
+
+    pub(super) fn is_matched(&self, row: u32) -> bool {
+        self.matched[row as usize].load(Relaxed)
+    }
+
+    pub(super) fn set_matched(&self, row: u32) {
+        self.matched[row as usize].store(true, Relaxed);
+    }
+
+    pub(super) fn matched(&self, start: usize, rows: usize) -> BooleanBuffer {
+        BooleanBuffer::collect_bool(rows, |row| self.matched[start + row].load(Relaxed))
+    }
+}

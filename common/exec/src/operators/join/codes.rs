@@ -1,0 +1,101 @@
+//! Packs integer keys into one number per row: the key's position within the ranges of the build side's columns.
+use arrow::{
+    array::{Array, ArrayData, ArrayRef},
+    datatypes::DataType,
+};
+
+/// The code of a key that can match nothing. Any other code outside of [`Packing::range`] means the same.
+const NO_CODE: u64 = u64::MAX;
+
+pub(super) struct Packing {
+    columns: Vec<Column>,
+    /// The codes of the build side are below this.
+    pub(super) range: u64,
+}
+
+struct Column {
+    min: i64,
+    /// The largest value less the smallest.
+    span: u64,
+    stride: u64,
+    /// What a NULL adds to the code.
+    null: u64,
+}
+
+impl Packing {
+    /// `None` if a key is no integer, or the ranges together need more than 64 bits.
+    pub(super) fn of(keys: &[ArrayRef], nulls_match: bool) -> Option<Self> {
+        if !keys.iter().all(|key| is_integer(key.data_type())) {
+            return None;
+        }
+        let (mut columns, mut range, mut scratch) = (Vec::new(), 1_u64, Vec::new());
+        for key in keys {
+            let data = key.to_data();
+            let values = widened(&data, &mut scratch);
+            let widen = |(min, max): (i64, i64), value: i64| (min.min(value), max.max(value));
+            let (min, max) = match key.nulls() {
+                Some(nulls) => nulls.valid_indices().map(|row| values[row]).fold((i64::MAX, i64::MIN), widen),
+                None => values.iter().copied().fold((i64::MAX, i64::MIN), widen),
+            };
+            let span = if min <= max { max.abs_diff(min) } else { 0 };
+            let has_null = nulls_match && key.null_count() > 0;
+            let stride = range;
+            range = range.checked_mul(span.checked_add(1 + u64::from(has_null))?)?;
+            columns.push(Column { min, span, stride, null: if has_null { (span + 1) * stride } else { NO_CODE } });
+        }
+        Some(Self { columns, range })
+    }
+
+    /// Replaces `codes` by those of `keys`.
+    pub(super) fn encode(&self, keys: &[ArrayRef], codes: &mut Vec<u64>, scratch: &mut Vec<i64>) {
+        codes.clear();
+        if let ([column], [key]) = (self.columns.as_slice(), keys)
+            && column.null == NO_CODE
+            && key.null_count() == 0
+        {
+            let (data, min) = (key.to_data(), column.min);
+            codes.extend(widened(&data, scratch).iter().map(|value| value.wrapping_sub(min).cast_unsigned()));
+            return;
+        }
+        codes.resize(keys.first().map_or(0, |key| key.len()), 0);
+        for (column, key) in self.columns.iter().zip(keys) {
+            let data = key.to_data();
+            let rows = codes.iter_mut().zip(widened(&data, scratch));
+            if let Some(nulls) = key.nulls() {
+                for ((code, value), valid) in rows.zip(nulls.iter()) {
+                    *code = code.saturating_add(if valid { column.share(*value) } else { column.null });
+                }
+            } else {
+                for (code, value) in rows {
+                    *code = code.saturating_add(column.share(*value));
+                }
+            }
+        }
+    }
+}
+
+impl Column {
+    fn share(&self, value: i64) -> u64 {
+        let offset = value.wrapping_sub(self.min).cast_unsigned();
+        if offset <= self.span { offset * self.stride } else { NO_CODE }
+    }
+}
+
+fn is_integer(data_type: &DataType) -> bool {
+    use DataType::{Date32, Date64, Decimal32, Decimal64, Time32, Time64, Timestamp};
+    data_type.is_integer()
+        || matches!(data_type, Date32 | Date64 | Time32(_) | Time64(_) | Timestamp(..) | Decimal32(..) | Decimal64(..))
+}
+
+/// Unsigned values are read as signed ones, which keeps equality.
+fn widened<'a>(data: &'a ArrayData, scratch: &'a mut Vec<i64>) -> &'a [i64] {
+    let rows = data.len();
+    scratch.clear();
+    match data.data_type().primitive_width() {
+        Some(1) => scratch.extend(data.buffer::<i8>(0)[..rows].iter().map(|value| i64::from(*value))),
+        Some(2) => scratch.extend(data.buffer::<i16>(0)[..rows].iter().map(|value| i64::from(*value))),
+        Some(4) => scratch.extend(data.buffer::<i32>(0)[..rows].iter().map(|value| i64::from(*value))),
+        _ => return &data.buffer::<i64>(0)[..rows],
+    }
+    scratch
+}

@@ -1,0 +1,134 @@
+//! Copies chosen rows of a join's inputs into a batch.
+use std::sync::Arc;
+
+use arrow::{
+    array::{
+        Array, ArrayRef, AsArray, BooleanArray, GenericByteViewArray, RecordBatch, RecordBatchOptions, UInt32Array,
+        new_null_array,
+    },
+    buffer::BooleanBuffer,
+    compute::take,
+    datatypes::{ByteViewType, DataType, SchemaRef},
+};
+use datafusion::{
+    common::{JoinSide, JoinType},
+    error::Result,
+    physical_plan::joins::utils::ColumnIndex,
+};
+
+use super::spec::Spec;
+
+/// Some rows of one input.
+#[derive(Clone, Copy)]
+pub(super) enum Rows<'a> {
+    All(&'a RecordBatch),
+    At(&'a RecordBatch, &'a UInt32Array),
+    Nulls,
+}
+
+impl<'a> Rows<'a> {
+    /// A NULL index stands for a row of NULLs.
+    pub(super) fn at(batch: &'a RecordBatch, indices: &'a UInt32Array) -> Self {
+        if indices.null_count() == indices.len() {
+            Self::Nulls
+        } else if indices.len() == batch.num_rows()
+            && indices.null_count() == 0
+            && indices.values().iter().zip(0_u32..).fold(0_u32, |differs, (index, row)| differs | (index ^ row)) == 0
+        {
+            Self::All(batch)
+        } else {
+            Self::At(batch, indices)
+        }
+    }
+}
+
+/// What the columns of a batch are made from.
+pub(super) struct Sources<'a> {
+    pub(super) build: Rows<'a>,
+    pub(super) probe: Rows<'a>,
+    pub(super) mark: Option<BooleanBuffer>,
+    pub(super) rows: usize,
+}
+
+impl Sources<'_> {
+    /// Rows for the join's output. They do not keep the strings of other rows alive.
+    pub(super) fn output(&self, spec: &Spec) -> Result<RecordBatch> {
+        self.batch(&spec.schema, &spec.columns, compact)
+    }
+
+    /// `finish` is applied to each column that was copied.
+    pub(super) fn batch(
+        &self,
+        schema: &SchemaRef,
+        columns: &[ColumnIndex],
+        finish: fn(ArrayRef) -> ArrayRef,
+    ) -> Result<RecordBatch> {
+        let mut arrays: Vec<ArrayRef> = Vec::with_capacity(columns.len());
+        for (column, field) in columns.iter().zip(schema.fields()) {
+            let rows = match (column.side, &self.mark) {
+                (JoinSide::Left, _) => self.build,
+                (JoinSide::Right, _) => self.probe,
+                (JoinSide::None, None) => Rows::Nulls,
+                (JoinSide::None, Some(mark)) => {
+                    arrays.push(Arc::new(BooleanArray::new(mark.clone(), None)));
+                    continue;
+                }
+            };
+            arrays.push(match rows {
+                Rows::All(batch) => Arc::clone(batch.column(column.index)),
+                Rows::At(batch, indices) => finish(take(batch.column(column.index).as_ref(), indices, None)?),
+                Rows::Nulls => new_null_array(field.data_type(), self.rows),
+            });
+        }
+        batch_of(schema, arrays, self.rows)
+    }
+}
+
+/// What the rows of one side from `start` on add to the output apart from pairs, once it is known which are `matched`.
+pub(super) fn unpaired(
+    spec: &Spec,
+    side: JoinSide,
+    batch: &RecordBatch,
+    start: usize,
+    matched: &BooleanBuffer,
+) -> Result<Option<RecordBatch>> {
+    let chosen = match spec.kind {
+        JoinType::LeftSemi | JoinType::RightSemi => matched.clone(),
+        JoinType::LeftMark | JoinType::RightMark => BooleanBuffer::new_set(matched.len()),
+        _ => !matched,
+    };
+    let mut indices = Vec::with_capacity(chosen.count_set_bits());
+    indices.extend(chosen.set_indices().map(|row| (start + row) as u32));
+    if indices.is_empty() {
+        return Ok(None);
+    }
+    let indices = UInt32Array::from(indices);
+    let rows = Rows::at(batch, &indices);
+    let (build, probe) = if side == JoinSide::Left { (rows, Rows::Nulls) } else { (Rows::Nulls, rows) };
+    Sources { build, probe, mark: Some(matched.clone()), rows: indices.len() }.output(spec).map(Some)
+}
+
+/// A batch that may have no columns.
+pub(super) fn batch_of(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+/// The same values, in new buffers if they are views that use less than half of theirs.
+pub(super) fn compact(array: ArrayRef) -> ArrayRef {
+    match array.data_type() {
+        DataType::Utf8View if is_sparse(array.as_string_view()) => Arc::new(array.as_string_view().gc()),
+        DataType::BinaryView if is_sparse(array.as_binary_view()) => Arc::new(array.as_binary_view().gc()),
+        _ => array,
+    }
+}
+
+fn is_sparse<T: ByteViewType>(views: &GenericByteViewArray<T>) -> bool {
+    let held = buffer_bytes(views);
+    held > 0 && held > 2 * views.total_buffer_bytes_used()
+}
+
+/// The memory that views keep alive.
+pub(super) fn buffer_bytes<T: ByteViewType>(views: &GenericByteViewArray<T>) -> usize {
+    views.data_buffers().iter().map(|buffer| buffer.capacity().max(buffer.len())).sum()
+}

@@ -1,0 +1,102 @@
+//! What a join computes, as read from its plan node.
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, RecordBatch, make_comparator, new_empty_array},
+    compute::SortOptions,
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    common::{JoinType, NullEquality, utils::normalize_float_zero},
+    error::Result,
+    physical_expr::PhysicalExpr,
+    physical_plan::{
+        ExecutionPlan, ExecutionPlanProperties,
+        joins::{
+            HashJoinExec,
+            utils::{ColumnIndex, JoinFilter, build_join_schema},
+        },
+    },
+};
+
+/// The left input is the build side, the right one the probe side.
+#[derive(Debug, Clone)]
+pub(super) struct Spec {
+    pub(super) kind: JoinType,
+    pub(super) build_keys: Vec<Arc<dyn PhysicalExpr>>,
+    pub(super) probe_keys: Vec<Arc<dyn PhysicalExpr>>,
+    pub(super) filter: Option<JoinFilter>,
+    pub(super) nulls_match: bool,
+    /// A left anti join with the semantics of `NOT IN`.
+    pub(super) null_aware: bool,
+    pub(super) build_schema: SchemaRef,
+    pub(super) probe_schema: SchemaRef,
+    pub(super) schema: SchemaRef,
+    /// The source of each column of `schema`.
+    pub(super) columns: Vec<ColumnIndex>,
+    /// Whether the plan may rely on the output having the order of the probe side.
+    pub(super) ordered: bool,
+    pub(super) spills: bool,
+}
+
+impl Spec {
+    /// `None` unless each pair of keys has one type, whose values can be compared.
+    pub(super) fn of(join: &HashJoinExec, spills: bool) -> Option<Self> {
+        let (build_schema, probe_schema) = (join.left().schema(), join.right().schema());
+        for (build, probe) in join.on() {
+            let data_type = build.data_type(&build_schema).ok()?;
+            let empty = new_empty_array(&data_type);
+            if data_type != probe.data_type(&probe_schema).ok()?
+                || make_comparator(empty.as_ref(), empty.as_ref(), SortOptions::default()).is_err()
+            {
+                return None;
+            }
+        }
+        let (_, mut columns) = build_join_schema(&build_schema, &probe_schema, join.join_type());
+        if let Some(projection) = &join.projection {
+            columns = projection.iter().map(|index| columns[*index].clone()).collect();
+        }
+        let (build_keys, probe_keys) = join.on().iter().cloned().unzip();
+        Some(Self {
+            kind: *join.join_type(),
+            build_keys,
+            probe_keys,
+            filter: join.filter().cloned(),
+            nulls_match: join.null_equality() == NullEquality::NullEqualsNull,
+            null_aware: join.null_aware,
+            build_schema,
+            probe_schema,
+            schema: join.schema(),
+            columns,
+            ordered: passes_order_on(join),
+            spills,
+        })
+    }
+
+    pub(super) fn returns_pairs(&self) -> bool {
+        matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full)
+    }
+
+    /// Whether the result depends on which build rows have a match. Those rows come out last.
+    pub(super) fn tracks_build(&self) -> bool {
+        use JoinType::{Full, Left, LeftAnti, LeftMark, LeftSemi};
+        matches!(self.kind, Left | Full | LeftSemi | LeftAnti | LeftMark)
+    }
+
+    /// Whether the result depends on which probe rows have a match.
+    pub(super) fn tracks_probe(&self) -> bool {
+        use JoinType::{Full, Right, RightAnti, RightMark, RightSemi};
+        matches!(self.kind, Right | Full | RightSemi | RightAnti | RightMark)
+    }
+}
+
+/// A projection may have dropped the sort key while the rows still owe their order to it, so this looks further down.
+fn passes_order_on(node: &dyn ExecutionPlan) -> bool {
+    let mut inputs = node.children().into_iter().zip(node.maintains_input_order());
+    inputs.any(|(input, kept)| kept && (input.output_ordering().is_some() || passes_order_on(input.as_ref())))
+}
+
+/// The values of the keys, with one form of zero.
+pub(super) fn evaluate(keys: &[Arc<dyn PhysicalExpr>], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    keys.iter().map(|key| Ok(normalize_float_zero(&key.evaluate(batch)?.into_array(batch.num_rows())?))).collect()
+}

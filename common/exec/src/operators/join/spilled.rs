@@ -1,0 +1,249 @@
+//! Joins a build side that does not fit in memory: part by part, and in several passes where a part cannot be split.
+use std::sync::Arc;
+
+use arrow::{
+    array::{BooleanBufferBuilder, RecordBatch, UInt64Array},
+    datatypes::{DataType, Field, Schema, SchemaRef},
+};
+use datafusion::{
+    common::JoinSide,
+    error::Result,
+    execution::{SendableRecordBatchStream, memory_pool::MemoryConsumer},
+    physical_expr::{LexOrdering, PhysicalSortExpr, expressions::Column},
+    physical_plan::{
+        ExecutionPlan, joins::utils::ColumnIndex, sorts::sort::SortExec, stream::RecordBatchStreamAdapter,
+    },
+};
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::{
+    build::{Build, Collected},
+    gather::{batch_of, unpaired},
+    output::Output,
+    probe::Probe,
+    run::{Join, Seen},
+    spec::{Spec, evaluate},
+};
+use crate::operators::spill::{self, Partitioner, Spilled};
+
+/// Into how many parts rows are split at a time.
+const PARTS: usize = 16;
+
+/// So many passes over a part's probe rows cost no more than splitting it again.
+const CHEAP_PASSES: usize = 3;
+
+/// The rows of both sides that have some of the keys.
+struct Part {
+    build: Spilled,
+    probes: Vec<Spilled>,
+    /// How often the rows have been split.
+    level: u32,
+    /// False if the last split left most rows together: they share a key.
+    divisible: bool,
+}
+
+/// `probes` holds one list of parts for each stream.
+fn paired(builds: &[Spilled], probes: &[Vec<Spilled>], level: u32) -> Vec<Part> {
+    let total: usize = builds.iter().map(Spilled::rows).sum();
+    let part = |(at, build): (usize, &Spilled)| Part {
+        build: build.clone(),
+        probes: probes.iter().map(|parts| parts[at].clone()).filter(|part| part.rows() > 0).collect(),
+        level,
+        divisible: build.rows() <= total / 2,
+    };
+    builds.iter().enumerate().map(part).collect()
+}
+
+impl Join {
+    pub(super) fn partitioner(&self, side: JoinSide, level: u32) -> Result<Partitioner> {
+        let schema = if side == JoinSide::Left { &self.spec.build_schema } else { &self.spec.probe_schema };
+        Partitioner::new(&self.context, Arc::clone(schema), PARTS, level, self.metrics.spill.clone())
+    }
+
+    pub(super) async fn scatter(&self, parts: &mut Partitioner, side: JoinSide, batch: &RecordBatch) -> Result<()> {
+        let keys = if side == JoinSide::Left { &self.spec.build_keys } else { &self.spec.probe_keys };
+        self.timed(|| parts.push(batch, &evaluate(keys, batch)?))?;
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    async fn split(&self, files: &[Spilled], side: JoinSide, level: u32) -> Result<Vec<Spilled>> {
+        let mut parts = self.partitioner(side, level)?;
+        let mut rows = self.read(files);
+        while let Some(batch) = rows.try_next().await? {
+            self.scatter(&mut parts, side, &batch).await?;
+        }
+        parts.finish()
+    }
+
+    /// The rows of the files, the same each time, in batches of at most the batch size.
+    fn read(&self, files: &[Spilled]) -> stream::BoxStream<'static, Result<RecordBatch>> {
+        let (files, size) = (files.to_vec(), self.batch_size());
+        let slices = move |batch: RecordBatch| {
+            let starts = (0..batch.num_rows()).step_by(size);
+            stream::iter(starts.map(move |start| -> Result<RecordBatch> {
+                Ok(batch.slice(start, size.min(batch.num_rows() - start)))
+            }))
+        };
+        stream::iter(files).map(|file| file.read()).try_flatten().map_ok(slices).try_flatten().boxed()
+    }
+
+    pub(super) async fn join_parts(
+        &self,
+        builds: &[Spilled],
+        probes: Vec<Vec<Spilled>>,
+        seen: Seen,
+        output: &mut Output,
+    ) -> Result<()> {
+        let mut open = paired(builds, &probes, 1);
+        drop(probes);
+        while let Some(part) = open.pop() {
+            if (part.build.rows() == 0 && !self.spec.tracks_probe())
+                || (part.probes.is_empty() && !self.spec.tracks_build())
+            {
+                continue;
+            }
+            let mut rest = self.read(std::slice::from_ref(&part.build));
+            let chunk = self.load(&mut rest).await?;
+            if chunk.rows() == part.build.rows() {
+                let build = self.index(chunk)?;
+                let mut probe = Probe::new(&self.spec, &build, true);
+                let mut rows = self.read(&part.probes);
+                while let Some(batch) = rows.try_next().await? {
+                    self.probe_slice(&mut probe, batch, output).await?;
+                }
+                self.emit_build(&build, seen, output).await?;
+            } else if part.divisible && chunk.rows() * CHEAP_PASSES < part.build.rows() {
+                drop((chunk, rest));
+                let builds = self.split(std::slice::from_ref(&part.build), JoinSide::Left, part.level).await?;
+                let probes = self.split(&part.probes, JoinSide::Right, part.level).await?;
+                open.extend(paired(&builds, &[probes], part.level + 1));
+            } else {
+                self.join_in_passes(chunk, rest, &part.probes, seen, output).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// As many build rows as fit, and at least one batch.
+    async fn load(&self, rows: &mut stream::BoxStream<'static, Result<RecordBatch>>) -> Result<Collected> {
+        let (mut chunk, mut fits) = (Collected::new(&self.spec, &self.context), true);
+        while fits && let Some(batch) = rows.try_next().await? {
+            fits = self.timed(|| chunk.push(&batch))?;
+        }
+        Ok(chunk)
+    }
+
+    /// One pass over the probe rows for each chunk of the build rows, and one for those that come out unpaired.
+    async fn join_in_passes(
+        &self,
+        mut chunk: Collected,
+        mut rest: stream::BoxStream<'static, Result<RecordBatch>>,
+        probes: &[Spilled],
+        seen: Seen,
+        output: &mut Output,
+    ) -> Result<()> {
+        let tracked: usize = if self.spec.tracks_probe() { probes.iter().map(Spilled::rows).sum() } else { 0 };
+        let reservation = MemoryConsumer::new("HashJoinMatches").register(self.context.memory_pool());
+        reservation.grow(tracked.div_ceil(8));
+        let mut matched = BooleanBufferBuilder::new(tracked);
+        matched.append_n(tracked, false);
+        while chunk.rows() > 0 {
+            let build = self.index(chunk)?;
+            self.pass(&build, probes, &mut matched, output).await?;
+            self.emit_build(&build, seen, output).await?;
+            drop(build);
+            chunk = self.load(&mut rest).await?;
+        }
+        if tracked > 0 {
+            let (matched, mut rows, mut start) = (matched.finish(), self.read(probes), 0);
+            while let Some(batch) = rows.try_next().await? {
+                let matched = matched.slice(start, batch.num_rows());
+                start += batch.num_rows();
+                let rows = self.timed(|| unpaired(&self.spec, JoinSide::Right, &batch, 0, &matched))?;
+                output.push(rows).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn pass(
+        &self,
+        build: &Build,
+        probes: &[Spilled],
+        matched: &mut BooleanBufferBuilder,
+        output: &mut Output,
+    ) -> Result<()> {
+        let (mut probe, mut rows, mut at) = (Probe::new(&self.spec, build, false), self.read(probes), 0);
+        while let Some(batch) = rows.try_next().await? {
+            self.probe_slice(&mut probe, batch, output).await?;
+            for is_matched in probe.matched() {
+                if *is_matched {
+                    matched.set_bit(at, true);
+                }
+                at += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Numbers the probe rows, joins part by part, and sorts by that number. A second number keeps the matches of one
+    /// probe row in the order of the build side.
+    pub(super) async fn join_in_order(
+        &self,
+        builds: &[Spilled],
+        mut input: SendableRecordBatchStream,
+        output: &mut Output,
+    ) -> Result<()> {
+        let (width, mut spec) = (self.spec.columns.len(), Spec::clone(&self.spec));
+        spec.columns.push(ColumnIndex { index: spec.probe_schema.fields().len(), side: JoinSide::Right });
+        (spec.probe_schema, spec.schema) = (with_number(&spec.probe_schema), with_number(&spec.schema));
+        spec.ordered = false;
+        let join = Self { spec: Arc::new(spec), ..self.clone() };
+
+        let (mut parts, mut count, mut seen) = (join.partitioner(JoinSide::Right, 0)?, 0, Seen::default());
+        while let Some(batch) = self.next_probe(&mut input, &mut seen).await? {
+            let batch = numbered(&batch, &join.spec.probe_schema, &mut count)?;
+            join.scatter(&mut parts, JoinSide::Right, &batch).await?;
+        }
+        drop(input);
+        let (builds, probes, schema) = (builds.to_vec(), vec![parts.finish()?], with_number(&join.spec.schema));
+        let (mut unordered, outlet) = join.output(None);
+        let joined = outlet.stream(Box::pin(async move {
+            join.join_parts(&builds, probes, seen, &mut unordered).await?;
+            unordered.flush().await
+        }));
+
+        let mut sorted = self.sorted(joined, schema)?;
+        while let Some(batch) = sorted.try_next().await? {
+            let batch = batch_of(&self.spec.schema, batch.columns()[..width].to_vec(), batch.num_rows())?;
+            output.push(Some(batch)).await?;
+        }
+        Ok(())
+    }
+
+    /// The rows with a number added as in `schema`, ordered by its last two columns.
+    fn sorted(&self, rows: SendableRecordBatchStream, schema: SchemaRef) -> Result<SendableRecordBatchStream> {
+        let last = schema.fields().len() - 1;
+        let key =
+            |index: usize| PhysicalSortExpr::new_default(Arc::new(Column::new(schema.field(index).name(), index)));
+        let order = LexOrdering::from([key(last - 1), key(last)]);
+        let (target, mut count) = (Arc::clone(&schema), 0);
+        let rows = rows.map(move |batch| numbered(&batch?, &target, &mut count));
+        let input = spill::once(Box::pin(RecordBatchStreamAdapter::new(schema, rows)));
+        SortExec::new(order, input).execute(0, Arc::clone(&self.context))
+    }
+}
+
+fn with_number(schema: &Schema) -> SchemaRef {
+    let number = Field::new(format!("__ancho_row_{}", schema.fields().len()), DataType::UInt64, false);
+    let fields: Vec<_> = schema.fields().iter().cloned().chain([Arc::new(number)]).collect();
+    Arc::new(Schema::new(fields))
+}
+
+fn numbered(batch: &RecordBatch, schema: &SchemaRef, count: &mut u64) -> Result<RecordBatch> {
+    let (start, mut columns) = (*count, batch.columns().to_vec());
+    *count += batch.num_rows() as u64;
+    columns.push(Arc::new(UInt64Array::from_iter_values(start..*count)));
+    batch_of(schema, columns, batch.num_rows())
+}
