@@ -5,6 +5,10 @@
 mod batches;
 mod file;
 mod partitioner;
+mod share;
+#[cfg(test)]
+pub(super) mod testing;
+mod timer;
 
 use std::{fmt, sync::Arc};
 
@@ -25,6 +29,8 @@ pub(super) use self::{
     batches::{compact, gather, used_bytes},
     file::{Spilled, Writer},
     partitioner::Partitioner,
+    share::Share,
+    timer::Timer,
 };
 
 /// A leaf with one partition that yields `stream`, to run one of DataFusion's operators over it. It can be executed once.

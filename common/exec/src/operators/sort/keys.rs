@@ -1,0 +1,254 @@
+//! Turns sort keys into short integers of the same order, which is also the order of Arrow's comparators.
+//!
+//! Numbers become their distance from the smallest, and strings with few distinct values their rank. Other strings are
+//! sorted by a prefix first. All other types go through Arrow's row format.
+use std::collections::HashMap;
+
+use arrow::{
+    array::{Array, ArrayRef, AsArray},
+    compute::SortOptions,
+    datatypes::{ArrowNativeType, DataType},
+    row::{RowConverter, Rows, SortField},
+};
+use datafusion::{common::hash_utils::RandomState, error::Result};
+
+use super::permutation::{CODE_BITS, Permutation};
+use crate::operators::spill::Timer;
+
+/// Strings are ranked if each value occurs in this many rows on average …
+const MIN_ROWS_PER_VALUE: usize = 8;
+/// … and their table stays in the processor's cache.
+const MAX_RANKED_VALUES: usize = 1 << 17;
+
+const PREFIX_BYTES: usize = CODE_BITS as usize / 8;
+
+/// One sort key of all rows.
+#[derive(Debug)]
+pub(super) struct Key {
+    pub(super) chunks: Vec<ArrayRef>,
+    pub(super) options: SortOptions,
+}
+
+/// The numbers of the rows in sorted order. `rows` is the length of each key.
+pub(super) async fn sorted_rows(keys: Vec<Key>, rows: u32, timer: &mut Timer) -> Result<Vec<u32>> {
+    let mut permutation = Permutation::new(rows);
+    for key in keys {
+        if permutation.tied_rows() == 0 {
+            break;
+        }
+        append_key(&mut permutation, &key, timer).await?;
+        timer.yield_if_due().await;
+    }
+    Ok(permutation.finish(timer).await)
+}
+
+/// Whether sorting by a key of this type makes a copy of it.
+pub(super) fn is_copied(data_type: &DataType) -> bool {
+    !is_string(data_type) && number_reader(data_type).is_none()
+}
+
+async fn append_key(permutation: &mut Permutation, key: &Key, timer: &mut Timer) -> Result<()> {
+    let Some(first) = key.chunks.first() else { return Ok(()) };
+    let (data_type, descending) = (first.data_type(), key.options.descending);
+    if let Some(read) = number_reader(data_type) {
+        append_nulls(permutation, key, timer).await;
+        let (codes, bits) = number_codes(key, read);
+        let (codes, low) = (codes.as_slice(), bits.min(CODE_BITS));
+        permutation.append(bits - low, move |row| codes[row] >> low, timer).await;
+        permutation.append(low, move |row| codes[row] & ((1 << low) - 1), timer).await;
+        return Ok(());
+    }
+    // These keys cost more than a sort that may show that they are not needed.
+    if permutation.may_be_unique() {
+        permutation.refine(timer).await;
+        if permutation.tied_rows() == 0 {
+            return Ok(());
+        }
+    }
+    if is_string(data_type) {
+        append_nulls(permutation, key, timer).await;
+        let values = strings(&key.chunks);
+        append_bytes(permutation, &values, descending, timer).await;
+    } else {
+        let rows = row_format(key, data_type)?;
+        let values = row_bytes(&rows);
+        append_bytes(permutation, &values, false, timer).await;
+    }
+    Ok(())
+}
+
+async fn append_nulls(permutation: &mut Permutation, key: &Key, timer: &mut Timer) {
+    if let Some(later) = null_flags(key) {
+        permutation.append(1, move |row| u128::from(later[row]), timer).await;
+    }
+}
+
+/// For each row, whether its being NULL or not puts it last. `None` without NULLs.
+fn null_flags(key: &Key) -> Option<Vec<bool>> {
+    if key.chunks.iter().all(|chunk| chunk.null_count() == 0) {
+        return None;
+    }
+    let mut later = Vec::new();
+    for chunk in &key.chunks {
+        match chunk.nulls() {
+            Some(nulls) => later.extend(nulls.iter().map(|valid| valid == key.options.nulls_first)),
+            None => later.resize(later.len() + chunk.len(), key.options.nulls_first),
+        }
+    }
+    Some(later)
+}
+
+/// Appends an array's values as unsigned integers of the same order.
+type NumberReader = fn(&dyn Array, &mut Vec<u128>);
+
+fn number_reader(data_type: &DataType) -> Option<NumberReader> {
+    let is_signed = data_type.is_signed_integer()
+        || data_type.is_decimal()
+        || (data_type.is_temporal() && !matches!(data_type, DataType::Interval(_)));
+    let reader: NumberReader = match (data_type, data_type.primitive_width()) {
+        (DataType::Boolean, _) => |array, codes| codes.extend(array.as_boolean().values().iter().map(u128::from)),
+        (DataType::Float32, _) => |array, codes| read(array, codes, |bits: i32| float(i128::from(bits), 32)),
+        (DataType::Float64, _) => |array, codes| read(array, codes, |bits: i64| float(i128::from(bits), 64)),
+        (DataType::UInt8, _) => |array, codes| read(array, codes, |value: u8| u128::from(value)),
+        (DataType::UInt16, _) => |array, codes| read(array, codes, |value: u16| u128::from(value)),
+        (DataType::UInt32, _) => |array, codes| read(array, codes, |value: u32| u128::from(value)),
+        (DataType::UInt64, _) => |array, codes| read(array, codes, |value: u64| u128::from(value)),
+        (_, Some(1)) if is_signed => |array, codes| read(array, codes, |value: i8| signed(i128::from(value))),
+        (_, Some(2)) if is_signed => |array, codes| read(array, codes, |value: i16| signed(i128::from(value))),
+        (_, Some(4)) if is_signed => |array, codes| read(array, codes, |value: i32| signed(i128::from(value))),
+        (_, Some(8)) if is_signed => |array, codes| read(array, codes, |value: i64| signed(i128::from(value))),
+        (_, Some(16)) if is_signed => |array, codes| read(array, codes, signed),
+        _ => return None,
+    };
+    Some(reader)
+}
+
+fn read<T: ArrowNativeType>(array: &dyn Array, codes: &mut Vec<u128>, code: impl Fn(T) -> u128) {
+    codes.extend(array.to_data().buffer::<T>(0)[..array.len()].iter().map(|value| code(*value)));
+}
+
+fn signed(value: i128) -> u128 {
+    (value as u128) ^ (1 << 127)
+}
+
+/// IEEE 754 `totalOrder` of a float of `width` bits, given as a signed integer.
+fn float(bits: i128, width: u32) -> u128 {
+    signed(if bits < 0 { bits ^ ((1 << (width - 1)) - 1) } else { bits })
+}
+
+/// Each row's distance from the first value in sort order, and the bits of the largest distance. All NULLs get one code.
+fn number_codes(key: &Key, read: NumberReader) -> (Vec<u128>, u32) {
+    let mut codes = Vec::with_capacity(key.chunks.iter().map(|chunk| chunk.len()).sum());
+    let (mut min, mut max) = (u128::MAX, 0);
+    let mut widen = |code: u128| (min, max) = (min.min(code), max.max(code));
+    for chunk in &key.chunks {
+        let start = codes.len();
+        read(chunk.as_ref(), &mut codes);
+        let added = &mut codes[start..];
+        match chunk.nulls().filter(|nulls| nulls.null_count() > 0) {
+            None => added.iter().copied().for_each(&mut widen),
+            Some(nulls) => {
+                for (code, valid) in added.iter_mut().zip(nulls.iter()) {
+                    if valid { widen(*code) } else { *code = 0 }
+                }
+            }
+        }
+    }
+    let range = max.saturating_sub(min);
+    for code in &mut codes {
+        let distance = code.saturating_sub(min);
+        *code = if key.options.descending { range - distance } else { distance };
+    }
+    (codes, u128::BITS - range.leading_zeros())
+}
+
+fn is_string(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View)
+}
+
+/// NULLs are empty.
+fn strings(chunks: &[ArrayRef]) -> Vec<&[u8]> {
+    fn bytes(value: Option<&str>) -> &[u8] {
+        value.unwrap_or_default().as_bytes()
+    }
+    let mut values = Vec::with_capacity(chunks.iter().map(|chunk| chunk.len()).sum());
+    for chunk in chunks {
+        match chunk.data_type() {
+            DataType::Utf8 => values.extend(chunk.as_string::<i32>().iter().map(bytes)),
+            DataType::LargeUtf8 => values.extend(chunk.as_string::<i64>().iter().map(bytes)),
+            _ => values.extend(chunk.as_string_view().iter().map(bytes)),
+        }
+    }
+    values
+}
+
+fn row_format(key: &Key, data_type: &DataType) -> Result<Rows> {
+    let converter = RowConverter::new(vec![SortField::new_with_options(data_type.clone(), key.options)])?;
+    let mut rows = converter.empty_rows(key.chunks.iter().map(|chunk| chunk.len()).sum(), 0);
+    for chunk in &key.chunks {
+        converter.append(&mut rows, std::slice::from_ref(chunk))?;
+    }
+    Ok(rows)
+}
+
+fn row_bytes(rows: &Rows) -> Vec<&[u8]> {
+    rows.iter().map(|row| row.data()).collect()
+}
+
+async fn append_bytes(permutation: &mut Permutation, values: &[&[u8]], descending: bool, timer: &mut Timer) {
+    if let Some((ranks, bits)) = ranks(permutation, values, descending) {
+        permutation.append(bits, move |row| u128::from(ranks[row]), timer).await;
+        return;
+    }
+    let (skipped, inverted) = (common_prefix(values), if descending { (1 << CODE_BITS) - 1 } else { 0 });
+    permutation.append(CODE_BITS, move |row| prefix(&values[row][skipped..]) ^ inverted, timer).await;
+    permutation.refine_by_bytes(values, descending, timer).await;
+}
+
+/// The rank of each tied row's value, and the bits of the largest rank. `None` if there are too many values.
+fn ranks(permutation: &Permutation, values: &[&[u8]], descending: bool) -> Option<(Vec<u32>, u32)> {
+    let most = (permutation.tied_rows() / MIN_ROWS_PER_VALUE).min(MAX_RANKED_VALUES);
+    let mut ids: HashMap<&[u8], u32, RandomState> = HashMap::default();
+    let mut codes = vec![0; values.len()];
+    let are_few = permutation.all_tied(|row| {
+        let next = ids.len() as u32;
+        codes[row] = *ids.entry(values[row]).or_insert(next);
+        ids.len() <= most
+    });
+    if !are_few {
+        return None;
+    }
+    let mut distinct: Vec<(&[u8], u32)> = ids.into_iter().collect();
+    distinct.sort_unstable();
+    let last = (distinct.len() as u32).checked_sub(1)?;
+    let mut rank_of = vec![0; distinct.len()];
+    for (rank, (_, id)) in (0..).zip(distinct) {
+        rank_of[id as usize] = if descending { last - rank } else { rank };
+    }
+    for code in &mut codes {
+        *code = rank_of[*code as usize];
+    }
+    Some((codes, u32::BITS - last.leading_zeros()))
+}
+
+/// The length of the prefix that all values share.
+fn common_prefix(values: &[&[u8]]) -> usize {
+    let mut shared = values.first().copied().unwrap_or_default();
+    for value in values {
+        if shared.is_empty() {
+            break;
+        }
+        if !value.starts_with(shared) {
+            shared = &shared[..shared.iter().zip(*value).take_while(|(a, b)| a == b).count()];
+        }
+    }
+    shared.len()
+}
+
+/// The first bytes, padded with zeros. It orders values as they are ordered, except that it may tie them.
+fn prefix(value: &[u8]) -> u128 {
+    let mut bytes = [0; size_of::<u128>()];
+    let length = value.len().min(PREFIX_BYTES);
+    bytes[..length].copy_from_slice(&value[..length]);
+    u128::from_be_bytes(bytes) >> (u128::BITS - CODE_BITS)
+}

@@ -1,0 +1,137 @@
+//! The rows that a sort holds in memory.
+use std::sync::Arc;
+
+use arrow::{
+    array::{Array, ArrayRef, RecordBatch},
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    error::Result,
+    physical_expr::{LexOrdering, expressions::Column},
+};
+
+use super::{
+    keys::{Key, is_copied, sorted_rows},
+    permutation::MAX_ROWS,
+};
+use crate::operators::spill::{Timer, compact, gather, used_bytes};
+
+/// What sorting takes for each row at most: its entry, the code of one key, and its share of ties and ranks.
+const SCRATCH_BYTES_PER_ROW: usize = 40;
+/// What an array takes beside its values, which matters for tiny batches.
+const ARRAY_BYTES: usize = 192;
+
+/// A batch with its evaluated sort keys.
+#[derive(Debug)]
+pub(super) struct Keyed {
+    batch: RecordBatch,
+    keys: Vec<ArrayRef>,
+    /// The memory to hold and to sort it.
+    pub(super) bytes: usize,
+}
+
+impl Keyed {
+    pub(super) fn new(batch: &RecordBatch, order: &LexOrdering) -> Result<Self> {
+        let batch = compact(batch)?;
+        let rows = batch.num_rows();
+        let mut bytes = used_bytes(&batch) + rows * SCRATCH_BYTES_PER_ROW + batch.num_columns() * ARRAY_BYTES;
+        let mut keys = Vec::with_capacity(order.len());
+        for key in order {
+            let values = key.expr.evaluate(&batch)?.into_array(rows)?;
+            let copies = usize::from(!key.expr.is::<Column>()) + usize::from(is_copied(values.data_type()));
+            if copies > 0 {
+                bytes += copies * used_bytes(&RecordBatch::try_from_iter([("key", Arc::clone(&values))])?);
+            }
+            keys.push(values);
+        }
+        Ok(Self { batch, keys, bytes })
+    }
+}
+
+/// Rows in the order of their arrival.
+#[derive(Debug, Default)]
+pub(super) struct Run {
+    batches: Vec<Keyed>,
+    rows: usize,
+    bytes: usize,
+}
+
+impl Run {
+    pub(super) fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    /// Whether the rows of `next` can still be numbered.
+    pub(super) fn has_room_for(&self, next: &Keyed) -> bool {
+        self.rows + next.batch.num_rows() <= MAX_ROWS
+    }
+
+    pub(super) fn push(&mut self, next: Keyed) {
+        self.rows += next.batch.num_rows();
+        self.bytes += next.bytes;
+        self.batches.push(next);
+    }
+
+    pub(super) async fn sort(self, schema: SchemaRef, order: &LexOrdering, timer: &mut Timer) -> Result<Sorted> {
+        let keys = self.keys(order);
+        let rows = sorted_rows(keys, self.rows as u32, timer).await?;
+        let (mut batches, mut locations) = (Vec::new(), Vec::with_capacity(self.rows));
+        for keyed in self.batches {
+            for row in 0..keyed.batch.num_rows() {
+                locations.push((batches.len() as u32, row as u32));
+            }
+            batches.push(keyed.batch);
+        }
+        let bytes = self.bytes - self.rows * SCRATCH_BYTES_PER_ROW;
+        Ok(Sorted { schema, batches, locations, rows, returned: 0, bytes })
+    }
+
+    fn keys(&self, order: &LexOrdering) -> Vec<Key> {
+        let chunks = |index: usize| self.batches.iter().map(|keyed| Arc::clone(&keyed.keys[index])).collect();
+        order.iter().enumerate().map(|(index, key)| Key { chunks: chunks(index), options: key.options }).collect()
+    }
+}
+
+/// A run that is being read in order.
+#[derive(Debug)]
+pub(super) struct Sorted {
+    schema: SchemaRef,
+    batches: Vec<RecordBatch>,
+    /// For each row number, the batch and the row in it.
+    locations: Vec<(u32, u32)>,
+    /// The row numbers in order.
+    rows: Vec<u32>,
+    returned: usize,
+    bytes: usize,
+}
+
+impl Sorted {
+    /// The size of its rows.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The part of the run's reservation that is not needed after sorting.
+    pub(super) fn released_bytes(&self) -> usize {
+        self.rows.len() * (SCRATCH_BYTES_PER_ROW - 3 * size_of::<u32>())
+    }
+
+    /// How many average rows make a batch of this size.
+    pub(super) fn rows_within(&self, bytes: usize) -> usize {
+        (bytes / (self.bytes / self.rows.len().max(1)).max(1)).max(1)
+    }
+
+    /// The next rows. Their view arrays do not keep the whole run alive.
+    pub(super) fn next_batch(&mut self, most: usize) -> Result<Option<RecordBatch>> {
+        let locate = |row: &u32| {
+            let (batch, row) = self.locations[*row as usize];
+            (batch as usize, row as usize)
+        };
+        let rows: Vec<(usize, usize)> = self.rows[self.returned..].iter().take(most).map(locate).collect();
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        self.returned += rows.len();
+        compact(&gather(&self.schema, &self.batches, &rows)?).map(Some)
+    }
+}

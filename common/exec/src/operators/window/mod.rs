@@ -1,0 +1,134 @@
+//! Windows over sorted input.
+//!
+//! DataFusion's `WindowAggExec` holds its whole input outside the memory pool. Here it holds one window partition, in the
+//! pool. A partition that does not fit is spilled if all `functions` can be computed in `two_passes`; otherwise the query
+//! fails as out of memory. A `BoundedWindowAggExec` that only numbers rows is computed a batch at a time (`ranking`).
+mod boundaries;
+mod functions;
+mod in_memory;
+mod partitions;
+mod ranking;
+#[cfg(test)]
+mod tests;
+mod two_passes;
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    error::Result,
+    execution::{SendableRecordBatchStream, TaskContext},
+    physical_expr::PhysicalExpr,
+    physical_plan::{
+        ExecutionPlan, InputOrderMode, WindowExpr,
+        coop::make_cooperative,
+        metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet, RecordOutput, SpillMetrics, Time},
+        stream::RecordBatchStreamAdapter,
+        windows::{BoundedWindowAggExec, WindowAggExec},
+    },
+};
+use futures::{TryStreamExt, stream::BoxStream};
+
+use self::functions::Function;
+use super::{Operator, Switches};
+
+const PARTITIONS: &str = "ancho_window_partitions";
+const RANKING: &str = "ancho_window_ranking";
+pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING];
+
+type Batches = BoxStream<'static, Result<RecordBatch>>;
+
+pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    let window = Window::of(node)?;
+    let name = if window.is_ranking { RANKING } else { PARTITIONS };
+    switches.is_on(name).then(|| Arc::new(window) as Arc<dyn Operator>)
+}
+
+#[derive(Debug)]
+struct Window {
+    input: Arc<dyn ExecutionPlan>,
+    schema: SchemaRef,
+    exprs: Vec<Arc<dyn WindowExpr>>,
+    is_ranking: bool,
+    metrics: ExecutionPlanMetricsSet,
+}
+
+impl Window {
+    fn of(node: &Arc<dyn ExecutionPlan>) -> Option<Self> {
+        let (input, exprs, sorted_keys, is_ranking) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
+            (window.input(), window.window_expr(), window.partition_by_sort_keys(), false)
+        } else {
+            let window = node.downcast_ref::<BoundedWindowAggExec>()?;
+            let ranks = |expr: &Arc<dyn WindowExpr>| matches!(Function::of(expr.as_ref()), Some(Function::Counted(_)));
+            if window.input_order_mode != InputOrderMode::Sorted || !window.window_expr().iter().all(ranks) {
+                return None;
+            }
+            (window.input(), window.window_expr(), window.partition_by_sort_keys(), true)
+        };
+        // The rows of a partition must be adjacent.
+        (sorted_keys.ok()?.len() == exprs.first()?.partition_by().len()).then(|| Self {
+            input: Arc::clone(input),
+            schema: node.schema(),
+            exprs: exprs.to_vec(),
+            is_ranking,
+            metrics: ExecutionPlanMetricsSet::new(),
+        })
+    }
+}
+
+impl Operator for Window {
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let input = self.input.execute(partition, Arc::clone(&context))?;
+        let metrics = BaselineMetrics::new(&self.metrics, partition);
+        let execution = Arc::new(Execution {
+            context,
+            input_schema: self.input.schema(),
+            schema: Arc::clone(&self.schema),
+            exprs: self.exprs.clone(),
+            functions: self.exprs.iter().map(|expr| Function::of(expr.as_ref())).collect(),
+            compute: metrics.elapsed_compute().clone(),
+            spills: SpillMetrics::new(&self.metrics, partition),
+        });
+        let batches =
+            if self.is_ranking { ranking::stream(execution, input) } else { partitions::stream(execution, input) };
+        let batches = batches.map_ok(move |batch| batch.record_output(&metrics));
+        Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), batches))))
+    }
+
+    fn metrics(&self) -> MetricsSet {
+        self.metrics.clone_inner()
+    }
+}
+
+/// What the parts of one stream share.
+#[derive(Debug)]
+struct Execution {
+    context: Arc<TaskContext>,
+    input_schema: SchemaRef,
+    schema: SchemaRef,
+    /// At least one. All have the same partitions.
+    exprs: Vec<Arc<dyn WindowExpr>>,
+    /// One for each of `exprs`, unless one of them needs its whole partition in memory.
+    functions: Option<Vec<Function>>,
+    compute: Time,
+    spills: SpillMetrics,
+}
+
+impl Execution {
+    fn partition_keys(&self) -> Vec<Arc<dyn PhysicalExpr>> {
+        self.exprs[0].partition_by().to_vec()
+    }
+
+    fn batch_size(&self) -> usize {
+        self.context.session_config().batch_size()
+    }
+
+    /// The input's columns, then the values of the window functions.
+    fn output(&self, input: &RecordBatch, values: Vec<ArrayRef>) -> Result<RecordBatch> {
+        let columns = input.columns().iter().cloned().chain(values).collect();
+        Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
+    }
+}

@@ -1,0 +1,88 @@
+//! The windows against DataFusion's, in memory and spilled.
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use datafusion::{
+    common::tree_node::{TreeNode, TreeNodeRecursion},
+    datasource::MemTable,
+    error::{DataFusionError, Result},
+    physical_plan::ExecutionPlan,
+    prelude::{SessionConfig, SessionContext, col},
+};
+
+use super::Window;
+use crate::operators::{
+    Operator,
+    spill::testing::{concatenated, context, sliced},
+};
+
+const BATCH_ROWS: usize = 16;
+const AMPLE: usize = 1 << 30;
+const TINY: usize = 1000;
+
+/// The window node of a query over `t`, which is sorted by `p` and `o`. It has one partition of 200 rows, many small
+/// ones, and one of NULLs. Some peer groups span several batches.
+async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
+    let partition = |row: i64| (row < 290).then_some(if row < 200 { 0 } else { row / 7 });
+    let peer = |row: i64| if (40..100).contains(&row) { 13 } else { row / 3 };
+    let columns: [(&str, ArrayRef); 3] = [
+        ("p", Arc::new((0..300).map(partition).collect::<Int64Array>())),
+        ("o", Arc::new((0..300).map(peer).collect::<Int64Array>())),
+        ("v", Arc::new((0..300_i64).map(|row| (row % 5 > 0).then_some(row % 17)).collect::<Int64Array>())),
+    ];
+    let rows = RecordBatch::try_from_iter(columns).unwrap();
+    let table = MemTable::try_new(rows.schema(), vec![sliced(&rows, BATCH_ROWS)]).unwrap();
+    let table = table.with_sort_order(vec![vec![col("p").sort(true, false), col("o").sort(true, false)]]);
+    let session = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
+    session.register_table("t", Arc::new(table)).unwrap();
+    let whole = "(PARTITION BY p ORDER BY o ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)";
+    let functions = functions.replace("ORDERED", "(PARTITION BY p ORDER BY o)").replace("WHOLE", whole);
+    let plan = session.sql(&format!("SELECT {functions} FROM t")).await.unwrap().create_physical_plan().await.unwrap();
+    let mut found = Vec::new();
+    plan.apply(|node| {
+        found.extend(node.name().contains("Window").then(|| Arc::clone(node)));
+        Ok(TreeNodeRecursion::Continue)
+    })
+    .unwrap();
+    assert_eq!(found.len(), 1);
+    found.remove(0)
+}
+
+/// Compares with DataFusion, and returns the number of spill files.
+async fn check(functions: &str, pool_bytes: usize) -> Result<usize> {
+    let node = window_node(functions).await;
+    let window = Window::of(&node).unwrap();
+    let limited = context(pool_bytes, BATCH_ROWS);
+    let found = concatenated(window.execute(0, Arc::clone(&limited))?).await;
+    assert_eq!(limited.memory_pool().reserved(), 0);
+    assert_eq!(found?, concatenated(node.execute(0, context(AMPLE, BATCH_ROWS))?).await?, "{functions}");
+    Ok(window.metrics().spill_count().unwrap())
+}
+
+#[tokio::test]
+async fn a_partition_that_does_not_fit_is_read_twice() {
+    for functions in [
+        "sum(v) OVER (), count(*) OVER (), count(DISTINCT v) OVER ()",
+        "sum(v) OVER WHOLE, percent_rank() OVER ORDERED, cume_dist() OVER ORDERED, rank() OVER ORDERED",
+        "ntile(7) OVER ORDERED, ntile(999) OVER ORDERED, dense_rank() OVER ORDERED, row_number() OVER ORDERED",
+    ] {
+        assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
+        assert_eq!(check(functions, TINY).await.unwrap(), 1);
+    }
+}
+
+#[tokio::test]
+async fn what_cannot_spill_is_out_of_memory() {
+    for functions in ["sum(v) FILTER (WHERE o > 5) OVER WHOLE", "cume_dist() OVER ORDERED, sum(v) OVER ORDERED"] {
+        assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
+        let error = check(functions, TINY).await.unwrap_err();
+        assert!(matches!(error, DataFusionError::ResourcesExhausted(_)), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn ranks_need_no_memory() {
+    let functions = "row_number() OVER ORDERED, rank() OVER ORDERED, dense_rank() OVER ORDERED";
+    assert_eq!(check(functions, 0).await.unwrap(), 0);
+    assert!(Window::of(&window_node("rank() OVER ORDERED, sum(v) OVER ORDERED").await).is_none());
+}
