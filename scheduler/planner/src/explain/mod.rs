@@ -23,7 +23,10 @@ use futures::TryStreamExt;
 
 use self::metrics::filled;
 use super::attempt::{Attempt, Planned};
-use crate::refusal::PlanResult;
+use crate::{
+    refusal::PlanResult,
+    shared::{Purpose, Shared, share},
+};
 
 /// Metrics arrive after the last row, of all tasks. An executor may be lost before it has sent its own, so the wait must
 /// end.
@@ -45,11 +48,12 @@ fn rows(parts: &[(&str, String)]) -> Result<RecordBatch> {
 }
 
 /// `EXPLAIN`: the optimized logical plan and the distributed plan with its stages, tasks and owners; as a tree only with
-/// its nodes. Between them stand the estimated rows of its joins, if it has any.
+/// its nodes. Between them stand the estimated rows of its joins, if it has any, and its shared subplans.
 ///
 /// # Errors
 /// The statement cannot be planned.
 pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanResult<RecordBatch> {
+    let Shared { plan, descriptions } = share(attempt, plan, Purpose::Explain).await;
     let Planned { physical, costed } = attempt.planned(plan.clone()).await?;
     let mut parts = match &costed {
         Some((logical, estimator)) => vec![
@@ -58,6 +62,7 @@ pub async fn explain(attempt: &Attempt, plan: LogicalPlan, tree: bool) -> PlanRe
         ],
         None => vec![("logical_plan", attempt.session().optimize(&plan)?.display_indent().to_string())],
     };
+    parts.extend(descriptions.into_iter().map(|text| ("shared_subplan", text)));
     let text = if tree {
         displayable(physical.as_ref()).tree_render().to_string()
     } else {
@@ -76,7 +81,8 @@ pub fn without_plan(what: &str) -> Result<RecordBatch> {
 }
 
 /// `EXPLAIN ANALYZE`: runs the query, discards its rows, and shows rows, bytes and time of each stage. `started` is when
-/// the statement came: planning counts from then, without the scalar subqueries, which are queries of their own.
+/// the statement came: planning counts from then, without the scalar subqueries and shared subplans, which are queries
+/// of their own.
 ///
 /// # Errors
 /// The statement cannot be planned, or fails when run.
@@ -86,8 +92,11 @@ pub async fn analyze(
     per_task: bool,
     started: Instant,
 ) -> PlanResult<RecordBatch> {
+    let sharing = Instant::now();
+    let Shared { plan, descriptions } = share(attempt, plan, Purpose::Run).await;
+    let (sharing, nested) = (sharing.elapsed(), attempt.subqueries_took());
     let Planned { physical, costed } = attempt.planned(plan).await?;
-    let subqueries = attempt.subqueries_took();
+    let subqueries = sharing + attempt.subqueries_took().saturating_sub(nested);
     let planned = started.elapsed().saturating_sub(subqueries);
     let mut stream =
         execute_stream(Arc::clone(&physical), crate::batch_size::task_context(attempt.session(), &physical))?;
@@ -112,6 +121,7 @@ pub async fn analyze(
     if let Some((logical, estimator)) = &costed {
         parts.push(("join_estimates", estimates::joins(logical, estimator, measured.as_ref())));
     }
+    parts.extend(descriptions.into_iter().map(|text| ("shared_subplan", text)));
     parts.push(("distributed_plan_with_metrics", text));
     Ok(rows(&parts)?)
 }

@@ -9,7 +9,7 @@ use super::{hints::DisabledRules, join_selection};
 use crate::{
     cost::{Rule, join_order::JoinOrder, size::Cluster},
     distribute::topology::Topology,
-    reduce,
+    reduce, shared,
     statistics::Estimator,
 };
 
@@ -18,11 +18,11 @@ const MAX_JOINS: usize = 128;
 /// Most levels of a plan that is costed. Reading a region of joins and comparing plans recurse without a stack guard.
 const MAX_DEPTH: usize = 400;
 
-/// The names of its rules, for `disable_rules`.
+/// The names of all rules that rely on estimates, for `disable_rules`.
 #[must_use]
 pub fn rule_names() -> Vec<&'static str> {
     let reductions = reduce::before_join_order().into_iter().chain(reduce::after_join_order());
-    reductions.map(|rule| rule.name()).chain([JoinOrder::NAME, join_selection::NAME]).collect()
+    reductions.map(|rule| rule.name()).chain([JoinOrder::NAME, join_selection::NAME, shared::NAME]).collect()
 }
 
 /// The phase as a session runs it.

@@ -1,0 +1,55 @@
+//! Runs a shared subplan, and charges its rows to the scheduler's memory pool until the statement ends.
+use std::sync::Arc;
+
+use ancho_common::{error::Error, plan::pace::EndOfTask};
+use arrow::{
+    array::{Array, ArrayRef, AsArray, RecordBatch},
+    datatypes::SchemaRef,
+};
+use datafusion::{error::Result, execution::memory_pool::MemoryConsumer, logical_expr::LogicalPlan};
+use futures::TryStreamExt;
+
+use crate::{attempt::Attempt, refusal::PlanResult};
+
+/// The rows of `query`. It fails if they do not fit `schema`, `max_bytes` or the pool.
+pub(super) async fn rows(
+    attempt: &Attempt,
+    query: LogicalPlan,
+    schema: SchemaRef,
+    max_bytes: usize,
+) -> PlanResult<Vec<RecordBatch>> {
+    let session = attempt.session();
+    let end = session.config().get_extension::<EndOfTask>();
+    let end = end.ok_or_else(|| Error::internal("a subplan is shared outside a statement"))?;
+    let memory = MemoryConsumer::new("shared subplan").register(&session.runtime_env().memory_pool);
+    let (mut stream, mut batches) = (attempt.stream(query).await?, Vec::new());
+    while let Some(batch) = stream.try_next().await? {
+        let (batch, bytes) = compacted(&batch, &schema)?;
+        memory.try_grow(bytes)?;
+        if memory.size() > max_bytes {
+            return Err(Error::internal(format!("its result is larger than {max_bytes} bytes")).into());
+        }
+        batches.push(batch);
+    }
+    tokio::spawn(async move {
+        end.0.cancelled().await;
+        drop(memory);
+    });
+    Ok(batches)
+}
+
+/// The batch without the strings of other rows, which would be sent along with its views, and its size.
+fn compacted(batch: &RecordBatch, schema: &SchemaRef) -> Result<(RecordBatch, usize)> {
+    let (mut columns, mut bytes) = (Vec::<ArrayRef>::new(), 0);
+    for column in batch.columns() {
+        if let Some(strings) = column.as_string_view_opt() {
+            let strings = strings.gc();
+            bytes += strings.get_buffer_memory_size();
+            columns.push(Arc::new(strings));
+        } else {
+            bytes += column.to_data().get_slice_memory_size()?;
+            columns.push(Arc::clone(column));
+        }
+    }
+    Ok((RecordBatch::try_new(Arc::clone(schema), columns)?, bytes))
+}
