@@ -12,7 +12,7 @@ from oracle.engine import SqlError
 from .checks import Outcome
 from .cluster import temporary_cluster
 from .engines import DuckDb, Engine, Engines
-from .modes import GENERAL, JOINS
+from .modes import GENERAL, JOINS, OPERATORS
 from .runner import STATEMENTS_PER_SEED, Runner
 from .syntax import Dialect
 
@@ -36,7 +36,9 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--shrink", type=int, default=400, metavar="N", help="statements to spend on shrinking a failure"
     )
-    parser.add_argument("--joins", action="store_true", help="generate joins of 3 to 7 tables for the optimizer")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--operators", action="store_true", help="generate queries for Ancho's own operators")
+    mode.add_argument("--joins", action="store_true", help="generate joins of 3 to 7 tables for the optimizer")
     parser.add_argument("--verbose", action="store_true", help="print each statement before it runs")
     arguments = parser.parse_args()
     if arguments.statements < 1:
@@ -52,7 +54,7 @@ def main() -> int:
     address = nullcontext(arguments.url) if arguments.url else temporary_cluster(arguments.binary)
     with address as url, closing(Cluster(url)) as cluster:
         engines = Engines(Engine(cluster, Dialect.ANCHO), Engine(DuckDb(), Dialect.DUCKDB))
-        mode = JOINS if arguments.joins else GENERAL
+        mode = JOINS if arguments.joins else OPERATORS if arguments.operators else GENERAL
         runner = Runner(engines, partial(print, flush=True), arguments.shrink, arguments.verbose, mode)
         if arguments.only is None:
             runner.run(arguments.seed, arguments.statements)

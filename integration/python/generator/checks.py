@@ -9,12 +9,11 @@ from oracle.engine import SqlError
 from .comparison import Rows, mismatch
 from .dml import Statement, Write
 from .engines import Engine, Engines
+from .hints import HINTS
 from .partitioning import partition
 from .refusals import is_documented_refusal, signature
 from .relational import Query
 from .statements import Check
-
-RULES_OFF_HINT = "/*+ disable_rules(all) */ "
 
 # A statement with a larger result costs much and shows no more than a small one.
 _MAX_RESULT_ROWS = 20_000
@@ -80,8 +79,8 @@ def examine(engines: Engines, statement: Statement, checks: Sequence[Check]) -> 
         try:
             if check == Check.DUCKDB:
                 verdicts.append(_against_duckdb(engines, statement, expected, actual))
-            elif check == Check.RULES_OFF:
-                unoptimized = _answer(engines.ancho, statement, RULES_OFF_HINT)
+            elif check in HINTS:
+                unoptimized = _answer(engines.ancho, statement, HINTS[check])
                 verdicts.append(_compared(check, mismatch(actual, unoptimized, statement.sorted_outputs)))
             else:
                 verdicts += _partitioned(engines.ancho, statement, actual)

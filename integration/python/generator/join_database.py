@@ -1,25 +1,36 @@
 """The database of a seed in the mode `--joins`: tables of very different sizes, with keys that refer to each other."""
 
+from dataclasses import replace
 from random import Random
 
 from . import values
-from .datatypes import BIGINT, INT, VARCHAR, decimal
+from .datatypes import BIGINT, DOUBLE, INT, VARCHAR, decimal
 from .layouts import TABLE_NAMES, Database
 from .schema import MAX_ID, Column, Table, random_row
 from .storage import Command, Insert, Step, StoredTable
 
 _SIZES = ((160, 320), (40, 80), (12, 24), (5, 8))
 _DECIMALS = (decimal(7, 2), decimal(10, 3), decimal(15, 2), decimal(30, 3))
+_DOUBLES = tuple(f"CAST('{text}' AS DOUBLE)" for text in ("0.0", "-0.0", "0.25", "-1.5", "8.0"))
 _PARTITIONINGS = ("bucket(4, id)", "bucket(4, k)", "bucket(4, k)", "bucket(2, j)", "")
 
 
-def join_database(seed: int) -> Database:
+def join_database(seed: int, skewed: bool = False) -> Database:
     """`k` refers to the `id` of the next smaller table, and `j` to that of the smallest. Some match nothing."""
     rng = Random(f"{seed}/joins/database")
     sizes = [rng.randint(*bounds) for bounds in _SIZES]
     referred = [*sizes[1:], sizes[-1]]
     tables = (_table(rng, *entry, sizes[-1]) for entry in zip(TABLE_NAMES, sizes, referred, strict=True))
-    return Database(tuple(_store(rng, table) for table in tables), special_doubles=False)
+    stored = tuple(_store(rng, _skewed(rng, table) if skewed else table) for table in tables)
+    return Database(stored, special_doubles=False)
+
+
+def _skewed(rng: Random, table: Table) -> Table:
+    """Half or more of the rows have one value of `k`. The doubles `f` include both zeros."""
+    identifier, key, *others = table.columns
+    key = replace(key, pool=key.pool + key.pool[:1] * (len(key.pool) * rng.choice((1, 4))))
+    doubles = Column("f", DOUBLE, True, values.BOUND, _DOUBLES, 0.1)
+    return replace(table, columns=(identifier, key, *others, doubles))
 
 
 def _integers(rng: Random, name: str, greatest: int) -> Column:

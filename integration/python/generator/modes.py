@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 
-from . import join_queries
+from . import join_queries, operator_queries
+from .hints import HINTS
 from .join_database import join_database
 from .layouts import Database, random_database
 from .scope import Context, Scope
@@ -27,5 +29,11 @@ def _join_query(database: Database, seed: int, number: int) -> Generated:
     return Generated(join_queries.query(scope), (Check.DUCKDB, Check.RULES_OFF))
 
 
+def _operator_query(database: Database, seed: int, number: int) -> Generated:
+    scope = Scope(Context(Random(f"{seed}/operators/{number}"), database, GRAMMAR, max_tables=4))
+    return Generated(operator_queries.query(scope), (Check.DUCKDB, scope.pick(*HINTS)))
+
+
 GENERAL = Mode(random_database, generate)
 JOINS = Mode(join_database, _join_query, " JOINS=1")
+OPERATORS = Mode(partial(join_database, skewed=True), _operator_query, " OPERATORS=1")

@@ -3,7 +3,8 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
-from .checks import RULES_OFF_HINT, Outcome, Verdict
+from .checks import Outcome, Verdict
+from .hints import HINTS
 from .modes import GENERAL, Mode
 from .partitioning import partition
 from .relational import Query
@@ -21,8 +22,8 @@ def reproduction(seed: int, number: int, case: Case, verdict: Verdict, mode: Mod
     ]
     statement = case.statement
     ancho, duck = statement.sql(Dialect.ANCHO), statement.sql(Dialect.DUCKDB)
-    if verdict.check == Check.RULES_OFF:
-        lines.append(f"{RULES_OFF_HINT}{ancho};")
+    if verdict.check in HINTS:
+        lines.append(f"{HINTS[verdict.check]}{ancho};")
     elif verdict.check == Check.PARTITIONING and isinstance(statement, Query) and (split := partition(statement)):
         lines += [f"{part.sql(Dialect.ANCHO)};" for part in split.parts[1:]]
         lines += ["-- These three parts should add up to:", f"{split.whole.sql(Dialect.ANCHO)};"]

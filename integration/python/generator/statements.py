@@ -27,6 +27,8 @@ class Check(Enum):
     DUCKDB = "DuckDB"
     RULES_OFF = "optimizations off"
     PARTITIONING = "ternary partitioning"
+    OPERATORS_OFF = "own operators off"
+    REWRITES_OFF = "plan rewrites off"
 
 
 # How many of the queries get each check. Ternary partitioning costs three more queries, where it applies.

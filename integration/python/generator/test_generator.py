@@ -7,11 +7,12 @@ from decimal import Decimal
 
 from oracle.engine import SqlError
 
-from .checks import RULES_OFF_HINT, Outcome
+from .checks import Outcome
 from .comparison import mismatch, normalized
 from .engines import DuckDb, Engine, Engines
+from .hints import HINTS, RULES_OFF_HINT
 from .layouts import random_database
-from .modes import GENERAL, JOINS
+from .modes import GENERAL, JOINS, OPERATORS
 from .refusals import is_documented_refusal
 from .relational import Query
 from .runner import Runner
@@ -51,7 +52,8 @@ class Checks(unittest.TestCase):
         runner, reports = run(lambda sql: sql, 200)
         self.assertEqual(reports, [])
         self.assertLessEqual(runner.summary.count(Outcome.SKIPPED), 2)
-        self.assertTrue(all(runner.summary.checks[check] >= 10 for check in Check), runner.summary)
+        checks = (Check.DUCKDB, Check.RULES_OFF, Check.PARTITIONING)
+        self.assertTrue(all(runner.summary.checks[check] >= 10 for check in checks), runner.summary)
 
     def test_a_fault_that_duckdb_shares_is_found_by_partitioning(self):
         def forgets_null(sql):
@@ -68,6 +70,11 @@ class Checks(unittest.TestCase):
         runner, reports = run(lambda sql: sql, 20, mode=JOINS)
         self.assertEqual(reports, [])
         self.assertEqual(runner.summary.checks[Check.RULES_OFF], 20)
+
+    def test_operator_queries_are_checked_with_each_hint(self):
+        runner, reports = run(lambda sql: sql, 30, mode=OPERATORS)
+        self.assertEqual((reports, runner.summary.count(Outcome.SKIPPED)), ([], 0))
+        self.assertTrue(all(runner.summary.checks[check] > 0 for check in HINTS), runner.summary)
 
     def test_a_wrong_write_is_found_in_the_table(self):
         _, reports = run(lambda sql: re.sub(r"^(INSERT .* SELECT )(\d+) \+ row", r"\1\2 + 1 + row", sql), 150)
