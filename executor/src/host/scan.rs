@@ -6,6 +6,7 @@ use ancho_common::{
     plan::{
         host::{LocalScan, ScanHost, StoredScan},
         join_filters::ScanFilter,
+        stable_scan::cache::SmallTableCache,
     },
 };
 use arrow::datatypes::{Schema, SchemaRef};
@@ -72,6 +73,10 @@ impl ScanHost for PartitionHost {
 
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         self.snapshots.read_stored(request, self.partition_options(), context).await
+    }
+
+    fn small_tables(&self) -> Option<&SmallTableCache> {
+        Some(&self.small_tables)
     }
 
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError {

@@ -1,4 +1,4 @@
-//! Serves the stable scan protocol: rows for readers with another plan key.
+//! Serves the stable scan protocol: rows for readers with another plan key, and for caches of small tables.
 use std::sync::Arc;
 
 use ancho_common::{

@@ -14,7 +14,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::{join_filters::ScanFilter, snapshot_scan::SnapshotPart};
+use super::{join_filters::ScanFilter, snapshot_scan::SnapshotPart, stable_scan::cache::SmallTableCache};
 
 /// How long owners keep a version that a newer one has superseded.
 pub const VERSION_RETENTION: Duration = Duration::from_secs(600);
@@ -101,6 +101,11 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `Unavailable` where the store does not answer, `Corrupt` where it holds something else than the snapshot names,
     /// `Exhausted` where there is no room on the disk. They may come with the rows.
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream>;
+
+    /// Where it keeps the rows of small tables, if it does.
+    fn small_tables(&self) -> Option<&SmallTableCache> {
+        None
+    }
 
     /// What went wrong while such a plan ran, in a form that keeps its kind on the way to other processes.
     fn failure(&self, table: &str, error: DataFusionError) -> DataFusionError;

@@ -267,6 +267,11 @@ impl CayenneScanExec {
         &self.projection
     }
 
+    /// Rows needed of each stream.
+    pub(super) fn limit(&self) -> Option<usize> {
+        self.limit
+    }
+
     /// The query's slot list, once stamped.
     #[must_use]
     pub fn slots(&self) -> Option<&Arc<[Slot]>> {

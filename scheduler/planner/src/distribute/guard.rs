@@ -4,7 +4,8 @@
 //! checks the finished plan: a plan that reads tables is distributed; no scan is in the coordinator's own stage; every
 //! scan is split into as many variants as its stage has tasks; the scans of one stage agree on their executors; the
 //! variants together read each partition once, also of a snapshot; nothing below relies on an order across a shuffle or on range
-//! partitioning; no rows between stages are of a type that the library announces as another one.
+//! partitioning; no rows between stages are of a type that the library announces as another one; a small table, which every task
+//! reads in full, is on the build side of a join.
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
@@ -14,13 +15,17 @@ use ancho_common::{
         file_scan::FileScanExec,
         scan::{CayenneScanExec, ScanSource},
         snapshot_scan::SnapshotScanExec,
-        stable_scan::StableScanExec,
+        stable_scan::{StableScanExec, small_table::SmallTableExec},
     },
 };
 use arrow::datatypes::DataType;
 use datafusion::{
     physical_expr::Partitioning,
-    physical_plan::{ExecutionPlan, ExecutionPlanProperties, repartition::RepartitionExec},
+    physical_plan::{
+        ExecutionPlan, ExecutionPlanProperties,
+        joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
+        repartition::RepartitionExec,
+    },
 };
 use datafusion_distributed::{DistributedExec, DistributedLeafExec, NetworkBoundaryExt};
 
@@ -31,6 +36,7 @@ use crate::refusal::{PlanError, PlanResult, Replan};
 /// # Errors
 /// `Internal`, with what is unsafe.
 pub fn check(plan: &Arc<dyn ExecutionPlan>) -> PlanResult<()> {
+    check_small_tables(plan)?;
     let Some(distributed) = plan.downcast_ref::<DistributedExec>() else {
         return walk(plan, None);
     };
@@ -49,6 +55,8 @@ pub fn scans(plan: &Arc<dyn ExecutionPlan>) -> Vec<Arc<ScanSource>> {
         let stage = node.as_network_boundary().and_then(|b| b.input_stage().local_plan().cloned());
         if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
             found.extend(leaf.original().downcast_ref::<CayenneScanExec>().map(|s| Arc::clone(s.source())));
+        } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
+            found.extend(table.original().map(|scan| Arc::clone(scan.source())));
         } else if let Some(stage) = stage {
             open.push(stage);
         } else {
@@ -178,6 +186,23 @@ fn check_stable(scan: &StableScanExec, variants: &[Arc<dyn ExecutionPlan>], task
         return Ok(());
     }
     Err(unsafe_plan(&format!("table {} would not be read exactly once", scan.table())))
+}
+
+/// Anywhere but in a build side that each task collects, the rows of a small table would count once for each task.
+fn check_small_tables(plan: &Arc<dyn ExecutionPlan>) -> PlanResult<()> {
+    let mut open = vec![(plan, false)];
+    while let Some((node, in_build_side)) = open.pop() {
+        if let Some(table) = node.downcast_ref::<SmallTableExec>().filter(|_| !in_build_side) {
+            return Err(unsafe_plan(&format!("table {} would be read once by each task", table.table())));
+        }
+        let collects = node.is::<NestedLoopJoinExec>()
+            || node.is::<CrossJoinExec>()
+            || node.downcast_ref::<HashJoinExec>().is_some_and(|j| *j.partition_mode() == PartitionMode::CollectLeft);
+        let inherited = in_build_side && !node.is_network_boundary();
+        let children = node.children().into_iter().enumerate();
+        open.extend(children.map(|(index, child)| (child, inherited || (collects && index == 0))));
+    }
+    Ok(())
 }
 
 fn unsafe_plan(why: &str) -> PlanError {

@@ -3,7 +3,8 @@
 //! Leaves that share a stage are lined up by index only, so two leaves with different lists could not be routed at all;
 //! a partition whose owner is not on the list would silently not be read. The list is the sorted union of the owners of
 //! everything the query reads. It is padded to two (by repeating the only owner), because the library runs a plan
-//! without any network boundary in the coordinator, where no partition is.
+//! without any network boundary in the coordinator, where no partition is. Tasks that read nothing are dropped
+//! from the distributed plan afterwards.
 use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::plan::scan::{CayenneScanExec, Slot};

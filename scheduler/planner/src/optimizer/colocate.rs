@@ -1,7 +1,7 @@
-//! Joins and aggregates on the bucket column need no shuffle: equal keys already meet on one executor.
+//! Joins, aggregates and windows on the bucket column need no shuffle: equal keys already meet on one executor.
 //!
-//! The rule runs after all others and after the slot list is stamped. It looks for a partitioned hash join, or a final
-//! aggregate, whose inputs are hash repartitions above row-wise nodes above scans, where the keys include the bucket
+//! The rule runs after all others and after the slot list is stamped. It looks for a partitioned hash join, a window or a
+//! final aggregate, whose inputs are hash repartitions above row-wise nodes above scans, where the keys include the bucket
 //! column of every scan, the scans' buckets are made alike, and every bucket lies on one executor in all of them. It
 //! then drops the repartitions and makes each scan's streams out of whole buckets: bucket `b` is read by the same
 //! stream of the same slot in every scan.
@@ -15,10 +15,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_common::plan::scan::{BucketLayout, CayenneScanExec};
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::JoinType,
+    common::JoinSide,
     config::ConfigOptions,
     error::Result,
-    physical_expr::{Partitioning, PhysicalExpr, expressions::Column},
+    physical_expr::{Partitioning, PhysicalExpr},
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions,
@@ -29,10 +29,13 @@ use datafusion::{
         joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
         projection::ProjectionExec,
         repartition::RepartitionExec,
-        sorts::sort_preserving_merge::SortPreservingMergeExec,
+        sorts::{sort::SortExec, sort_preserving_merge::SortPreservingMergeExec},
         union::UnionExec,
+        windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
+
+use super::bucket_lineage::{column_index, join_sources};
 
 /// See the module.
 #[derive(Debug)]
@@ -122,14 +125,10 @@ fn below(plan: &Arc<dyn ExecutionPlan>, child: usize, spread: Spread) -> Spread 
 fn is_row_wise(plan: &Arc<dyn ExecutionPlan>) -> bool {
     plan.is::<FilterExec>()
         || plan.is::<ProjectionExec>()
+        || plan.is::<SortExec>()
         || matches!(
             plan.name(),
-            "BarrierExec"
-                | "CooperativeExec"
-                | "CoalesceBatchesExec"
-                | "SortExec"
-                | "LocalLimitExec"
-                | "GlobalLimitExec"
+            "BarrierExec" | "CooperativeExec" | "CoalesceBatchesExec" | "LocalLimitExec" | "GlobalLimitExec"
         )
 }
 
@@ -172,41 +171,51 @@ fn colocated(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPl
         let groups: Vec<usize> = (0..aggregate.group_expr().expr().len()).collect();
         return Ok(bucketed(plan, &groups)?.map(|(plan, _)| plan));
     }
-    Ok(None)
+    match window_keys(plan) {
+        Some(keys) => Ok(bucketed(plan, &keys)?.map(|(plan, _)| plan)),
+        None => Ok(None),
+    }
 }
 
-fn column_index(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
-    expr.downcast_ref::<Column>().map(Column::index)
+/// The columns by which all functions of a window are partitioned; `None` for any other node.
+fn window_keys(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<usize>> {
+    let bounded = plan.downcast_ref::<BoundedWindowAggExec>().map(BoundedWindowAggExec::window_expr);
+    let functions = bounded.or_else(|| plan.downcast_ref::<WindowAggExec>().map(WindowAggExec::window_expr))?;
+    let keys = functions.first()?.partition_by().iter();
+    let shared = keys.filter(|key| functions.iter().all(|function| function.partition_by().contains(key)));
+    Some(shared.filter_map(column_index).collect())
 }
 
 fn column_indices<'a>(exprs: impl IntoIterator<Item = &'a Arc<dyn PhysicalExpr>>) -> Option<Vec<usize>> {
     exprs.into_iter().map(column_index).collect()
 }
 
-/// `plan` with streams made of whole buckets, where `keys` (output columns of `plan`) hold the bucket column.
+/// `plan` with streams made of whole buckets, where one of `keys` (output columns of `plan`) holds the bucket column. On
+/// the way down, the keys that cannot hold it are left behind.
 fn bucketed(plan: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewritten>> {
+    if keys.is_empty() {
+        return Ok(None);
+    }
+    let among = |columns: &[usize]| -> Vec<usize> { keys.iter().copied().filter(|k| columns.contains(k)).collect() };
     if let Some(scan) = plan.downcast_ref::<CayenneScanExec>() {
         return Ok(scan_buckets(scan, keys));
     }
     if let Some(repartition) = plan.downcast_ref::<RepartitionExec>() {
         let Partitioning::Hash(exprs, _) = repartition.partitioning() else { return Ok(None) };
-        let Some(columns) = column_indices(exprs) else { return Ok(None) };
+        let columns: Vec<usize> = exprs.iter().filter_map(column_index).collect();
         // Rows that are equal in the columns of this exchange must be equal in the bucket column.
-        if !keys.iter().all(|k| columns.contains(k)) {
-            return Ok(None);
-        }
-        return bucketed(repartition.input(), keys);
+        return bucketed(repartition.input(), &among(&columns));
     }
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-        let mapped = match filter.projection() {
-            Some(projection) => keys.iter().map(|k| projection.get(*k).copied()).collect(),
-            None => Some(keys.to_vec()),
+        let mapped: Vec<usize> = match filter.projection() {
+            Some(projection) => keys.iter().filter_map(|k| projection.get(*k).copied()).collect(),
+            None => keys.to_vec(),
         };
-        return through(plan, filter.input(), mapped);
+        return through(plan, filter.input(), &mapped);
     }
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
-        let mapped = keys.iter().map(|k| projection.expr().get(*k).and_then(|p| column_index(&p.expr))).collect();
-        return through(plan, projection.input(), mapped);
+        let mapped: Vec<usize> = keys.iter().filter_map(|k| column_index(&projection.expr().get(*k)?.expr)).collect();
+        return through(plan, projection.input(), &mapped);
     }
     if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
         return aggregate_buckets(plan, aggregate, keys);
@@ -218,21 +227,21 @@ fn bucketed(plan: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewr
             PartitionMode::Auto => Ok(None),
         };
     }
-    if matches!(plan.name(), "BarrierExec" | "CooperativeExec" | "CoalesceBatchesExec")
-        && let [child] = plan.children().as_slice()
-    {
-        return through(plan, child, Some(keys.to_vec()));
+    let children = plan.children();
+    let [child] = children.as_slice() else { return Ok(None) };
+    if let Some(partition_keys) = window_keys(plan) {
+        return through(plan, child, &among(&partition_keys));
+    }
+    let sorts_streams =
+        plan.downcast_ref::<SortExec>().is_some_and(|s| s.preserve_partitioning() && s.fetch().is_none());
+    if sorts_streams || matches!(plan.name(), "BarrierExec" | "CooperativeExec" | "CoalesceBatchesExec") {
+        return through(plan, child, keys);
     }
     Ok(None)
 }
 
-fn through(
-    plan: &Arc<dyn ExecutionPlan>,
-    child: &Arc<dyn ExecutionPlan>,
-    keys: Option<Vec<usize>>,
-) -> Result<Option<Rewritten>> {
-    let Some(keys) = keys else { return Ok(None) };
-    let Some((child, buckets)) = bucketed(child, &keys)? else { return Ok(None) };
+fn through(plan: &Arc<dyn ExecutionPlan>, child: &Arc<dyn ExecutionPlan>, keys: &[usize]) -> Result<Option<Rewritten>> {
+    let Some((child, buckets)) = bucketed(child, keys)? else { return Ok(None) };
     Ok(Some((with_children(Arc::clone(plan), vec![child])?, buckets)))
 }
 
@@ -266,31 +275,16 @@ fn aggregate_buckets(
         return Ok(None);
     }
     let groups = aggregate.group_expr().expr();
-    let mapped = keys.iter().map(|k| groups.get(*k).and_then(|(expr, _)| column_index(expr))).collect();
-    through(plan, aggregate.input(), mapped)
+    let mapped: Vec<usize> = keys.iter().filter_map(|k| column_index(&groups.get(*k)?.0)).collect();
+    through(plan, aggregate.input(), &mapped)
 }
 
-/// A broadcast join keeps the spread of its probe side.
+/// A broadcast join keeps the spread of its probe side, unless it emits rows of the build side on their own.
 fn probe_buckets(plan: &Arc<dyn ExecutionPlan>, join: &HashJoinExec, keys: &[usize]) -> Result<Option<Rewritten>> {
-    let offset = match join.join_type() {
-        JoinType::Inner | JoinType::Right => join.left().schema().fields().len(),
-        JoinType::RightSemi | JoinType::RightAnti => 0,
-        _ => return Ok(None),
-    };
-    let Some(keys) = keys.iter().map(|k| join_column(join, *k).and_then(|c| c.checked_sub(offset))).collect() else {
-        return Ok(None);
-    };
-    let keys: Vec<usize> = keys;
+    let sources = keys.iter().flat_map(|k| join_sources(join, *k));
+    let keys: Vec<usize> = sources.filter(|(side, _)| *side == JoinSide::Right).map(|(_, column)| column).collect();
     let Some((probe, buckets)) = bucketed(join.right(), &keys)? else { return Ok(None) };
     Ok(Some((with_children(Arc::clone(plan), vec![Arc::clone(join.left()), probe])?, buckets)))
-}
-
-/// Column of the join's unprojected output that an output column shows.
-fn join_column(join: &HashJoinExec, output: usize) -> Option<usize> {
-    match join.projection.as_ref() {
-        Some(projection) => projection.get(output).copied(),
-        None => Some(output),
-    }
 }
 
 /// A partitioned join without its shuffles; `None` if it needs them. `keys`, if something above relies on them, are output columns that must
@@ -309,11 +303,6 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     else {
         return Ok(None);
     };
-    if let Some(keys) = keys
-        && !keeps_bucket(join, keys, &left_keys, &right_keys)
-    {
-        return Ok(None);
-    }
     let Some((left, left_buckets)) = bucketed(join.left(), &left_keys)? else { return Ok(None) };
     let Some((right, right_buckets)) = bucketed(join.right(), &right_keys)? else { return Ok(None) };
     if !left_buckets.agrees(&right_buckets) || !same_position(&left, &left_keys, &right, &right_keys) {
@@ -326,6 +315,11 @@ pub fn join(plan: &Arc<dyn ExecutionPlan>, keys: Option<&[usize]>) -> Result<Opt
     if rebuilt.check_invariants(InvariantLevel::Executable).is_err() {
         return Ok(None);
     }
+    if let Some(keys) = keys
+        && !bucket_output(&rebuilt).is_some_and(|columns| keys.iter().any(|k| columns.contains(k)))
+    {
+        return Ok(None);
+    }
     Ok(Some((rebuilt, left_buckets.merged(right_buckets))))
 }
 
@@ -336,14 +330,8 @@ fn same_position(
     right: &Arc<dyn ExecutionPlan>,
     right_keys: &[usize],
 ) -> bool {
-    let position = |plan: &Arc<dyn ExecutionPlan>, keys: &[usize]| -> Option<usize> {
-        let bucket = bucket_output(plan)?;
-        keys.iter().position(|k| bucket.contains(k))
-    };
-    match (position(left, left_keys), position(right, right_keys)) {
-        (Some(l), Some(r)) => l == r,
-        _ => false,
-    }
+    let (Some(left), Some(right)) = (bucket_output(left), bucket_output(right)) else { return false };
+    left_keys.iter().zip(right_keys).any(|(l, r)| left.contains(l) && right.contains(r))
 }
 
 /// Output columns of a rewritten subtree that hold its bucket column.
@@ -370,20 +358,15 @@ fn bucket_output(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<usize>> {
         return Some(positions(shown, &inner));
     }
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        let left_width = match join.join_type() {
-            JoinType::RightSemi | JoinType::RightAnti => 0,
-            _ => join.left().schema().fields().len(),
+        let partitioned = *join.partition_mode() == PartitionMode::Partitioned;
+        let left = if partitioned { bucket_output(join.left())? } else { Vec::new() };
+        let right = bucket_output(join.right())?;
+        let is_bucket = |(side, column): (JoinSide, usize)| match side {
+            JoinSide::Left => left.contains(&column),
+            _ => right.contains(&column),
         };
-        let mut inner = Vec::new();
-        if *join.partition_mode() == PartitionMode::Partitioned && preserves_left(*join.join_type()) {
-            inner.extend(bucket_output(join.left())?);
-        }
-        if preserves_right(*join.join_type()) {
-            inner.extend(bucket_output(join.right())?.into_iter().map(|c| c + left_width));
-        }
-        let width = join.schema().fields().len();
-        let shown = (0..width).map(|i| join_column(join, i).unwrap_or(usize::MAX));
-        return Some(positions(shown, &inner));
+        let outputs = 0..join.schema().fields().len();
+        return Some(outputs.filter(|output| join_sources(join, *output).into_iter().any(is_bucket)).collect());
     }
     match plan.children().as_slice() {
         [child] => bucket_output(child),
@@ -393,28 +376,4 @@ fn bucket_output(plan: &Arc<dyn ExecutionPlan>) -> Option<Vec<usize>> {
 
 fn positions(shown: impl Iterator<Item = usize>, wanted: &[usize]) -> Vec<usize> {
     shown.enumerate().filter(|(_, column)| wanted.contains(column)).map(|(output, _)| output).collect()
-}
-
-/// Every output row lies where its left side's key is stored.
-fn preserves_left(join_type: JoinType) -> bool {
-    matches!(join_type, JoinType::Inner | JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti)
-}
-
-/// Every output row lies where its right side's key is stored.
-fn preserves_right(join_type: JoinType) -> bool {
-    matches!(join_type, JoinType::Inner | JoinType::Right | JoinType::RightSemi | JoinType::RightAnti)
-}
-
-/// The output columns `keys` include, on a side that the join preserves, every join key: then they include the bucket
-/// column, whichever of the join keys that is.
-fn keeps_bucket(join: &HashJoinExec, keys: &[usize], left_keys: &[usize], right_keys: &[usize]) -> bool {
-    let shown: Option<Vec<usize>> = keys.iter().map(|k| join_column(join, *k)).collect();
-    let Some(shown) = shown else { return false };
-    let offset = match join.join_type() {
-        JoinType::RightSemi | JoinType::RightAnti => 0,
-        _ => join.left().schema().fields().len(),
-    };
-    let left = preserves_left(*join.join_type()) && left_keys.iter().all(|k| shown.contains(k));
-    let right = preserves_right(*join.join_type()) && right_keys.iter().all(|k| shown.contains(&(k + offset)));
-    left || right
 }

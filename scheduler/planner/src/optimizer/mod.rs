@@ -1,5 +1,6 @@
 //! Physical optimizer rules. [`rules`] lists them in order; [`hints`] lets a statement disable some.
-//! [`cost_phase`] runs before them, on the logical plan.
+//! [`cost_phase`] runs before them, on the logical plan, and [`stages`] after them, on the distributed one.
+mod bucket_lineage;
 pub mod colocate;
 pub mod cost_phase;
 pub mod hints;
@@ -9,3 +10,4 @@ pub mod join_selection;
 pub mod projections;
 pub mod pushdown;
 pub mod rules;
+pub mod stages;

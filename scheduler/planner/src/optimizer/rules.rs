@@ -12,7 +12,11 @@ use datafusion::{
 };
 
 use super::{
-    colocate::ColocateBuckets, join_distribution::SpreadJoins, projections::PushProjections, pushdown::PushFilters,
+    colocate::ColocateBuckets,
+    join_distribution::SpreadJoins,
+    projections::PushProjections,
+    pushdown::PushFilters,
+    stages::{self, Switch},
 };
 use crate::distribute::slots::StampSlots;
 
@@ -40,7 +44,10 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     }
     rules.push(Arc::new(StampSlots));
     rules.push(Arc::new(super::join_filters::JoinFilters));
+    rules.push(Arc::new(Switch(stages::CACHE_SMALL_TABLES)));
+    rules.push(Arc::new(Switch(stages::PRUNE_TASKS)));
     if colocate {
+        rules.push(Arc::new(Switch(stages::COLOCATE_BROADCASTS)));
         rules.push(Arc::new(ColocateBuckets));
         // Where the exchange between the two steps of an aggregate is gone, one step does.
         rules.push(Arc::new(CombinePartialFinalAggregate::new()));
@@ -58,8 +65,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 7);
-        assert_eq!(names(false).len(), engine + 5);
+        assert_eq!(names(true).len(), engine + 10);
+        assert_eq!(names(false).len(), engine + 7);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

@@ -2,8 +2,10 @@
 //!
 //! The node runs in any process of the scheduler's plan key, the scheduler included. It is planned with all parts to
 //! read and cut into one variant per task. It absorbs no filter: those that it sends only save work.
+pub mod cache;
 mod client;
 pub mod filter;
+pub mod small_table;
 pub mod wire;
 
 use std::{
@@ -170,8 +172,15 @@ impl StableScanExec {
 
     /// The requests of one stream, each with its executor's URL.
     fn requests(&self, stream: usize) -> Vec<(String, v1::StableScanRequest)> {
+        self.requests_for(self.parts.iter().skip(stream).step_by(self.streams()))
+    }
+
+    fn requests_for<'a>(
+        &self,
+        parts: impl Iterator<Item = &'a v1::StableScanPart>,
+    ) -> Vec<(String, v1::StableScanRequest)> {
         let mut requests: Vec<(String, v1::StableScanRequest)> = Vec::new();
-        for part in self.parts.iter().skip(stream).step_by(self.streams()) {
+        for part in parts {
             if let Some(partition) = &part.partition
                 && let Some((url, request)) = requests.last_mut()
                 && *url == part.url

@@ -1,0 +1,141 @@
+//! Moves the build side of a broadcast join into the join's own stage, where no task needs another's rows for it.
+//!
+//! * If both inputs are bucketed alike on a key, a task's probe rows can only match the build rows on its own executor.
+//! * If the build side reads only small tables, each task computes all of it from its executor's cache.
+use std::sync::Arc;
+
+use ancho_common::{
+    plan::{
+        scan::{CayenneScanExec, ScanSource},
+        stable_scan::small_table::SmallTableExec,
+    },
+    workarounds::barrier::BarrierExec,
+};
+use ancho_control::state::ClusterState;
+use datafusion::{
+    common::tree_node::TreeNodeRecursion,
+    error::Result,
+    physical_expr_common::physical_expr::is_volatile,
+    physical_plan::{
+        coalesce_partitions::CoalescePartitionsExec,
+        coop::CooperativeExec,
+        filter::FilterExec,
+        joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
+        projection::ProjectionExec,
+    },
+};
+use datafusion_distributed::{BroadcastExec, DistributedLeafExec, NetworkBoundaryExt};
+
+use super::{Plan, map_children, with_children};
+use crate::optimizer::bucket_lineage::inputs_are_colocated;
+
+/// Most rows of a small table. Every task filters all of them, which must cost less than the task that it saves.
+const MAX_ROWS: usize = 1 << 16;
+/// Most stored bytes. Every executor reads them again after each commit.
+const MAX_BYTES: u64 = 4 << 20;
+/// Most partitions. Every task's plan lists them all.
+const MAX_PARTITIONS: usize = 64;
+
+/// The two rules.
+pub(super) struct Broadcasts<'a> {
+    pub(super) state: &'a ClusterState,
+    pub(super) colocate: bool,
+    pub(super) cache: bool,
+}
+
+impl Broadcasts<'_> {
+    /// Rewrites a node of a stage of so many tasks, bottom-up.
+    pub(super) fn rewrite(&self, node: &Plan, tasks: usize) -> Result<Plan> {
+        let below = node.as_network_boundary().map_or(tasks, |boundary| boundary.input_stage().task_count());
+        let node = map_children(node, &|child| self.rewrite(child, below))?;
+        // A single task runs in the scheduler, which has neither partitions nor a cache.
+        let build = if tasks > 1 { self.local_build(&node, tasks)? } else { None };
+        let Some(build) = build else { return Ok(node) };
+        let probe = node.children().into_iter().skip(1).cloned();
+        with_children(&node, std::iter::once(build).chain(probe).collect())
+    }
+
+    /// A build side for the join that needs no broadcast.
+    fn local_build(&self, join: &Plan, tasks: usize) -> Result<Option<Plan>> {
+        let Some((build, producers)) = broadcast_input(join) else { return Ok(None) };
+        if self.colocate
+            && producers == tasks
+            && join.downcast_ref::<HashJoinExec>().is_some_and(|join| inputs_are_colocated(join, build))
+        {
+            return Ok(Some(Arc::new(CoalescePartitionsExec::new(Arc::clone(build)))));
+        }
+        if self.cache { self.replicated(build) } else { Ok(None) }
+    }
+
+    /// A plan of one stream that gives each task the rows that all tasks of `node` give together.
+    fn replicated(&self, node: &Plan) -> Result<Option<Plan>> {
+        if node.is::<SmallTableExec>() {
+            return Ok(Some(Arc::clone(node)));
+        }
+        if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
+            return match leaf.original().downcast_ref::<CayenneScanExec>() {
+                Some(scan) if self.is_small(scan.source()) => {
+                    Ok(SmallTableExec::replacing(scan)?.map(|table| Arc::new(table) as Plan))
+                }
+                _ => Ok(None),
+            };
+        }
+        if !is_repeatable(node)? {
+            return Ok(None);
+        }
+        let mut children = Vec::new();
+        for child in node.children() {
+            let Some(child) = self.replicated(child)? else { return Ok(None) };
+            children.push(child);
+        }
+        if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+            // Without its dynamic filter, which no scan reads any more.
+            let builder = join.builder().reset_state().with_new_children(children)?;
+            return builder.recompute_properties().build_exec().map(Some);
+        }
+        if node.is::<CoalescePartitionsExec>() || node.is::<CooperativeExec>() {
+            return Ok(children.pop());
+        }
+        with_children(node, children).map(Some)
+    }
+
+    fn is_small(&self, source: &ScanSource) -> bool {
+        let Some(table) = self.state.tables.get(&source.table_id) else { return false };
+        let stored = source.partitions.iter().map(|p| table.partitions.get(&p.scan.partition).map(|p| p.bytes));
+        source.partitions.len() <= MAX_PARTITIONS
+            && source.statistics.num_rows.get_value().is_some_and(|rows| *rows <= MAX_ROWS)
+            && stored.sum::<Option<u64>>().is_some_and(|bytes| bytes <= MAX_BYTES)
+    }
+}
+
+/// What is broadcast to a join, and by how many tasks.
+fn broadcast_input(join: &Plan) -> Option<(&Plan, usize)> {
+    if !(join.is::<HashJoinExec>() || join.is::<NestedLoopJoinExec>() || join.is::<CrossJoinExec>()) {
+        return None;
+    }
+    let build = join.children().into_iter().next().filter(|build| build.fetch().is_none())?;
+    let stage = build.downcast_ref::<CoalescePartitionsExec>()?.input().as_network_boundary()?.input_stage();
+    Some((stage.local_plan()?.downcast_ref::<BroadcastExec>()?.input(), stage.task_count()))
+}
+
+/// Whether an operator gives the same rows in every task, for work in proportion to its input and output.
+fn is_repeatable(node: &Plan) -> Result<bool> {
+    let equi_join = |join: &HashJoinExec| {
+        *join.partition_mode() == PartitionMode::CollectLeft && join.filter().is_none() && !join.null_aware
+    };
+    let known = node.is::<ProjectionExec>()
+        || node.is::<FilterExec>()
+        || node.is::<BarrierExec>()
+        || node.is::<CooperativeExec>()
+        || node.is::<CoalescePartitionsExec>()
+        || node.downcast_ref::<HashJoinExec>().is_some_and(equi_join);
+    if !known || node.fetch().is_some() {
+        return Ok(false);
+    }
+    let mut volatile = false;
+    node.apply_expressions(&mut |expr| {
+        volatile |= is_volatile(expr);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(!volatile)
+}

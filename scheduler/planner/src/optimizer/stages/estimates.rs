@@ -1,0 +1,100 @@
+//! Estimates the rows that are shuffled to an aggregate or a window.
+//!
+//! Estimates exist for logical plans only. A physical operator finds its logical node by the names of its columns. Where
+//! several nodes have these names, the largest estimate counts.
+use arrow::datatypes::Schema;
+use datafusion::{
+    logical_expr::{Aggregate, LogicalPlan, utils::grouping_set_to_exprlist},
+    physical_plan::{
+        aggregates::{AggregateExec, AggregateInputMode},
+        windows::{BoundedWindowAggExec, WindowAggExec},
+    },
+};
+
+use super::Plan;
+use crate::{cost::size::largest_input, statistics::Estimator};
+
+/// Most aggregates and windows of a plan that is estimated, and most keys of one. Each takes a pass over the plan.
+const MAX_NODES: usize = 32;
+const MAX_KEYS: usize = 8;
+
+/// The aggregates and windows of one plan.
+pub(super) struct Estimates<'a> {
+    nodes: Vec<&'a LogicalPlan>,
+    estimator: Estimator,
+}
+
+impl<'a> Estimates<'a> {
+    pub(super) fn new(plan: &'a LogicalPlan, estimator: Estimator) -> Self {
+        let (mut nodes, mut stack) = (Vec::new(), vec![plan]);
+        while let Some(node) = stack.pop() {
+            if matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)) {
+                nodes.push(node);
+            }
+            stack.extend(node.inputs());
+        }
+        if nodes.len() > MAX_NODES {
+            nodes.clear();
+        }
+        Self { nodes, estimator }
+    }
+
+    /// The input rows of an aggregate or window whose input is made in so many streams; `None` if they are unknown.
+    pub(super) fn input_rows(&self, operator: &Plan, streams: usize) -> Option<f64> {
+        let schema = operator.schema();
+        let aggregate = operator.downcast_ref::<AggregateExec>();
+        let mut largest: Option<f64> = None;
+        for node in &self.nodes {
+            let logical = node.schema().as_arrow();
+            let rows = match (node, aggregate) {
+                (LogicalPlan::Aggregate(grouped), Some(aggregate))
+                    if keys(logical, grouped.aggr_expr.len()) == keys(&schema, aggregate.aggr_expr().len()) =>
+                {
+                    let input = self.cautious_rows(&grouped.input)?;
+                    match aggregate.mode().input_mode() {
+                        AggregateInputMode::Raw => input,
+                        AggregateInputMode::Partial => self.partial_states(node, grouped, input, streams),
+                    }
+                }
+                (LogicalPlan::Window(window), None)
+                    if is_window(operator) && keys(logical, 0).last() == keys(&schema, 0).last() =>
+                {
+                    self.cautious_rows(&window.input)?
+                }
+                _ => continue,
+            };
+            largest = Some(largest.map_or(rows, |largest| largest.max(rows)));
+        }
+        largest
+    }
+
+    /// Too few tasks cost more than too many, so a reduction to 1/10,000 by filters and joins counts as one to 1/100.
+    fn cautious_rows(&self, plan: &LogicalPlan) -> Option<f64> {
+        let rows = self.estimator.rows(plan);
+        Some(rows.max((rows * largest_input(plan)?).sqrt()))
+    }
+
+    /// Each stream sends one state for each group that it has seen.
+    fn partial_states(&self, node: &LogicalPlan, grouped: &Aggregate, input: f64, streams: usize) -> f64 {
+        // Unlike the estimated groups, this does not rest on selectivities.
+        let combinations: f64 = match grouping_set_to_exprlist(&grouped.group_expr) {
+            Ok(keys) if keys.len() <= MAX_KEYS => {
+                keys.into_iter().map(|key| self.estimator.domain(&grouped.input, key)).product()
+            }
+            _ => input,
+        };
+        // Grouping sets can have more groups than rows.
+        let groups = self.estimator.rows(node);
+        (combinations.max(groups) * streams as f64).min(input.max(groups))
+    }
+}
+
+pub(super) fn is_window(node: &Plan) -> bool {
+    node.is::<BoundedWindowAggExec>() || node.is::<WindowAggExec>()
+}
+
+/// The names of the columns before the last `functions` ones.
+fn keys(schema: &Schema, functions: usize) -> Vec<&str> {
+    let count = schema.fields().len().saturating_sub(functions);
+    schema.fields().iter().take(count).map(|field| field.name().as_str()).collect()
+}

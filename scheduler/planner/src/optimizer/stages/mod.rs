@@ -1,0 +1,109 @@
+//! Optional rules that remove stages and tasks from a distributed plan. Each task costs milliseconds, however few its rows.
+//!
+//! * `broadcasts` – build sides that each task can make itself
+//! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
+//!
+//! No rule changes the number of streams that a stage's consumer relies on: network nodes have it fixed.
+mod broadcasts;
+mod estimates;
+mod tasks;
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::tree_node::TreeNode,
+    config::ConfigOptions,
+    error::Result,
+    execution::SessionState,
+    logical_expr::LogicalPlan,
+    physical_optimizer::PhysicalOptimizerRule,
+    physical_plan::{ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions},
+};
+use datafusion_distributed::DistributedExec;
+
+use self::{
+    broadcasts::Broadcasts,
+    estimates::Estimates,
+    tasks::{ROWS_PER_TASK, Tasks},
+};
+use super::hints::DisabledRules;
+use crate::{cost::size::largest_input, distribute::topology::Topology, statistics::Estimator};
+
+/// Replaces the broadcast of small tables by a cached copy.
+pub const CACHE_SMALL_TABLES: &str = "ancho_cache_small_tables";
+/// Drops a broadcast between inputs that are bucketed alike.
+pub const COLOCATE_BROADCASTS: &str = "ancho_colocate_broadcasts";
+/// Drops the tasks that have no partition to read.
+pub const PRUNE_TASKS: &str = "ancho_prune_tasks";
+/// Gives the consumer of a shuffle as many tasks as its estimated rows need. It counts as a cost-based rule.
+pub const SIZE_STAGES: &str = "ancho_size_stages";
+
+/// Over a larger table, a query takes so long that the tasks that statistics could save do not matter.
+const MAX_COUNTED_ROWS: f64 = 1e8;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// A rule's entry in the list of physical rules, for `disable_rules`. The rule itself runs after distribution.
+#[derive(Debug)]
+pub struct Switch(pub &'static str);
+
+impl PhysicalOptimizerRule for Switch {
+    fn name(&self) -> &'static str {
+        self.0
+    }
+
+    fn schema_check(&self) -> bool {
+        false
+    }
+
+    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        Ok(plan)
+    }
+}
+
+/// Whether distinct counts are worth collecting for a plan that the cost-based phase has skipped.
+#[must_use]
+pub fn needs_statistics(plan: &LogicalPlan, session: &SessionState) -> bool {
+    let groups = |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(node) if !node.group_expr.is_empty());
+    sizes_stages(session)
+        && plan.exists(|node| Ok(groups(node))).unwrap_or(false)
+        && largest_input(plan).is_some_and(|rows| rows > ROWS_PER_TASK && rows <= MAX_COUNTED_ROWS)
+}
+
+fn sizes_stages(session: &SessionState) -> bool {
+    let config = session.config();
+    // Row counts do not include what a transaction has staged.
+    config.get_extension::<Topology>().is_some_and(|topology| topology.staged.is_empty() && !topology.gather)
+        && !config.get_extension::<DisabledRules>().is_some_and(|rules| rules.contains(SIZE_STAGES))
+}
+
+/// Applies the rules that the session has to `plan`, which was made from `logical`.
+///
+/// # Errors
+/// Only what rewriting a plan can raise.
+pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: &SessionState) -> Result<Plan> {
+    let config = session.config();
+    let Some(topology) = config.get_extension::<Topology>().filter(|_| plan.is::<DistributedExec>()) else {
+        return Ok(plan);
+    };
+    let has = |name: &str| session.physical_optimizers().iter().any(|rule| rule.name() == name);
+    let state = topology.state.as_ref();
+    let broadcasts = Broadcasts { state, colocate: has(COLOCATE_BROADCASTS), cache: has(CACHE_SMALL_TABLES) };
+    let plan = broadcasts.rewrite(&plan, 1)?;
+    let estimates = sizes_stages(session).then(|| Estimates::new(logical, estimator));
+    Tasks { state, prune: has(PRUNE_TASKS), estimates }.rewrite(&plan, 1, false)
+}
+
+/// The node with each child rewritten; the same node if none changes.
+fn map_children(node: &Plan, rewrite: &dyn Fn(&Plan) -> Result<Plan>) -> Result<Plan> {
+    let old = node.children();
+    let new = old.iter().copied().map(rewrite).collect::<Result<Vec<_>>>()?;
+    if old.into_iter().zip(&new).all(|(old, new)| Arc::ptr_eq(old, new)) {
+        return Ok(Arc::clone(node));
+    }
+    with_children(node, new)
+}
+
+fn with_children(node: &Plan, children: Vec<Plan>) -> Result<Plan> {
+    Arc::clone(node).replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
+}

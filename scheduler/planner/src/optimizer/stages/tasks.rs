@@ -1,0 +1,163 @@
+//! Takes the tasks from a stage that its data does not need.
+//!
+//! * A stage that scans tables keeps the tasks whose executors read a partition.
+//! * A stage that only finishes an aggregate or a window gets tasks by its estimated input. A single task runs in the
+//!   scheduler, as part of its consumer if that runs there too. The operators stay the same, and spill as before.
+use std::sync::Arc;
+
+use ancho_common::{
+    plan::{group_top_n::GroupTopNExec, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec},
+    workarounds::barrier::BarrierExec,
+};
+use ancho_control::state::ClusterState;
+use datafusion::{
+    error::Result,
+    physical_expr::Partitioning,
+    physical_plan::{
+        aggregates::AggregateExec,
+        coalesce_partitions::CoalescePartitionsExec,
+        coop::CooperativeExec,
+        filter::FilterExec,
+        limit::LocalLimitExec,
+        projection::ProjectionExec,
+        repartition::RepartitionExec,
+        sorts::{sort::SortExec, sort_preserving_merge::SortPreservingMergeExec},
+    },
+};
+use datafusion_distributed::{
+    BroadcastExec, DistributedLeafExec, NetworkBoundaryExt, NetworkBroadcastExec, NetworkCoalesceExec,
+    NetworkShuffleExec, Stage,
+};
+
+use super::{
+    Plan,
+    estimates::{Estimates, is_window},
+    map_children,
+};
+use crate::batch_size::has_narrow_rows;
+
+/// Shuffled rows for each task. Fewer take less time than setting the task up.
+pub(super) const ROWS_PER_TASK: f64 = 32_768.0;
+
+/// The two rules.
+pub(super) struct Tasks<'a> {
+    pub(super) state: &'a ClusterState,
+    pub(super) prune: bool,
+    /// `None` if stages are not sized by estimates.
+    pub(super) estimates: Option<Estimates<'a>>,
+}
+
+impl Tasks<'_> {
+    /// Rewrites a node of a stage that now has `consumers` tasks, top-down. `merged` says that its parent takes any number
+    /// of streams.
+    pub(super) fn rewrite(&self, node: &Plan, consumers: usize, merged: bool) -> Result<Plan> {
+        let Some(boundary) = node.as_network_boundary() else {
+            let merges = node.is::<CoalescePartitionsExec>() || node.is::<SortPreservingMergeExec>();
+            return map_children(node, &|child| self.rewrite(child, consumers, merges));
+        };
+        let Stage::Local(old) = boundary.input_stage() else { return Ok(Arc::clone(node)) };
+        let (mut stage, mut sized) = (old.clone(), false);
+        // The streams of a `NetworkCoalesceExec` are those of all its producers.
+        if !node.is::<NetworkCoalesceExec>() || (merged && consumers == 1) {
+            if let Some(tasks) = self.needed_tasks(&old.plan).filter(|tasks| *tasks < old.tasks) {
+                (stage.tasks, sized) = (tasks, true);
+            } else if self.prune
+                && let Some(kept) = tasks_with_partitions(&old.plan).filter(|kept| kept.len() < old.tasks)
+            {
+                (stage.plan, stage.tasks) = (with_tasks(&old.plan, &kept)?, kept.len());
+            }
+        }
+        stage.plan = for_consumers(node, self.rewrite(&stage.plan, stage.tasks, false)?, consumers)?;
+        if sized && stage.tasks == 1 && consumers == 1 && !node.is::<NetworkBroadcastExec>() {
+            return Ok(stage.plan);
+        }
+        if stage.tasks == old.tasks && Arc::ptr_eq(&stage.plan, &old.plan) {
+            return Ok(Arc::clone(node));
+        }
+        let node: Plan = boundary.with_input_stage(Stage::Local(stage))?;
+        Ok(node)
+    }
+
+    /// The tasks for a stage that reads one shuffle and makes no more rows of it; `None` for any other stage.
+    fn needed_tasks(&self, stage: &Plan) -> Option<usize> {
+        let estimates = self.estimates.as_ref()?;
+        let (mut node, mut lowest) = (stage, None);
+        while !node.is::<NetworkShuffleExec>() {
+            if node.downcast_ref::<AggregateExec>().is_some_and(|a| a.group_expr().is_single()) || is_window(node) {
+                lowest = Some(node);
+            } else if !passes_rows_on(node) {
+                return None;
+            }
+            node = node.children().pop()?;
+        }
+        let producers = node.as_network_boundary()?.input_stage();
+        let streams = producers.task_count() * node.properties().partitioning.partition_count();
+        let rows = estimates.input_rows(lowest?, streams)?;
+        // Only then do few rows mean few bytes.
+        has_narrow_rows(stage, self.state).then(|| ((rows / ROWS_PER_TASK).ceil() as usize).max(1))
+    }
+}
+
+fn passes_rows_on(node: &Plan) -> bool {
+    node.is::<ProjectionExec>()
+        || node.is::<FilterExec>()
+        || node.is::<SortExec>()
+        || node.is::<GroupTopNExec>()
+        || node.is::<LocalLimitExec>()
+        || node.is::<BarrierExec>()
+        || node.is::<CooperativeExec>()
+        || node.is::<RepartitionExec>()
+        || node.is::<BroadcastExec>()
+}
+
+/// The tasks of a stage that read a partition, or else the first. `None` unless all its rows stem from scans of tables:
+/// build sides that every task gets in full give no rows on their own.
+fn tasks_with_partitions(stage: &Plan) -> Option<Vec<usize>> {
+    let (mut stack, mut kept, mut scans) = (vec![stage], Vec::new(), false);
+    while let Some(node) = stack.pop() {
+        if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
+            scans = true;
+            for (task, variant) in leaf.variants().iter().enumerate() {
+                if !variant.downcast_ref::<CayenneScanExec>()?.encode_parts()?.partitions.is_empty() {
+                    kept.push(task);
+                }
+            }
+        } else if !node.is::<NetworkBroadcastExec>() && !node.is::<SmallTableExec>() {
+            let children = node.children();
+            if children.is_empty() || node.is_network_boundary() {
+                return None;
+            }
+            stack.extend(children);
+        }
+    }
+    kept.sort_unstable();
+    kept.dedup();
+    scans.then(|| if kept.is_empty() { vec![0] } else { kept })
+}
+
+/// The stage with only these tasks' parts of each scan.
+fn with_tasks(node: &Plan, kept: &[usize]) -> Result<Plan> {
+    if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
+        let variants = kept.iter().filter_map(|task| leaf.variants().get(*task)).cloned();
+        return Ok(Arc::new(DistributedLeafExec::try_new(Arc::clone(leaf.original()), variants)?));
+    }
+    if node.is_network_boundary() { Ok(Arc::clone(node)) } else { map_children(node, &|child| with_tasks(child, kept)) }
+}
+
+/// The stage that `boundary` reads, with its top operator sending rows to so many tasks.
+fn for_consumers(boundary: &Plan, stage: Plan, consumers: usize) -> Result<Plan> {
+    let streams = boundary.properties().partitioning.partition_count() * consumers;
+    if stage.properties().partitioning.partition_count() == streams || boundary.is::<NetworkCoalesceExec>() {
+        return Ok(stage);
+    }
+    if let Some(head) = stage.downcast_ref::<BroadcastExec>() {
+        return Ok(Arc::new(BroadcastExec::new(Arc::clone(head.input()), consumers)));
+    }
+    if let Some(head) = stage.downcast_ref::<RepartitionExec>()
+        && let Partitioning::Hash(keys, _) = head.partitioning()
+    {
+        let partitioning = Partitioning::Hash(keys.clone(), streams);
+        return Ok(Arc::new(RepartitionExec::try_new(Arc::clone(head.input()), partitioning)?));
+    }
+    Ok(stage)
+}
