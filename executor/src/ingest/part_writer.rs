@@ -112,7 +112,7 @@ impl PartWriter {
         // One sender's rows are a single run anyway.
         if (had_file && self.held.senders() == 1) || !self.held_bytes.add(bytes) {
             self.write_held().await?;
-        } else if self.held.bytes() >= limit {
+        } else if self.held_bytes.bytes() >= limit {
             self.write_runs(limit).await?;
         }
         if had_file && self.has_file() && self.file_bytes >= FAIR_FILE_BYTES && self.encoders.is_wanted() {
@@ -217,6 +217,10 @@ impl PartWriter {
         self.file_rows += batch.num_rows();
         let _turn = self.turns.acquire().await;
         let was_open = self.writer.has_open_file();
+        if !was_open {
+            // A new file fails without memory, which the waiting rows may have taken. `write_runs` charges the rest again.
+            self.held_bytes.clear();
+        }
         self.writer.write(batch).await.map_err(|e| fault(&self.partition, &self.doing, e))?;
         if !self.writer.has_open_file() {
             self.permit = None;

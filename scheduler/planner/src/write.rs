@@ -136,6 +136,29 @@ fn ends_with_sort(mut plan: &LogicalPlan) -> bool {
     }
 }
 
+/// The rows of `plan` without its final `ORDER BY`, if it has one and no limit depends on it.
+#[must_use]
+pub fn without_final_sort(plan: &LogicalPlan) -> Option<LogicalPlan> {
+    match plan {
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
+            Some(without_final_sort(&sort.input).unwrap_or_else(|| sort.input.as_ref().clone()))
+        }
+        LogicalPlan::Projection(projection) => {
+            let input = Arc::new(without_final_sort(&projection.input)?);
+            let mut projection = projection.clone();
+            projection.input = input;
+            Some(LogicalPlan::Projection(projection))
+        }
+        LogicalPlan::SubqueryAlias(alias) => {
+            let input = Arc::new(without_final_sort(&alias.input)?);
+            let mut alias = alias.clone();
+            alias.input = input;
+            Some(LogicalPlan::SubqueryAlias(alias))
+        }
+        _ => None,
+    }
+}
+
 /// The default planner plus Ancho's write and its choices for joins; the distribution library wraps it.
 #[derive(Debug)]
 pub struct AnchoQueryPlanner;
@@ -158,5 +181,24 @@ impl QueryPlanner for AnchoQueryPlanner {
             DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(WritePlanner), Arc::new(ChosenJoinPlanner)])
         });
         PLANNER.create_physical_plan(plan, session)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::logical_expr::{LogicalPlanBuilder, col, lit};
+
+    use super::*;
+
+    #[test]
+    fn only_a_sort_that_chooses_no_rows_is_removed() {
+        let rows = LogicalPlanBuilder::values(vec![vec![lit(2)], vec![lit(1)]]).unwrap();
+        let sorted = rows.clone().sort_by([col("column1")]).unwrap();
+        let renamed = |plan: LogicalPlanBuilder| {
+            plan.alias("t").unwrap().project([col("column1").alias("k")]).unwrap().build().unwrap()
+        };
+        assert_eq!(without_final_sort(&renamed(sorted.clone())), Some(renamed(rows.clone())));
+        assert_eq!(without_final_sort(&renamed(sorted.limit(0, Some(1)).unwrap())), None);
+        assert_eq!(without_final_sort(&renamed(rows)), None);
     }
 }

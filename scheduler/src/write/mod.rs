@@ -20,7 +20,7 @@ pub mod transaction;
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
     plan::{
         changes::{KeyRule, WriteForm},
@@ -34,7 +34,9 @@ use ancho_control::{
     state::{ClusterState, Dataset, Table, WriteRequest, lookup::still_loading},
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::{attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult};
+use ancho_planner::{
+    attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult, write::without_final_sort,
+};
 use ancho_proto::v1::TransactionPart;
 use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
@@ -146,9 +148,8 @@ impl Writer {
             return Err(still_loading(table).into());
         }
         let based_on = based_on(state, table, &input, kind)?;
-        let target = target(state, table, kind)?;
-        let staged = Staged::new(self, &target);
-        let sent = self.send(attempt, in_key_order(table, input)?, &target, caller).await?;
+        let new_target = || target(state, table, kind);
+        let (target, staged, sent) = self.stage(attempt, in_key_order(table, input)?, new_target, caller).await?;
         let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
         let touched: Vec<PartitionId> = sent.keys().copied().collect();
         match self.end(&target, sent, commit, caller, staged).await {
@@ -188,9 +189,8 @@ impl Writer {
         caller: &Caller,
         own: &StagedWrites,
     ) -> PlanResult<Option<OwnWrite>> {
-        let target = self.target_within(state, table, kind)?;
-        let staged = Staged::new(self, &target);
-        let sent = self.send(attempt, in_key_order(table, input)?, &target, caller).await?;
+        let new_target = || self.target_within(state, table, kind);
+        let (target, staged, sent) = self.stage(attempt, in_key_order(table, input)?, new_target, caller).await?;
         Ok(self.end_within(target, sent, (table, own), caller, staged).await?)
     }
 
@@ -214,6 +214,30 @@ impl Writer {
             "table {}: {since} after the transaction began; nothing of the transaction can be applied, begin a new one",
             table.name
         )))
+    }
+
+    /// Stages the rows of a plan as a new write. Their order only speeds up later scans, so rows that cannot be sorted
+    /// for lack of memory or disk are staged again without it.
+    async fn stage(
+        &self,
+        attempt: &Attempt,
+        mut input: LogicalPlan,
+        new_target: impl Fn() -> Result<Arc<WriteTarget>> + Send,
+        caller: &Caller,
+    ) -> PlanResult<(Arc<WriteTarget>, Staged, BTreeMap<PartitionId, SentRows>)> {
+        loop {
+            let target = new_target()?;
+            let staged = Staged::new(self, &target);
+            let unsorted = without_final_sort(&input).filter(|_| target.form == WriteForm::Rows);
+            let outcome = self.send(attempt, input, &target, caller).await;
+            match (outcome, unsorted) {
+                (Err(failure), Some(unsorted)) if failure.error.kind == ErrorKind::Exhausted => {
+                    tracing::info!(table = %target.table, error = %failure.error, "writing the rows unsorted");
+                    input = unsorted;
+                }
+                (outcome, _) => return Ok((target, staged, outcome?)),
+            }
+        }
     }
 
     /// Stages the rows of a plan; what was sent where.
