@@ -114,7 +114,9 @@ impl JoinKeyHint {
         let column = cast.map_or(&self.key, CastExpr::expr).downcast_ref::<Column>()?;
         let data_type = schema.field_with_name(column.name()).ok()?.data_type();
         let same_values = cast.is_none_or(|cast| keeps_keys(data_type, cast.cast_type()));
-        (same_values && is_filter_type(data_type)).then(|| (column, data_type.clone()))
+        // Bounds are made by a cast from an integer, which would scale a decimal.
+        let is_plain = data_type.is_integer() || *data_type == DataType::Date32;
+        (same_values && is_plain && is_filter_type(data_type)).then(|| (column, data_type.clone()))
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::{cast, max, min};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
 
 /// The most keys in one set.
 pub const MAX_KEYS: usize = 1 << 23;
@@ -19,10 +19,11 @@ const MIN_BLOOM_WORDS: usize = 1 << 8;
 /// Rows that a filter sees before its selectivity is judged.
 const SAMPLE_ROWS: usize = 1 << 16;
 
-/// Whether keys of this type can be filtered. Each of their values is an `i64`.
+/// Whether keys of this type can be filtered. Each of their values is stored as an integer that fits an `i64`.
 #[must_use]
 pub fn is_filter_type(data_type: &DataType) -> bool {
-    *data_type == DataType::Date32 || (data_type.is_integer() && *data_type != DataType::UInt64)
+    matches!(data_type, DataType::Date32 | DataType::Timestamp(..) | DataType::Decimal128(..=18, _))
+        || (data_type.is_integer() && *data_type != DataType::UInt64)
 }
 
 /// Whether both types can be filtered, and a cast from the first to the second changes no value.
@@ -107,6 +108,10 @@ impl std::fmt::Debug for KeySet {
 fn as_keys(array: &ArrayRef) -> Option<Int64Array> {
     if !is_filter_type(array.data_type()) {
         return None;
+    }
+    // A cast would drop the fraction.
+    if let Some(decimals) = array.as_primitive_opt::<Decimal128Type>() {
+        return decimals.try_unary(i64::try_from).ok();
     }
     cast(array, &DataType::Int64).ok()?.as_primitive_opt::<Int64Type>().cloned()
 }

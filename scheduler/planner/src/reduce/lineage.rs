@@ -64,13 +64,17 @@ impl<'a> Place<'a> {
     /// The scans, each with its filter, from which a single column gets its values, also through unions. Unlike the
     /// equivalents, one of them may lack some of the values.
     pub fn scans(self) -> Vec<Self> {
-        let mut found = Vec::new();
-        for place in self.equivalents() {
-            if is_scan(place.node) {
-                found.push(place);
-            } else if let LogicalPlan::Union(union) = place.node {
-                let branches = (0..union.inputs.len()).filter_map(|input| place.in_input(input, place.columns.clone()));
-                found.extend(branches.flat_map(Self::scans));
+        let (mut found, mut pending) = (Vec::new(), vec![self]);
+        // A join can lead to one union by several columns, so nested unions have exponentially many paths.
+        for _ in 0..MAX_PLACES {
+            let Some(start) = pending.pop() else { break };
+            for place in start.equivalents() {
+                if is_scan(place.node) {
+                    found.push(place);
+                } else if let LogicalPlan::Union(union) = place.node {
+                    let inputs = (0..union.inputs.len()).rev();
+                    pending.extend(inputs.filter_map(|input| place.in_input(input, place.columns.clone())));
+                }
             }
         }
         found.truncate(MAX_PLACES);

@@ -197,7 +197,7 @@ impl RecordBatchStream for Collecting {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::Int64Array;
+    use arrow::array::{Decimal128Array, Int64Array, TimestampMicrosecondArray};
     use datafusion::{
         datasource::memory::MemorySourceConfig, execution::runtime_env::RuntimeEnvBuilder, physical_plan::collect,
     };
@@ -215,6 +215,18 @@ mod tests {
         let context = Arc::new(TaskContext::default().with_runtime(Arc::clone(&runtime)));
         assert_eq!(collect(node.clone(), context).await.unwrap(), [batch]);
         (filter.keys().is_some(), runtime.memory_pool.reserved())
+    }
+
+    #[test]
+    fn timestamps_and_short_decimals_are_filtered_by_their_stored_integers() {
+        let bounds = |keys: ArrayRef| KeySet::of(&[keys]).map(|keys| keys.bounds());
+        let decimals = |precision: u8| {
+            Decimal128Array::from(vec![Some(-150), None, Some(275)]).with_precision_and_scale(precision, 2).unwrap()
+        };
+        assert_eq!(bounds(Arc::new(decimals(18))), Some((-150, 275)));
+        assert_eq!(bounds(Arc::new(decimals(19))), None);
+        let times = TimestampMicrosecondArray::from(vec![-7, 9]).with_timezone("+02:00");
+        assert_eq!(bounds(Arc::new(times)), Some((-7, 9)));
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Join filters: the integer and date keys of a hash join's build side filter the scans on its probe side.
+//! Join filters: the keys of a hash join's build side, if stored as integers, filter the scans on its probe side.
 //!
 //! [`insert`] puts a [`JoinKeysExec`] above the build side of each join that has such a scan in its own stage. Only that
 //! node travels. Where the task runs, `link` finds the scans again and gives them empty filters, which the node fills

@@ -163,8 +163,11 @@ fn sources(node: &Plan, column: usize, per_stream: bool) -> Vec<Output<'_>> {
         }
         return sides.into_iter().map(|(_, source)| source).collect();
     }
-    let keeps_streams =
-        node.is::<PacedExec>() || node.is::<CooperativeExec>() || node.is::<BarrierExec>() || node.is::<JoinKeysExec>();
+    let keeps_streams = node.is::<PacedExec>()
+        || node.is::<CooperativeExec>()
+        || node.is::<BarrierExec>()
+        || node.is::<JoinKeysExec>()
+        || node.downcast_ref::<SortExec>().is_some_and(SortExec::preserve_partitioning);
     let mixes_streams = node.is::<RepartitionExec>()
         || node.is::<CoalescePartitionsExec>()
         || node.is::<SortExec>()
