@@ -21,6 +21,32 @@ const TURN: Duration = Duration::from_millis(10);
 /// A batch of so many rows is never copied to make a larger one.
 const LARGE_ROWS: usize = 4096;
 
+/// When the running work last returned to the runtime.
+pub(super) struct Turn(Instant);
+
+impl Turn {
+    pub(super) fn start() -> Self {
+        Self(Instant::now())
+    }
+
+    /// It wakes itself, as paced streams do. After Tokio's `yield_now` those would run dozens of turns first.
+    pub(super) async fn yield_if_due(&mut self) {
+        if self.0.elapsed() < TURN {
+            return;
+        }
+        let mut yielded = false;
+        poll_fn(|context| {
+            if std::mem::replace(&mut yielded, true) {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
+        self.0 = Instant::now();
+    }
+}
+
 /// A batch on its way out, and whether it is the last one.
 type Slot = Arc<Mutex<Option<(RecordBatch, bool)>>>;
 
@@ -33,7 +59,7 @@ pub(super) struct Output {
     wanted: usize,
     held: Vec<RecordBatch>,
     held_rows: usize,
-    turn: Instant,
+    turn: Turn,
     time: Time,
 }
 
@@ -53,7 +79,7 @@ impl Output {
             wanted: fetch.unwrap_or(usize::MAX),
             held: Vec::new(),
             held_rows: 0,
-            turn: Instant::now(),
+            turn: Turn::start(),
             time,
         };
         (output, outlet)
@@ -72,10 +98,7 @@ impl Output {
                 self.flush().await?;
             }
         }
-        if self.turn.elapsed() >= TURN {
-            tokio::task::yield_now().await;
-            self.turn = Instant::now();
-        }
+        self.turn.yield_if_due().await;
         Ok(())
     }
 

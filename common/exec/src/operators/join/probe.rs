@@ -122,7 +122,8 @@ impl<'a> Probe<'a> {
         if !self.spec.returns_pairs() && self.spec.tracks_probe() && self.matched[self.row] {
             self.candidates[self.row] = NONE;
         }
-        let (mut build, mut probe, mut budget) = (Vec::new(), Vec::new(), limit);
+        let expected = limit.min(self.candidates.len());
+        let (mut build, mut probe, mut budget) = (Vec::with_capacity(expected), Vec::with_capacity(expected), limit);
         while let Some(skipped) = self.candidates[self.row..].iter().position(|first| *first != NONE) {
             self.row += skipped;
             let mut next = self.candidates[self.row];

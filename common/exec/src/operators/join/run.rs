@@ -127,11 +127,11 @@ impl Join {
             let mut parts = self.partitioner(JoinSide::Left, 0)?;
             let (batches, reservation) = collected.into_batches();
             for batch in batches {
-                self.scatter(&mut parts, JoinSide::Left, &batch).await?;
+                self.scatter(&mut parts, &batch).await?;
             }
             drop(reservation);
             while let Some(batch) = self.next_build(&mut input, &mut report).await? {
-                self.scatter(&mut parts, JoinSide::Left, &batch).await?;
+                self.scatter(&mut parts, &batch).await?;
             }
             drop(input);
             Stored::Disk(parts.finish()?)
@@ -191,7 +191,7 @@ impl Join {
             Stored::Disk(builds) => {
                 let mut parts = self.partitioner(JoinSide::Right, 0)?;
                 while let Some(batch) = self.next_probe(&mut input, &mut seen).await? {
-                    self.scatter(&mut parts, JoinSide::Right, &batch).await?;
+                    self.scatter(&mut parts, &batch).await?;
                 }
                 drop(input);
                 let parts = parts.finish()?;

@@ -19,6 +19,9 @@ use datafusion::{
     },
 };
 
+/// The parts of all streams together. Each holds up to three file descriptors, of which a process may have only 1,024.
+const TOTAL_PARTS: usize = 48;
+
 /// The left input is the build side, the right one the probe side.
 #[derive(Debug, Clone)]
 pub(super) struct Spec {
@@ -37,6 +40,8 @@ pub(super) struct Spec {
     /// Whether the plan may rely on the output having the order of the probe side.
     pub(super) ordered: bool,
     pub(super) spills: bool,
+    /// Into how many parts spilled rows are split at a time.
+    pub(super) parts: usize,
 }
 
 impl Spec {
@@ -70,6 +75,7 @@ impl Spec {
             columns,
             ordered: passes_order_on(join),
             spills,
+            parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
         })
     }
 

@@ -19,18 +19,28 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::{
     build::{Build, Collected},
     gather::{batch_of, unpaired},
-    output::Output,
+    output::{Output, Turn},
     probe::Probe,
     run::{Join, Seen},
     spec::{Spec, evaluate},
 };
 use crate::operators::spill::{self, Partitioner, Spilled};
 
-/// Into how many parts rows are split at a time.
-const PARTS: usize = 16;
-
 /// So many passes over a part's probe rows cost no more than splitting it again.
 const CHEAP_PASSES: usize = 3;
+
+/// A side that is being split into parts.
+pub(super) struct Splitting {
+    parts: Partitioner,
+    side: JoinSide,
+    turn: Turn,
+}
+
+impl Splitting {
+    pub(super) fn finish(self) -> Result<Vec<Spilled>> {
+        self.parts.finish()
+    }
+}
 
 /// The rows of both sides that have some of the keys.
 struct Part {
@@ -55,15 +65,17 @@ fn paired(builds: &[Spilled], probes: &[Vec<Spilled>], level: u32) -> Vec<Part> 
 }
 
 impl Join {
-    pub(super) fn partitioner(&self, side: JoinSide, level: u32) -> Result<Partitioner> {
+    pub(super) fn partitioner(&self, side: JoinSide, level: u32) -> Result<Splitting> {
         let schema = if side == JoinSide::Left { &self.spec.build_schema } else { &self.spec.probe_schema };
-        Partitioner::new(&self.context, Arc::clone(schema), PARTS, level, self.metrics.spill.clone())
+        let parts =
+            Partitioner::new(&self.context, Arc::clone(schema), self.spec.parts, level, self.metrics.spill.clone())?;
+        Ok(Splitting { parts, side, turn: Turn::start() })
     }
 
-    pub(super) async fn scatter(&self, parts: &mut Partitioner, side: JoinSide, batch: &RecordBatch) -> Result<()> {
-        let keys = if side == JoinSide::Left { &self.spec.build_keys } else { &self.spec.probe_keys };
-        self.timed(|| parts.push(batch, &evaluate(keys, batch)?))?;
-        tokio::task::yield_now().await;
+    pub(super) async fn scatter(&self, into: &mut Splitting, batch: &RecordBatch) -> Result<()> {
+        let keys = if into.side == JoinSide::Left { &self.spec.build_keys } else { &self.spec.probe_keys };
+        self.timed(|| into.parts.push(batch, &evaluate(keys, batch)?))?;
+        into.turn.yield_if_due().await;
         Ok(())
     }
 
@@ -71,7 +83,7 @@ impl Join {
         let mut parts = self.partitioner(side, level)?;
         let mut rows = self.read(files);
         while let Some(batch) = rows.try_next().await? {
-            self.scatter(&mut parts, side, &batch).await?;
+            self.scatter(&mut parts, &batch).await?;
         }
         parts.finish()
     }
@@ -204,7 +216,7 @@ impl Join {
         let (mut parts, mut count, mut seen) = (join.partitioner(JoinSide::Right, 0)?, 0, Seen::default());
         while let Some(batch) = self.next_probe(&mut input, &mut seen).await? {
             let batch = numbered(&batch, &join.spec.probe_schema, &mut count)?;
-            join.scatter(&mut parts, JoinSide::Right, &batch).await?;
+            join.scatter(&mut parts, &batch).await?;
         }
         drop(input);
         let (builds, probes, schema) = (builds.to_vec(), vec![parts.finish()?], with_number(&join.spec.schema));
