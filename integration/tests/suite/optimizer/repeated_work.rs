@@ -38,10 +38,18 @@ async fn a_repeated_subplan_runs_once(client: &Client) -> anyhow::Result<()> {
     ensure!(output_rows(client, "", &best, SCAN).await? == 0);
     ensure!(output_rows(client, SHARE, &best, SCAN).await? == 4000);
 
-    let filtered =
-        format!("{totals} SELECT total FROM t WHERE guest = 1 UNION ALL SELECT total FROM t WHERE guest = 2");
-    let plan = plan(client, "", &filtered).await?;
-    ensure!(plan.contains(SCAN), "{plan}");
+    for cheaper_apart in [
+        "SELECT total FROM t WHERE guest = 1 UNION ALL SELECT total FROM t WHERE guest = 2",
+        "SELECT a.total, b.total FROM visit v JOIN t a ON a.guest = v.guest JOIN t b ON b.guest = v.amount WHERE id = 5",
+        "SELECT total FROM t UNION ALL SELECT guest FROM t UNION ALL SELECT amount FROM visit",
+    ] {
+        let sql = format!("{totals} {cheaper_apart}");
+        let plan = plan(client, "", &sql).await?;
+        ensure!(plan.contains(SCAN) && !plan.contains("DataSourceExec"), "{plan}");
+    }
+    let several = format!("{totals} SELECT guest FROM t WHERE guest > 18 AND guest = (SELECT guest FROM t)");
+    let refused = analyzed(client, "", &several, "shared_subplan").await;
+    ensure!(refused.is_err_and(|error| format!("{error:#}").contains("a scalar subquery returned")));
     Ok(())
 }
 

@@ -1,10 +1,17 @@
 //! What a statement reads of a repeated subplan. Each copy is replaced by a scan, and the optimizer pushes columns,
 //! filters and limits to those.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
-    common::{DFSchema, tree_node::TreeNodeRecursion},
+    common::{
+        DFSchema, TableReference,
+        tree_node::{TreeNode, TreeNodeRecursion},
+    },
+    datasource::source_as_provider,
     error::Result,
     execution::SessionState,
     logical_expr::{
@@ -16,7 +23,7 @@ use super::{
     repeats,
     table::{self, SharedTable},
 };
-use crate::cost::infallible::is_infallible;
+use crate::{cost::infallible::is_infallible, subqueries};
 
 /// The part of a subplan's result that serves all its uses.
 pub(super) struct Demand {
@@ -41,8 +48,8 @@ impl Demand {
     }
 }
 
-/// `None` unless one use needs all those rows. Otherwise each has a filter or limit of its own, which can make its copy
-/// much cheaper than the whole.
+/// `None` unless one use needs all those rows. Otherwise each has a filter, join or limit of its own, which can make its
+/// copy much cheaper than the whole.
 pub(super) fn of(
     plan: &LogicalPlan,
     subplan: &LogicalPlan,
@@ -56,16 +63,24 @@ pub(super) fn of(
         names.push(name);
         scan
     })?;
-    let mut scans: Vec<TableScan> = Vec::new();
-    session.optimize(&probe)?.apply_with_subqueries(|node| {
-        if let LogicalPlan::TableScan(scan) = node
-            && names.iter().any(|name| name == scan.table_name.table())
-        {
-            scans.push(scan.clone());
+    let is_use = |scan: &TableScan| names.iter().any(|name| name == scan.table_name.table());
+    // Each use, and whether it reads all rows that pass its filters.
+    let (mut scans, mut is_whole) = (Vec::<TableScan>::new(), Vec::new());
+    let mut queries = vec![probe];
+    while let Some(query) = queries.pop() {
+        // These run on their own, without the filters and the pruning that they get here as joins.
+        queries.extend(subqueries::find(&query)?.into_iter().filter(|inner| scans_of(inner).iter().any(is_use)));
+        let optimized = session.optimize(&query)?;
+        if unites_with_a_table(&optimized, &is_use)? {
+            return Ok(None);
         }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    // A use that the optimizer removed may still run, as a scalar subquery.
+        let reduced = reduced_by_joins(&optimized)?;
+        for scan in scans_of(&optimized).into_iter().filter(is_use) {
+            is_whole.push(scan.fetch.is_none() && !reduced.contains(&scan.table_name));
+            scans.push(scan);
+        }
+    }
+    // What a use would read is unknown if the optimizer removed it.
     if names.len() < 2 || !names.iter().all(|name| scans.iter().any(|scan| name == scan.table_name.table())) {
         return Ok(None);
     }
@@ -75,8 +90,8 @@ pub(super) fn of(
     let unqualified = DFSchema::try_from(Arc::clone(schema))?;
     let mut filters = all.first().cloned().unwrap_or_default();
     filters.retain(|filter| all.iter().all(|own| own.contains(filter)) && is_infallible(filter, &unqualified));
-    let mut uses = scans.iter().zip(&all);
-    if !uses.any(|(scan, own)| scan.fetch.is_none() && own.iter().all(|filter| filters.contains(filter))) {
+    let mut uses = is_whole.into_iter().zip(&all);
+    if !uses.any(|(is_whole, own)| is_whole && own.iter().all(|filter| filters.contains(filter))) {
         return Ok(None);
     }
 
@@ -87,6 +102,52 @@ pub(super) fn of(
     }
     let is_sent = |index: &usize| schema.fields().get(*index).is_some_and(|field| is_flat(field.data_type()));
     Ok(columns.iter().all(is_sent).then(|| Demand { uses: names.len(), columns: Vec::from_iter(columns), filters }))
+}
+
+fn scans_of(plan: &LogicalPlan) -> Vec<TableScan> {
+    let mut scans = Vec::new();
+    // The visitor raises no error.
+    let _ = plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node {
+            scans.push(scan.clone());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    scans
+}
+
+fn is_stored(scan: &TableScan) -> bool {
+    !source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<SharedTable>())
+}
+
+/// The tables that are joined to a filtered one. Its keys can prune their scans.
+fn reduced_by_joins(plan: &LogicalPlan) -> Result<HashSet<TableReference>> {
+    let is_filtered = |scan: &TableScan| is_stored(scan) && (!scan.filters.is_empty() || scan.fetch.is_some());
+    let mut reduced = HashSet::new();
+    plan.apply(|node| {
+        if let LogicalPlan::Join(join) = node
+            && !join.on.is_empty()
+        {
+            let (left, right) = (scans_of(&join.left), scans_of(&join.right));
+            for (own, other) in [(&left, &right), (&right, &left)] {
+                if other.iter().any(is_filtered) {
+                    reduced.extend(own.iter().map(|scan| scan.table_name.clone()));
+                }
+            }
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(reduced)
+}
+
+/// Such a union runs in the one task that holds the shared result, so all rows of the table would be sent there.
+fn unites_with_a_table(plan: &LogicalPlan, is_use: &dyn Fn(&TableScan) -> bool) -> Result<bool> {
+    plan.exists(|node| {
+        let LogicalPlan::Union(union) = node else { return Ok(false) };
+        let (stored, shared): (Vec<_>, Vec<_>) =
+            union.inputs.iter().map(|input| scans_of(input)).partition(|scans| scans.iter().any(is_stored));
+        Ok(!stored.is_empty() && shared.iter().flatten().any(is_use))
+    })
 }
 
 /// The types whose size in a plan is known from their rows.
