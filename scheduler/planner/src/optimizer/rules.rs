@@ -46,8 +46,9 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     rules.push(Arc::new(super::join_filters::JoinFilters));
     rules.push(Arc::new(Switch(stages::CACHE_SMALL_TABLES)));
     rules.push(Arc::new(Switch(stages::PRUNE_TASKS)));
+    // It never makes a plan be refused, and a hint that names it must stay valid when a statement is planned again.
+    rules.push(Arc::new(Switch(stages::COLOCATE_BROADCASTS)));
     if colocate {
-        rules.push(Arc::new(Switch(stages::COLOCATE_BROADCASTS)));
         rules.push(Arc::new(ColocateBuckets));
         // Where the exchange between the two steps of an aggregate is gone, one step does.
         rules.push(Arc::new(CombinePartialFinalAggregate::new()));
@@ -66,7 +67,7 @@ mod tests {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
         assert_eq!(names(true).len(), engine + 10);
-        assert_eq!(names(false).len(), engine + 7);
+        assert_eq!(names(false).len(), engine + 8);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

@@ -14,6 +14,7 @@ use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{
         internal_datafusion_err,
+        runtime::SpawnedTask,
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::{DataFusionError, Result},
@@ -204,6 +205,12 @@ impl Reader {
         self.context.session_config().get_extension::<HostExtension>().map(|host| Arc::clone(&host.0))
     }
 
+    /// In a task of its own: other queries may wait for this read, also when its own join is no longer polled.
+    async fn open(self) -> Result<Batches> {
+        let joined = SpawnedTask::spawn(self.cached().boxed()).join_unwind().await;
+        joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
+    }
+
     async fn cached(self) -> Result<Batches> {
         let host = self.host();
         if let Some(cache) = host.as_ref().and_then(|host| host.small_tables()) {
@@ -213,7 +220,8 @@ impl Reader {
                 return Ok(stream::iter(batches).boxed());
             }
         }
-        self.fetch().await
+        // Only when it is read, since an unread reply holds up others on its connection.
+        Ok(stream::once(self.fetch()).try_flatten().boxed())
     }
 
     async fn fetch(self) -> Result<Batches> {
@@ -288,7 +296,7 @@ impl ExecutionPlan for SmallTableExec {
         let mut reads = Vec::new();
         for (url, request) in self.scan.requests_for(self.scan.parts.iter()) {
             let (schema, context, fetched) = (self.scan.schema(), Arc::clone(&context), fetched.clone());
-            reads.push(Reader { url, request, schema, context, fetched }.cached().boxed());
+            reads.push(Reader { url, request, schema, context, fetched }.open().boxed());
         }
         let (predicate, output) = (self.predicate.clone(), self.output.clone());
         let select = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
