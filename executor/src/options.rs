@@ -15,8 +15,8 @@ pub struct ExecutorOptions {
     pub advertise_url: Option<String>,
     /// Streams per task that it wants planned; by default its cores.
     pub streams: u32,
-    /// Memory in bytes for queries, writes and compaction together, as told to the schedulers; 0 says nothing to them and
-    /// stands for 4 GiB.
+    /// Memory in bytes for queries, writes, compaction and the segment cache together, as told to the schedulers; 0 says
+    /// nothing to them and stands for 4 GiB.
     pub memory_bytes: u64,
     /// Share of the memory that is compaction's, between 0.05 and 0.5.
     pub compaction_memory_fraction: f64,
@@ -24,8 +24,8 @@ pub struct ExecutorOptions {
     pub compaction_threads: usize,
     /// Memory in bytes for footers of data files, beside the other memory.
     pub footer_cache_bytes: u64,
-    /// Bytes of data files that are kept in memory, beside the other memory; `None` for a 64th of that, between 256 MiB and 2 GiB
-    /// but at most a quarter of it.
+    /// Bytes of data files and decoded blocks that are kept in memory; `None` for a quarter of `memory_bytes`. Up to that
+    /// quarter they are part of `memory_bytes`, except for the first 32 MiB.
     pub segment_cache_bytes: Option<u64>,
     /// Bytes that writes leave free on the disk of the data directory; `None` for a twentieth of it, at most 1 GiB. With
     /// fewer free no rows are taken in, while reads go on.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | a fraction (0.2) | compaction: sorting, and the file that it writes |
 //! | an eighth | a pool of its own for primary keys: their indexes, and the keys of writes |
+//! | a quarter | the segment cache, whose first 32 MiB come on top |
 //! | the rest | one pool of queries and writes; queries spill beyond their part |
 //!
 //! What finds no room fails alone, with `RESOURCE_EXHAUSTED`. Spilled rows go to the disk of the data directory.
@@ -35,6 +36,10 @@ use crate::{
 const DEFAULT_MEMORY: usize = 4 << 30;
 /// Share of the memory that indexes of keys may take.
 const KEY_SHARE: usize = 8;
+/// The segment cache takes this share of the memory by default. No more than that counts against the memory.
+const SEGMENT_SHARE: u64 = 4;
+/// So much of the segment cache comes on top of the memory, so that a small executor keeps a usable pool.
+const UNCOUNTED_SEGMENT_BYTES: u64 = 32 << 20;
 /// Where what does not fit into memory goes, below the data directory. Emptied at each start.
 const SPILL: &str = "spill";
 /// Below it, for queries and for compaction.
@@ -74,19 +79,20 @@ impl Resources {
         ancho_common::limits::memory::set_process_memory(memory);
         let compaction = CompactionResources::share(memory, options.compaction_memory_fraction);
         let keys = memory / KEY_SHARE;
+        let segments = options.segment_cache_bytes.unwrap_or(memory as u64 / SEGMENT_SHARE);
         let reserve = match options.disk_reserve_bytes {
             Some(bytes) => bytes,
             None => (DiskSpace::of(data_dir.path())?.total / RESERVE_SHARE).min(LARGEST_RESERVE),
         };
         Ok(Self {
             memory,
-            pool: Arc::new(FairSpillPool::new(memory.saturating_sub(compaction + keys))),
+            pool: Arc::new(FairSpillPool::new(memory.saturating_sub(compaction + keys + counted(segments, memory)))),
             compaction,
             keys,
             key_pool: Arc::new(GreedyMemoryPool::new(keys)),
             threads: options.compaction_threads,
             footers: usize::try_from(options.footer_cache_bytes).unwrap_or(usize::MAX),
-            segments: options.segment_cache_bytes.unwrap_or(default_segment_cache(memory as u64)),
+            segments,
             spill: emptied(data_dir.path().join(SPILL))?,
             reserve,
         })
@@ -154,9 +160,9 @@ impl Resources {
     }
 }
 
-/// The cache comes on top of the memory, so it shrinks with a small one.
-fn default_segment_cache(memory: u64) -> u64 {
-    (memory / 64).clamp(256 << 20, 2 << 30).min(memory / 4)
+/// The bytes of the memory that a segment cache of this size takes. The rest of a larger one comes on top.
+fn counted(segments: u64, memory: usize) -> usize {
+    segments.min(memory as u64 / SEGMENT_SHARE).saturating_sub(UNCOUNTED_SEGMENT_BYTES) as usize
 }
 
 /// The directory for spilled rows, without those of an earlier start. None where the disk is too full even for that: an
@@ -202,9 +208,10 @@ mod tests {
     }
 
     #[test]
-    fn the_segment_cache_follows_the_memory() {
-        let mib = [512, 4 << 10, 64 << 10, 1 << 20].map(|memory: u64| default_segment_cache(memory << 20) >> 20);
-        assert_eq!(mib, [128, 256, 1024, 2048]);
+    fn the_segment_cache_counts_up_to_a_quarter_of_the_memory() {
+        let mib = [(32, 128), (0, 4096), (1024, 4096), (8192, 4096)]
+            .map(|(segments, memory): (u64, usize)| counted(segments << 20, memory << 20) >> 20);
+        assert_eq!(mib, [0, 0, 992, 992]);
     }
 
     /// Spills four bytes under a reserve that follows from the disk's space, and reads them back.
@@ -244,7 +251,8 @@ mod tests {
         assert_eq!(host.compaction.memory_bytes, CompactionResources::share(1 << 30, 0.2));
         let pool = host.partitions.memory_pool.unwrap();
         let all = pool.memory_limit();
-        let left = (1 << 30) - host.key_memory_bytes - host.compaction.memory_bytes;
+        assert_eq!(resources.segments, 256 << 20);
+        let left = (1 << 30) - host.key_memory_bytes - host.compaction.memory_bytes - (224 << 20);
         assert!(matches!(all, datafusion::execution::memory_pool::MemoryLimit::Finite(n) if n == left));
         // Tables that ask for more than there is for keys do not get it.
         let keys = host.partitions.key_pool.unwrap();

@@ -5,8 +5,10 @@
 //!
 //! * `keys` turns key columns into integers of the same order, and `permutation` sorts row numbers by them.
 //! * `run` holds the rows that are in memory, and `external` spills and merges runs.
+//! * `merge` keeps the merge of several tasks' sorted streams from a deadlock.
 mod external;
 mod keys;
+mod merge;
 mod permutation;
 mod run;
 #[cfg(test)]
@@ -28,13 +30,17 @@ use datafusion::{
 };
 use futures::{TryStreamExt, stream};
 
-use self::external::Sorter;
+pub(crate) use self::merge::SeparateStreams;
+use self::{external::Sorter, merge::Merge};
 use super::{Operator, Switches};
 
 const NAME: &str = "ancho_sort";
 pub(super) const RULES: &[&str] = &[NAME];
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
+    if let Some(merge) = Merge::of(node) {
+        return Some(Arc::new(merge));
+    }
     let sort = node.downcast_ref::<SortExec>().filter(|_| switches.is_on(NAME))?;
     Some(Arc::new(Sort::of(sort)?))
 }

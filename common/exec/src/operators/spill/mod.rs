@@ -1,4 +1,6 @@
-//! Spill files for Ancho's own operators. Writing is synchronous; reading is a stream that yields cooperatively.
+//! Spill files and memory shares for Ancho's own operators.
+//!
+//! Writing is synchronous; reading is a stream that yields cooperatively.
 //!
 //! Each file that holds rows keeps one file descriptor open, and two while it is written, so keep partitions to a few
 //! dozen. Buffers are small and bounded, and are not charged to the memory pool.
