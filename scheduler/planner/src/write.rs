@@ -10,7 +10,10 @@ use std::{
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::plan::write::{PartitionWriteExec, WriteTarget, output_schema};
+use ancho_common::plan::{
+    changes::WriteForm,
+    write::{PartitionWriteExec, WriteTarget, output_schema},
+};
 use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
@@ -116,7 +119,43 @@ impl ExtensionPlanner for WritePlanner {
         _: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let (Some(write), [input]) = (node.as_any().downcast_ref::<WriteNode>(), inputs) else { return Ok(None) };
-        Ok(Some(Arc::new(PartitionWriteExec::try_new(Arc::clone(input), Arc::clone(&write.target))?)))
+        let exec = PartitionWriteExec::try_new(Arc::clone(input), Arc::clone(&write.target))?;
+        // The optimizer would drop a sort that nothing requires.
+        let is_ordered = write.target.form == WriteForm::Rows && ends_with_sort(&write.input);
+        Ok(Some(Arc::new(if is_ordered { exec.keeping_order() } else { exec })))
+    }
+}
+
+fn ends_with_sort(mut plan: &LogicalPlan) -> bool {
+    loop {
+        plan = match plan {
+            LogicalPlan::Projection(projection) => projection.input.as_ref(),
+            LogicalPlan::SubqueryAlias(alias) => alias.input.as_ref(),
+            other => return matches!(other, LogicalPlan::Sort(_)),
+        };
+    }
+}
+
+/// The rows of `plan` without its final `ORDER BY`, if it has one and no limit depends on it.
+#[must_use]
+pub fn without_final_sort(plan: &LogicalPlan) -> Option<LogicalPlan> {
+    match plan {
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
+            Some(without_final_sort(&sort.input).unwrap_or_else(|| sort.input.as_ref().clone()))
+        }
+        LogicalPlan::Projection(projection) => {
+            let input = Arc::new(without_final_sort(&projection.input)?);
+            let mut projection = projection.clone();
+            projection.input = input;
+            Some(LogicalPlan::Projection(projection))
+        }
+        LogicalPlan::SubqueryAlias(alias) => {
+            let input = Arc::new(without_final_sort(&alias.input)?);
+            let mut alias = alias.clone();
+            alias.input = input;
+            Some(LogicalPlan::SubqueryAlias(alias))
+        }
+        _ => None,
     }
 }
 
@@ -142,5 +181,24 @@ impl QueryPlanner for AnchoQueryPlanner {
             DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(WritePlanner), Arc::new(ChosenJoinPlanner)])
         });
         PLANNER.create_physical_plan(plan, session)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::logical_expr::{LogicalPlanBuilder, col, lit};
+
+    use super::*;
+
+    #[test]
+    fn only_a_sort_that_chooses_no_rows_is_removed() {
+        let rows = LogicalPlanBuilder::values(vec![vec![lit(2)], vec![lit(1)]]).unwrap();
+        let sorted = rows.clone().sort_by([col("column1")]).unwrap();
+        let renamed = |plan: LogicalPlanBuilder| {
+            plan.alias("t").unwrap().project([col("column1").alias("k")]).unwrap().build().unwrap()
+        };
+        assert_eq!(without_final_sort(&renamed(sorted.clone())), Some(renamed(rows.clone())));
+        assert_eq!(without_final_sort(&renamed(sorted.limit(0, Some(1)).unwrap())), None);
+        assert_eq!(without_final_sort(&renamed(rows)), None);
     }
 }

@@ -1,9 +1,9 @@
-//! Join filters: the integer and date keys of a hash join's build side filter the scans on its probe side.
+//! Join filters: the keys of a hash join's build side, if stored as integers, filter the scans on its probe side.
 //!
 //! [`insert`] puts a [`JoinKeysExec`] above the build side of each join that has such a scan in its own stage. Only that
 //! node travels. Where the task runs, `link` finds the scans again and gives them empty filters, which the node fills
 //! when its input ends. A join polls its probe side only after that. Nothing waits for a filter: a file that is opened
-//! earlier is read in full.
+//! earlier is read in full, and so is every file if the memory pool has no room for the filter.
 //!
 //! A broadcast join has one set of keys for all streams. A co-located join has one for each stream.
 mod collect;
