@@ -107,7 +107,8 @@ fuzz-sql: build-tests
 	@test -x "$(CORPUS_VENV)/bin/pip" || python3 -m venv "$(CORPUS_VENV)"
 	@"$(CORPUS_VENV)/bin/pip" install --quiet --disable-pip-version-check -r benchmarks/python/requirements.txt
 	cd integration/python && "$(CORPUS_VENV)/bin/python" -B -m generator --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)" \
-	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY)) $(if $(JOINS),--joins)
+	  --seed $(SEED) --statements $(STATEMENTS) $(if $(ONLY),--only $(ONLY)) $(if $(JOINS),--joins) \
+	  $(if $(OPERATORS),--operators)
 
 release: setup
 	@echo "An optimised build: about an hour on 2 cores when nothing is built yet."

@@ -23,6 +23,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
+//! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
 //! | `keyed` | reads rows by primary key, and resolves a write against the stored keys |
@@ -41,6 +42,7 @@
 //! The crate knows nothing of other nodes. `OVERVIEW.md` beside this file's folder describes the layout, the
 //! write and read paths and what happens after a crash. Start reading at [`Partition`], then [`StagedWriter`], then [`scan`].
 
+mod analyze;
 mod cache;
 mod compaction;
 mod error;
@@ -64,6 +66,7 @@ mod tests;
 pub mod transfer;
 mod write;
 
+pub use analyze::{StatisticsRequest, VersionStatistics};
 pub use ancho_types::is_key_type;
 pub use cache::{ReadCache, segments::SegmentStats};
 pub use row_order::RowOrder;

@@ -8,6 +8,9 @@ use mimalloc as _;
 /// `mi_option_purge_delay` in mimalloc.h.
 const PURGE_DELAY: c_int = 15;
 const PURGE_DELAY_MS: c_long = 5000;
+/// Below this `--memory`, freed pages would soon outweigh the used ones.
+const SMALL_MEMORY: u64 = 1 << 30;
+const SMALL_PURGE_DELAY_MS: c_long = 10;
 
 // SAFETY: the signatures are those of mimalloc.h, and both functions check the option's number.
 unsafe extern "C" {
@@ -21,6 +24,13 @@ pub(crate) fn configure() {
     mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS);
 }
 
+/// Has a small executor return freed pages soon. Call it after [`configure`], before threads start.
+pub(crate) fn fit(memory: u64) {
+    if memory < SMALL_MEMORY {
+        mi_option_set_default(PURGE_DELAY, SMALL_PURGE_DELAY_MS);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -30,5 +40,7 @@ mod tests {
         assert_eq!(mi_option_get(PURGE_DELAY), 1000, "mimalloc's default for it");
         configure();
         assert_eq!(mi_option_get(PURGE_DELAY), PURGE_DELAY_MS);
+        fit(128 << 20);
+        assert_eq!(mi_option_get(PURGE_DELAY), SMALL_PURGE_DELAY_MS);
     }
 }

@@ -56,6 +56,9 @@ pub struct Cli {
 pub fn main() -> ExitCode {
     allocator::configure();
     let cli = Cli::parse();
+    if let Command::Executor(args) = &cli.command {
+        allocator::fit(args.memory());
+    }
     match on_large_stack(move || run(cli)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if output::is_broken_pipe(&error) => ExitCode::SUCCESS,

@@ -32,6 +32,7 @@ use crate::{
     resources::Resources,
     server,
     session::{DiskGauge, Lease, Session, SessionLinks, SessionStatus},
+    statistics::StatisticsService,
     worker::{cluster_worker, stable_scan::StableScanService},
 };
 
@@ -200,10 +201,12 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let (runtime, compute) = (resources.of_queries()?, Compute::start().map_err(stopped)?);
     let scans = OnCompute::new(StableScanService::server(Arc::clone(&host), Arc::clone(&runtime)), compute.clone());
     let scans = scans.tracked_by(running.task_calls.clone());
+    let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
+    let statistics = OnCompute::new(statistics, compute.clone());
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
-    let routes = Routes::new(running.ingest.clone().into_server());
+    let routes = Routes::new(running.ingest.clone().into_server()).add_service(statistics);
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 

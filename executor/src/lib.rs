@@ -22,6 +22,7 @@
 //! | | [`ingest`] | writes: stage, seal, publish, discard |
 //! | | [`copy`] | serves partitions to other executors |
 //! | | [`worker`] | runs tasks of distributed plans |
+//! | | `statistics` | serves the sketches and samples of partitions |
 //! | | `resources` | divides memory and disk between queries and partitions |
 //! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
 //! | object store | `snapshots` | uploads, journals, restores and snapshot reads |
@@ -57,6 +58,7 @@ mod recovery;
 mod resources;
 mod server;
 mod snapshots;
+mod statistics;
 mod storage;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@
 //! | `ancho_executor_staged_rows_total` | counter | | rows made durable, whether or not they were committed later |
 //! | `ancho_executor_staged_bytes_total` | counter | | their bytes in data files |
 //! | `ancho_executor_scans_total` | counter | | scans of partitions that were begun |
+//! | `ancho_executor_statistics_rows_total` | counter | | rows read from data files for optimizer statistics |
 //! | `ancho_executor_copied_bytes_total` | counter | | bytes of partitions that came from other executors |
 //! | `ancho_executor_replicated_bytes_total` | counter | | bytes of writes and rewritten files that came from primaries |
 //! | `ancho_executor_journal_bytes_total` | counter | | bytes that went into journals in the object store |
@@ -32,6 +33,7 @@ pub(crate) const SESSION_HELD: &str = "ancho_executor_session_held";
 pub(crate) const STAGED_ROWS: &str = "ancho_executor_staged_rows_total";
 pub(crate) const STAGED_BYTES: &str = "ancho_executor_staged_bytes_total";
 pub(crate) const SCANS: &str = "ancho_executor_scans_total";
+pub(crate) const STATISTICS_ROWS: &str = "ancho_executor_statistics_rows_total";
 pub(crate) const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
 pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total";
 pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
@@ -56,6 +58,7 @@ pub(crate) fn describe() {
     describe_gauge!(SESSION_HELD, "1 while the session with the leading scheduler stands");
     describe_counter!(STAGED_ROWS, "Rows made durable");
     describe_counter!(STAGED_BYTES, Unit::Bytes, "Bytes of data files made durable");
+    describe_counter!(STATISTICS_ROWS, "Rows read from data files for optimizer statistics");
     describe_counter!(SCANS, "Scans of partitions that were begun");
     describe_counter!(COPIED_BYTES, Unit::Bytes, "Bytes of partitions that came from other executors");
     describe_counter!("ancho_scan_rows_total", "Rows that came out of scans");

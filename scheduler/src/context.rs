@@ -173,7 +173,11 @@ impl QueryEngine {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
-        Ok(Attempt::new(self.disabled_rules.apply(session)?, running))
+        let mut session = self.disabled_rules.apply(session)?;
+        if self.disabled_rules != DisabledRules::default() {
+            ancho_planner::session::renew_headers(session.config_mut(), &running)?;
+        }
+        Ok(Attempt::new(session, running))
     }
 
     /// Runs what takes effect at once. Inside a transaction that is fine as long as this has changed nothing; it reads the newest

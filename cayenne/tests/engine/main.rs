@@ -32,6 +32,7 @@ mod replicas;
 mod resources;
 mod roundtrip;
 mod small_writes;
+mod statistics;
 mod tail;
 mod transactions;
 mod transfer;

@@ -38,7 +38,7 @@ pub struct Args {
     /// Streams per task of a plan; by default one per core
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     streams: Option<u32>,
-    /// Memory for queries, writes and compaction together, as 4GiB; by default half of what the machine or its cgroup has
+    /// Memory for queries, writes, compaction and the segment cache together, as 4GiB; by default half of what the machine or its cgroup has
     #[arg(long, visible_alias = "memory-limit", value_name = "SIZE", value_parser = bytes)]
     memory: Option<u64>,
     /// Share of the memory that is compaction's, from 0.05 to 0.5
@@ -47,11 +47,11 @@ pub struct Args {
     /// Partitions that are compacted at the same time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
     compaction_threads: u32,
-    /// Memory for footers of data files, beside the other memory
-    #[arg(long, value_name = "SIZE", default_value = "128MiB", value_parser = bytes)]
-    footer_cache: u64,
-    /// Memory for segments of data files and the rows of small writes, beside the other memory; 0 for none; by default a 64th of that,
-    /// between 256MiB and 2GiB but at most a quarter of it
+    /// Memory for footers of data files, beside the other memory; by default an eighth of that, at most 128MiB
+    #[arg(long, value_name = "SIZE", value_parser = bytes)]
+    footer_cache: Option<u64>,
+    /// Memory for segments of data files, decoded blocks and the rows of small writes; 0 for none; by default a quarter of --memory,
+    /// and what exceeds that quarter comes on top of it
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     segment_cache: Option<u64>,
     /// Space that writes leave free on the disk of the data directory: with less no rows are taken in, and reads go on; by
@@ -81,6 +81,13 @@ pub struct Args {
     ready_file: Option<PathBuf>,
 }
 
+impl Args {
+    /// `--memory`, or its default.
+    pub(crate) fn memory(&self) -> u64 {
+        self.memory.unwrap_or_else(|| DefaultMemory::alone().executor)
+    }
+}
+
 /// Runs it until SIGTERM or SIGINT.
 ///
 /// # Errors
@@ -94,15 +101,16 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             args.port
         );
     }
+    let memory = args.memory();
     let mut options = ExecutorOptions::new(args.data_dir, args.scheduler_address);
     options.bind = SocketAddr::new(args.bind, args.port);
     options.metrics = args.metrics_port.map(|port| SocketAddr::new(args.bind, port));
     options.advertise_url = args.advertise_url;
     options.streams = args.streams.unwrap_or(options.streams);
-    options.memory_bytes = args.memory.unwrap_or_else(|| DefaultMemory::alone().executor);
+    options.memory_bytes = memory;
     options.compaction_memory_fraction = args.compaction_memory_fraction;
     options.compaction_threads = usize::try_from(args.compaction_threads)?;
-    options.footer_cache_bytes = args.footer_cache;
+    options.footer_cache_bytes = args.footer_cache.unwrap_or(options.footer_cache_bytes.min(memory / 8));
     options.segment_cache_bytes = args.segment_cache;
     options.disk_reserve_bytes = args.disk_reserve;
     options.copy_bytes_per_second = args.copy_rate;

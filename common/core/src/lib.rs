@@ -33,6 +33,8 @@ pub mod storable;
 pub mod table_options;
 pub mod walk;
 
+pub use ancho_types::digits;
 pub use ancho_types::key_filter;
+pub use ancho_types::sketch;
 
 pub use self::table_options::durability;

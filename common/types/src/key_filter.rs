@@ -71,6 +71,12 @@ impl KeySet {
         Some(set)
     }
 
+    /// The memory that it takes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        size_of_val(self.words.as_slice())
+    }
+
     /// The smallest and the largest key.
     #[must_use]
     pub fn bounds(&self) -> (i64, i64) {

@@ -2,8 +2,10 @@
 //!
 //! Each user words its own errors. [`key_filter`] holds the join keys that the query engine hands to the storage engine.
 
+pub mod digits;
 pub mod key_filter;
 mod roles;
+pub mod sketch;
 mod storable;
 mod widen;
 

@@ -2,6 +2,8 @@
 
 use arrow::datatypes::{DataType, TimeUnit};
 
+use crate::digits::digits;
+
 /// How safe a change of type is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Widening {
@@ -27,24 +29,13 @@ pub fn widening(from: &DataType, to: &DataType) -> Option<Widening> {
             Some(Widening::IfInRange)
         }
         (Time32(old), Time32(new) | Time64(new)) | (Time64(old), Time64(new)) => always(finer(*new, *old)),
+        (from, to) if from.is_integer() || to.is_integer() => None,
         (from, to) => {
-            let ((precision, scale), (new_precision, new_scale)) = (digits(from)?, digits(to)?);
-            let before_point = |precision: u8, scale: i8| i16::from(precision) - i16::from(scale);
-            let fits = new_scale >= scale
-                && before_point(new_precision, new_scale) >= before_point(precision, scale)
-                && to.primitive_width() >= from.primitive_width();
-            always(fits)
+            let (old, new) = (digits(from)?, digits(to)?);
+            always(
+                new.scale >= old.scale && new.always >= old.at_most && to.primitive_width() >= from.primitive_width(),
+            )
         }
-    }
-}
-
-fn digits(data_type: &DataType) -> Option<(u8, i8)> {
-    match data_type {
-        DataType::Decimal32(precision, scale)
-        | DataType::Decimal64(precision, scale)
-        | DataType::Decimal128(precision, scale)
-        | DataType::Decimal256(precision, scale) => Some((*precision, *scale)),
-        _ => None,
     }
 }
 
@@ -124,7 +115,8 @@ mod tests {
             }
             DataType::Float64 => Arc::new(Float64Array::from(vec![f64::MIN, f64::EPSILON])),
             DataType::Decimal32(..) | DataType::Decimal64(..) | DataType::Decimal128(..) | DataType::Decimal256(..) => {
-                let (precision, scale) = digits(data_type).unwrap();
+                let held = digits(data_type).unwrap();
+                let (precision, scale) = (u8::try_from(held.at_most + i16::from(held.scale)).unwrap(), held.scale);
                 let mut text = "9".repeat(usize::from(precision));
                 text.insert(text.len() - usize::try_from(scale).unwrap(), '.');
                 cast(&StringArray::from(vec![text.clone(), format!("-{text}")]), data_type).unwrap()

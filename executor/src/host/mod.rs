@@ -186,6 +186,7 @@ pub struct PartitionHost {
     hindered: watch::Sender<Arc<Vec<HinderedPartition>>>,
     /// Grows with every change that a waiting request may be waiting for.
     changes: watch::Sender<u64>,
+    small_tables: ancho_common::plan::stable_scan::cache::SmallTableCache,
 }
 
 impl PartitionHost {

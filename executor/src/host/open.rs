@@ -88,6 +88,7 @@ impl PartitionHost {
             loaded: watch::Sender::new(Arc::default()),
             hindered: watch::Sender::new(Arc::default()),
             changes: watch::Sender::new(0),
+            small_tables: Default::default(),
         }))
     }
 }

@@ -35,10 +35,15 @@ impl ScanHost for PartitionHost {
     }
 
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>> {
-        self.scan_filtered(request, Vec::new()).await
+        self.scan_filtered(request, Vec::new(), true).await
     }
 
-    async fn scan_filtered(&self, request: LocalScan, filters: Vec<ScanFilter>) -> Result<Arc<dyn ExecutionPlan>> {
+    async fn scan_filtered(
+        &self,
+        request: LocalScan,
+        filters: Vec<ScanFilter>,
+        cached: bool,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         self.lease.check_read(&self.executor_id.0)?;
         if request.streams == 0 {
             return Err(Error::internal(format!("a scan of table {} asks for no stream", request.table)));
@@ -63,9 +68,10 @@ impl ScanHost for PartitionHost {
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
         let scanned = wanted.scanned(&request.schema)?;
+        let plan = |pins: &[PinnedVersion], scan: &ScanRequest| one_plan(&request, pins, scan, &scanned, cached);
         let rows = match &request.stream_of {
-            None => one_plan(&request, &versions, &with_filters(&request, &scan, &filters, None), &scanned),
-            Some(stream_of) => fixed_streams(&request, &versions, &scan, &filters, stream_of, &scanned),
+            None => plan(&versions, &with_filters(&request, &scan, &filters, None)),
+            Some(stream_of) => fixed_streams(&request, &versions, &scan, &filters, stream_of, plan),
         }?;
         let schema = projected(&request.schema, request.projection.as_deref())?;
         Ok(wanted.complete(rows, schema, &pins))
@@ -100,11 +106,13 @@ fn one_plan(
     pins: &[PinnedVersion],
     scan: &ScanRequest,
     schema: &SchemaRef,
+    cached: bool,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     if pins.is_empty() {
         return Ok(Arc::new(EmptyExec::new(Arc::clone(schema)).with_partitions(scan.streams)));
     }
-    cayenne::scan_cached(pins, scan).map_err(|e| from_storage(&format!("reading table {}", request.table), e))
+    let plan = if cached { cayenne::scan_cached(pins, scan) } else { cayenne::scan(pins, scan) };
+    plan.map_err(|e| from_storage(&format!("reading table {}", request.table), e))
 }
 
 /// Every stream reads exactly the partitions that are meant for it.
@@ -114,7 +122,7 @@ fn fixed_streams(
     scan: &ScanRequest,
     filters: &[ScanFilter],
     stream_of: &[usize],
-    schema: &SchemaRef,
+    plan: impl Fn(&[PinnedVersion], &ScanRequest) -> Result<Arc<dyn ExecutionPlan>>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     if stream_of.len() != pins.len() || stream_of.iter().any(|stream| *stream >= scan.streams) {
         return Err(Error::internal(format!(
@@ -129,7 +137,7 @@ fn fixed_streams(
         .map(|stream| {
             let mine: Vec<PinnedVersion> =
                 pins.iter().zip(stream_of).filter(|(_, of)| **of == stream).map(|(pin, _)| pin.clone()).collect();
-            one_plan(request, &mine, &with_filters(request, &single, filters, Some(stream)), schema)
+            plan(&mine, &with_filters(request, &single, filters, Some(stream)))
         })
         .collect::<Result<_>>()?;
     Ok(UnionExec::try_new(streams)?)

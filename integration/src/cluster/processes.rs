@@ -507,9 +507,15 @@ impl Processes {
             .set_clock(seconds)
     }
 
-    /// Adds to the command line of an executor (from 0) from its next start on.
+    /// Adds to the command line of an executor (from 0) from its next start on. `--memory` replaces the earlier one.
     pub fn add_executor_flags(&mut self, executor: usize, flags: &str) {
-        self.executors[executor].arguments.extend(flags.split_whitespace().map(str::to_owned));
+        let arguments = &mut self.executors[executor].arguments;
+        if flags.contains("--memory ")
+            && let Some(earlier) = arguments.iter().position(|argument| argument == "--memory")
+        {
+            arguments.drain(earlier..earlier + 2);
+        }
+        arguments.extend(flags.split_whitespace().map(str::to_owned));
     }
 
     /// Asks a scheduler (from 0) to end (SIGTERM) and waits until it has.

@@ -14,6 +14,7 @@
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `abandoned` – statements whose client is gone, or whose time is over
 //! * `limits` – generated SQL, and statements and values beyond the limits
+//! * `memory` – queries over more rows than fit in memory
 //! * `fuzz` – mutated input for the parsers and decoders
 //! * `crash_matrix` – an executor that dies, or whose disk is full, exactly at each durable step
 //! * `leader_kill`, `executor_kill` – nodes killed while statements run
@@ -61,6 +62,7 @@ mod limits;
 mod loading;
 mod manual;
 mod membership;
+mod memory;
 mod mistakes;
 mod mixed_releases;
 mod optimizer;

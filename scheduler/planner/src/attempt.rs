@@ -8,6 +8,7 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
+    operators,
     plan::{pacing::pace, running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
     workarounds::{floats::canonicalize_keys, logical::simplify_expressions},
@@ -35,11 +36,12 @@ use url::Url;
 use crate::{
     catalog::{files, loads::LoadProgress},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::{cost_phase::CostPhase, join_filters::JoinFilters},
+    optimizer::{cost_phase::CostPhase, join_filters::JoinFilters, stages},
     recursion,
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
     session,
+    shared::{Purpose, Shared, share},
     statistics::{self, Estimator},
     subqueries,
 };
@@ -178,6 +180,14 @@ impl Attempt {
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         gather::check(&plan, &self.session)?;
         let started = Instant::now();
+        // Only plans without shared subplans are remembered, and looking for these again would optimize each candidate.
+        let Shared { plan, descriptions } = match memo.has_plan_for(&self.session)? {
+            true => Shared { plan, descriptions: Vec::new() },
+            false => share(self, plan, Purpose::Run).await,
+        };
+        // A plan that holds gathered rows is for this run only.
+        let unkept = Memo::default();
+        let memo = if descriptions.is_empty() { memo } else { &unkept };
         let found = subqueries::find(&plan)?;
         let values = self.run_subqueries(&found, memo).await?;
         *self.subqueries.lock() += started.elapsed();
@@ -193,6 +203,7 @@ impl Attempt {
             plan = costs.costed(&mut estimator, |estimator| phase.rewrite(plan, estimator, &self.session));
             costed = Some((plan.clone(), estimator));
         }
+        let plan = crate::optimizer::distinct::as_grouping(plan, &self.session);
         let plan = self.gather_recursive(plan).await?;
         let plan = canonicalize_keys(plan)?;
         let selected = match (&phase, &costed) {
@@ -205,6 +216,12 @@ impl Attempt {
         };
         let physical = session.query_planner().create_physical_plan(plan, session).await;
         let physical = physical.map_err(PlanError::of_physical_planning)?;
+        let (logical, estimator) = match &costed {
+            Some((logical, estimator)) => (logical, estimator.clone()),
+            None if stages::needs_statistics(plan, &self.session) => (plan, statistics::collect(self, plan).await),
+            None => (plan, Estimator::default()),
+        };
+        let physical = stages::reduce(physical, logical, estimator, &self.session)?;
         let physical = JoinFilters::after_distribution(physical, &self.session)?;
         let physical = pace(physical)?;
         guard::check(&physical)?;
@@ -218,6 +235,7 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
+        let physical = operators::replace(physical, self.session.config())?;
         Ok(Planned { physical, costed })
     }
 

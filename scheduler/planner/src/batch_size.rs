@@ -5,7 +5,10 @@
 //! sources.
 use std::sync::Arc;
 
-use ancho_common::plan::{memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec, write::PartitionWriteExec};
+use ancho_common::plan::{
+    memory_settings::LARGE_BATCH_ROWS, scan::CayenneScanExec, stable_scan::small_table::SmallTableExec,
+    write::PartitionWriteExec,
+};
 use ancho_control::state::ClusterState;
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -31,7 +34,7 @@ const PARTITION_OVERHEAD_BYTES: u64 = 64 << 10;
 pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> Arc<TaskContext> {
     let topology = session.config().get_extension::<Topology>();
     let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state));
-    if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) {
+    if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) && std::env::var("ANCHO_X_SMALL").is_err() {
         // Despite its name, this sets the batch size of every operator in every task.
         let mut config = session.config().clone();
         if config.set_distributed_shuffle_batch_size(LARGE_BATCH_ROWS).is_ok() {
@@ -39,6 +42,11 @@ pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>
         }
     }
     session.task_ctx()
+}
+
+/// Whether no row of the plan can be wide.
+pub(crate) fn has_narrow_rows(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -> bool {
+    largest_scan_if_narrow(plan, state).is_some()
 }
 
 /// The rows of the plan's largest scan, unless some of its rows can be wide.
@@ -50,6 +58,8 @@ fn largest_scan_if_narrow(plan: &Arc<dyn ExecutionPlan>, state: &ClusterState) -
         }
         if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
             open.push(Arc::clone(leaf.original()));
+        } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
+            rows_if_narrow(table.original()?, state)?;
         } else if let Some(boundary) = node.as_network_boundary() {
             open.push(Arc::clone(boundary.input_stage().local_plan()?));
         } else if node.children().is_empty() {

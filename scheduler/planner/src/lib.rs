@@ -1,8 +1,9 @@
 //! From a logical plan to a distributed one whose every leaf runs on the owner of its data.
 //!
 //! * [`attempt`] – one try at planning and running a query; [`explain`] shows its plan
+//! * [`reuse`] – logical plans that serve many runs of a query
 //! * [`session`] – the DataFusion session that it runs in
-//! * [`subqueries`], [`recursion`] – what has to run before the rest is planned
+//! * `shared`, [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
 //! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
 //! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
@@ -22,7 +23,9 @@ pub mod options;
 pub mod recursion;
 pub mod reduce;
 pub mod refusal;
+pub mod reuse;
 pub mod session;
+mod shared;
 pub mod statistics;
 pub mod subqueries;
 #[cfg(test)]

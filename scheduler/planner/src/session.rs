@@ -7,6 +7,7 @@ use std::{
 use ancho_common::{
     error::{Error, Result},
     functions::{aggregates, analyzer_rules, functions},
+    operators::Switches,
     partition::functions,
     plan::{
         calls::NodeName,
@@ -286,6 +287,7 @@ pub fn with_s3(session: &SessionState, running: &RunningQuery, options: &S3Optio
     let config = session.config_mut();
     let mut header = options_header(config.options())?;
     header.extend(s3_header(options)?);
+    config.get_extension::<Switches>().unwrap_or_default().write_to(&mut header)?;
     NodeName(NodeName::of(config)).write_to(&mut header);
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;
@@ -327,8 +329,12 @@ pub fn with_statistics(session: &SessionState, running: &RunningQuery) -> Result
 }
 
 /// Makes the tasks of `running` get the options as they are now.
-fn renew_headers(config: &mut SessionConfig, running: &RunningQuery) -> Result<()> {
+///
+/// # Errors
+/// The options do not fit a header.
+pub fn renew_headers(config: &mut SessionConfig, running: &RunningQuery) -> Result<()> {
     let mut header = options_header(config.options())?;
+    config.get_extension::<Switches>().unwrap_or_default().write_to(&mut header)?;
     NodeName(NodeName::of(config)).write_to(&mut header);
     running.name_in(&mut header);
     config.set_distributed_passthrough_headers(header)?;

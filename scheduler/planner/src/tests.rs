@@ -242,7 +242,8 @@ async fn a_broadcast_is_small_beside_the_other_side() {
         ("select * from a join some_bucketed s on a.v = s.k", true, false),
     ] {
         let text = plan(&state, sql, PlanOptions::default()).await.unwrap();
-        assert_eq!(text.contains("NetworkBroadcastExec"), broadcast, "{sql}\n{text}");
+        let copied = text.contains("NetworkBroadcastExec") || text.contains("SmallTableExec");
+        assert_eq!(copied, broadcast, "{sql}\n{text}");
         assert_eq!(text.contains("NetworkShuffleExec"), shuffle, "{sql}\n{text}");
     }
 }
@@ -303,7 +304,7 @@ async fn pruned_partitions_are_not_read() {
     let state = cluster();
     let text = plan(&state, "select * from a where k = 7", PlanOptions::default()).await.unwrap();
     assert_eq!(text.matches("partitions=1,").count(), 1, "{text}");
-    assert!(text.contains("partitions=0"), "the padding slot reads nothing\n{text}");
+    assert!(text.contains(" tasks=1,") && !text.contains("partitions=0"), "only its owner gets a task\n{text}");
 }
 
 #[tokio::test]

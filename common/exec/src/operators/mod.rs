@@ -22,6 +22,7 @@ use datafusion::{
 use datafusion_distributed::NetworkBoundaryExt;
 
 use self::node::ReplacedExec;
+pub(crate) use self::sort::SeparateStreams;
 pub use self::switches::{BLOCK_SCAN, Switches, rule_names};
 
 /// Runs one plan node in place of DataFusion's implementation, with the same inputs, schema, partitioning and order.

@@ -12,13 +12,14 @@ use datafusion::{
 };
 use datafusion_distributed::{
     ChannelResolver, CoordinatorToWorkerMsg, ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse,
-    SetPlanRequest, WorkerChannel, WorkerToCoordinatorMsg,
+    ProducerHead, SetPlanRequest, WorkerChannel, WorkerToCoordinatorMsg,
 };
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
 use super::{channels::Channels, keep_alive};
+use crate::operators::SeparateStreams;
 
 /// Header that tells a task the name of the node it runs on.
 const NODE_HEADER: &str = "x-ancho-node";
@@ -78,6 +79,20 @@ impl Callee {
     }
 }
 
+/// The request, or one for each of its streams if they must not share a buffer.
+fn calls_for(request: ExecuteTaskRequest, config: &SessionConfig) -> Vec<ExecuteTaskRequest> {
+    if !matches!(request.producer_head, ProducerHead::None) || config.get_extension::<SeparateStreams>().is_none() {
+        return vec![request];
+    }
+    let call = |stream: usize| ExecuteTaskRequest {
+        task_key: request.task_key,
+        target_partition_start: stream,
+        target_partition_end: stream + 1,
+        producer_head: ProducerHead::None,
+    };
+    (request.target_partition_start..request.target_partition_end).map(call).collect()
+}
+
 #[async_trait]
 impl WorkerChannel for Callee {
     async fn coordinator_channel(
@@ -106,7 +121,11 @@ impl WorkerChannel for Callee {
         context: &Arc<TaskContext>,
     ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
         let named = self.naming(context);
-        let streams = self.inner.execute_task(headers, request, metrics, context).await.map_err(named.clone())?;
+        let mut streams = Vec::new();
+        for request in calls_for(request, context.session_config()) {
+            let called = self.inner.execute_task(headers.clone(), request, metrics.clone(), context).await;
+            streams.extend(called.map_err(named.clone())?);
+        }
         Ok(streams.into_iter().map(|rows| rows.map_err(named.clone()).boxed()).collect())
     }
 

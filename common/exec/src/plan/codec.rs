@@ -27,12 +27,14 @@ use super::{
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
     file_scan::FileScanExec,
+    group_top_n::GroupTopNExec,
     host::{ScanHost, ScanPartition},
     join_filters::JoinKeysExec,
     pace::{Pace, PacedExec},
+    salt::SaltExec,
     scan::{CayenneScanExec, Slot, VariantParts},
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
-    stable_scan::StableScanExec,
+    stable_scan::{StableScanExec, small_table::SmallTableExec},
     write::{PartitionWriteExec, WriteTarget},
 };
 use crate::{
@@ -53,10 +55,13 @@ const POLLED: u8 = 11;
 const FILES: u8 = 12;
 const STABLE_SCAN: u8 = 13;
 const JOIN_KEYS: u8 = 14;
+const SMALL_TABLE: u8 = 15;
+const SALT: u8 = 17;
+const GROUP_TOP_N: u8 = 20;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 14] = [
+pub(super) const TAGS: [(&str, u8); 17] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -71,6 +76,9 @@ pub(super) const TAGS: [(&str, u8); 14] = [
     ("files", FILES),
     ("stable scan", STABLE_SCAN),
     ("join keys", JOIN_KEYS),
+    ("small table", SMALL_TABLE),
+    ("salt", SALT),
+    ("group top-n", GROUP_TOP_N),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
@@ -331,12 +339,15 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
             Some((&FILES, rest)) => Ok(Arc::new(FileScanExec::decode(rest)?)),
             Some((&STABLE_SCAN, rest)) => Ok(Arc::new(StableScanExec::decode(rest)?)),
+            Some((&SMALL_TABLE, rest)) => Ok(Arc::new(SmallTableExec::decode(rest, context, converter)?)),
             Some((&SEALED, rest)) => crate::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
             Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
             Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
             Some((&JOIN_KEYS, _)) => decode_join_keys(inputs),
+            Some((&GROUP_TOP_N, rest)) => GroupTopNExec::decode(rest, inputs, context, converter),
+            Some((&SALT, rest)) => Ok(Arc::new(SaltExec::decode(rest, inputs)?)),
             Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
             Some((&SLICES, _)) => decode_pace(Pace::Slices, inputs),
             Some((&CSV, rest)) => decode_csv(rest, false, context, converter),
@@ -363,6 +374,9 @@ impl PhysicalExtensionCodec for AnchoCodec {
         } else if let Some(scan) = node.downcast_ref::<StableScanExec>() {
             out.push(STABLE_SCAN);
             out.extend(scan.encode());
+        } else if let Some(table) = node.downcast_ref::<SmallTableExec>() {
+            out.push(SMALL_TABLE);
+            out.extend(table.encode(converter)?);
         } else if let Some(write) = node.downcast_ref::<PartitionWriteExec>() {
             out.push(WRITE);
             out.extend(encode_write(write));
@@ -372,8 +386,14 @@ impl PhysicalExtensionCodec for AnchoCodec {
                 Pace::Slices => SLICES,
                 Pace::Polled => POLLED,
             });
+        } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
+            out.push(SALT);
+            out.extend(salt.encode());
         } else if node.is::<JoinKeysExec>() {
             out.push(JOIN_KEYS);
+        } else if let Some(top) = node.downcast_ref::<GroupTopNExec>() {
+            out.push(GROUP_TOP_N);
+            out.extend(top.encode(converter)?);
         } else if let Some(barrier) = node.downcast_ref::<BarrierExec>() {
             out.push(match barrier.hides() {
                 Hides::Order => ORDER_BARRIER,

@@ -87,11 +87,17 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `Corrupt` where a file is damaged or missing.
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>>;
 
-    /// As [`scan`](Self::scan), but rows that a join filter rejects may be left out.
+    /// As [`scan`](Self::scan), but rows that a join filter rejects may be left out. With `cached`, it may
+    /// read through the cache of decoded blocks.
     ///
     /// # Errors
     /// Those of `scan`.
-    async fn scan_filtered(&self, request: LocalScan, _filters: Vec<ScanFilter>) -> Result<Arc<dyn ExecutionPlan>> {
+    async fn scan_filtered(
+        &self,
+        request: LocalScan,
+        _filters: Vec<ScanFilter>,
+        _cached: bool,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await
     }
 

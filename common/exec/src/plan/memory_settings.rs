@@ -4,6 +4,7 @@ use datafusion::{
     execution::memory_pool::{MemoryLimit, MemoryPool},
     prelude::SessionConfig,
 };
+use datafusion_distributed::DistributedConfig;
 
 /// Widest range of integer keys for which a hash join indexes an array, however few keys there are.
 const MAX_ARRAY_JOIN_RANGE: usize = 8_000_000;
@@ -19,6 +20,10 @@ pub const LARGE_BATCH_ROWS: usize = 32_768;
 /// spill can fill a small pool before a join asks for its array.
 const AMPLE_MEMORY: usize = 512 << 20;
 
+/// A connection to another task buffers at most the pool's size divided by this, but at least `MIN_CONNECTION_BUFFER`.
+const CONNECTION_SHARE: usize = 32;
+const MIN_CONNECTION_BUFFER: usize = 4 << 20;
+
 /// Fits a task's settings to the free memory of `pool`.
 pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
     let free = match pool.memory_limit() {
@@ -26,6 +31,12 @@ pub(super) fn fit(config: &mut SessionConfig, pool: &dyn MemoryPool) {
         MemoryLimit::Infinite => usize::MAX,
         MemoryLimit::Unknown => 0,
     };
+    if let MemoryLimit::Finite(limit) = pool.memory_limit()
+        && let Ok(distributed) = DistributedConfig::from_config_options_mut(config.options_mut())
+    {
+        let buffer = &mut distributed.worker_connection_buffer_budget_bytes;
+        *buffer = (limit / CONNECTION_SHARE).max(MIN_CONNECTION_BUFFER).min(*buffer);
+    }
     let per_stream = free / config.target_partitions().max(1);
     let execution = &mut config.options_mut().execution;
     if per_stream >= AMPLE_MEMORY {

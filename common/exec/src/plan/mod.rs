@@ -2,12 +2,14 @@
 //!
 //! * [`scan`] – the leaf of every query: partitions pinned to their owners
 //! * [`snapshot_scan`] – the leaf of what reads a snapshot in an object store
-//! * [`stable_scan`] – the leaf of what executors with another plan key read
+//! * [`stable_scan`] – the leaf of what executors with another plan key read, and that of cached small tables
 //! * [`write`] – routes rows to the owners of their partitions
 //! * [`changes`] – what the rows that a write is given stand for
 //! * [`row_ids`] – hidden columns that name stored rows
 //! * [`pace`], [`pacing`] – what keeps operators from holding a thread for long, and where it goes
 //! * [`join_filters`] – the keys of a join's build side filter the scans on its probe side
+//! * [`group_top_n`] – drops rows that cannot be among the first of their group
+//! * [`salt`] – an extra join key that spreads the rows of hot keys
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
 //! * [`csv`] – the CSV source of release 0.1.0, kept for its public items
@@ -28,6 +30,7 @@ pub mod csv;
 #[cfg(test)]
 mod deep_plans;
 pub mod file_scan;
+pub mod group_top_n;
 pub mod host;
 pub mod join_filters;
 mod keep_alive;
@@ -37,6 +40,7 @@ pub mod pacing;
 pub mod reports;
 pub mod router;
 pub mod running;
+pub mod salt;
 pub mod scan;
 pub mod session;
 pub mod snapshot_scan;

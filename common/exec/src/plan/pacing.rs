@@ -28,6 +28,7 @@ use datafusion::{
 use datafusion_distributed::{BroadcastExec, DistributedLeafExec, NetworkBoundaryExt, NetworkCoalesceExec};
 
 use super::{
+    group_top_n::GroupTopNExec,
     pace::{Pace, PacedExec},
     scan::CayenneScanExec,
 };
@@ -63,6 +64,7 @@ fn computes(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
         || node.is::<ProjectionExec>()
         || node.downcast_ref::<AggregateExec>().is_some_and(|a| a.mode().input_mode() == AggregateInputMode::Raw)
         || node.is::<SortExec>()
+        || node.is::<GroupTopNExec>()
         || node.is::<WindowAggExec>()
         || node.is::<BoundedWindowAggExec>();
     let mut found = false;

@@ -44,6 +44,7 @@ use super::{
     join_filters::ScanFilter,
     pacing::pace,
 };
+use crate::operators::{BLOCK_SCAN, Switches};
 use crate::{
     figures::{Figures, counted},
     workarounds::floats,
@@ -535,9 +536,10 @@ impl ExecutionPlan for CayenneScanExec {
         let request = self.request(variant, &context);
         let local = Arc::clone(&self.local);
         let filters = self.join_filters.lock().clone();
+        let cached = context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(BLOCK_SCAN));
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
         let opened = async move {
-            let open = || async { pace(opener.scan_filtered(request, filters).await?) };
+            let open = || async { pace(opener.scan_filtered(request, filters, cached).await?) };
             let plan = local.get_or_try_init(open).await?;
             plan.execute(stream, context)
         };

@@ -23,7 +23,9 @@ use datafusion::{
     },
     prelude::SessionConfig,
 };
-use datafusion_distributed::{DistributedExt, Worker, WorkerQueryContext};
+use datafusion_distributed::{
+    DistributedExt, Worker, WorkerPlanRewriteEvent, WorkerPlanRewriteEventResponse, WorkerQueryContext,
+};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::{
@@ -36,7 +38,10 @@ use super::{
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
 };
-use crate::functions::{aggregates, configure};
+use crate::{
+    functions::{aggregates, configure},
+    operators::{self, Switches},
+};
 
 /// Header that carries changed options, as a JSON object.
 pub const OPTIONS_HEADER: &str = "x-ancho-options";
@@ -184,6 +189,10 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
     apply_options(config, &context.headers)?;
     memory_settings::fit(config, parts.runtime.memory_pool.as_ref());
     extend(config, parts)?;
+    if let Some(switches) = Switches::read_from(&context.headers) {
+        config.set_extension(Arc::new(switches));
+    }
+    config.set_distributed_worker_plan_rewrite_handler(with_own_operators);
     if let Some(name) = NodeName::read_from(&context.headers) {
         config.set_extension(Arc::new(name));
     }
@@ -196,6 +205,10 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
         builder.config().get_or_insert_default().set_extension(Arc::new(EndOfTask(end)));
     }
     Ok(builder)
+}
+
+fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {
+    operators::replace(event.plan, event.session_config).map(WorkerPlanRewriteEventResponse::new)
 }
 
 /// A session with all functions. Making and registering them costs more than a small task.

@@ -8,6 +8,7 @@
 //! `TRY_CAST` makes, which `IS [NOT] DISTINCT FROM` sees.
 use std::sync::Arc;
 
+use ancho_core::digits::digits;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Schema};
 use datafusion::{
     common::{ScalarValue, tree_node::TreeNode},
@@ -91,34 +92,6 @@ fn is_utc(zone: &str) -> bool {
 /// Types between which DataFusion converts constants by their stored integer.
 fn is_converted(data_type: &DataType) -> bool {
     digits(data_type).is_some() || matches!(data_type, DataType::Date32 | DataType::Date64 | DataType::Timestamp(..))
-}
-
-/// The decimal digits of an exact numeric type.
-struct Digits {
-    /// Every number with this many digits before the point fits.
-    always: i16,
-    /// No value has more digits before the point.
-    at_most: i16,
-    scale: i8,
-}
-
-fn digits(data_type: &DataType) -> Option<Digits> {
-    let integer = |at_most: i16| Some(Digits { always: at_most - 1, at_most, scale: 0 });
-    match data_type {
-        DataType::Int8 | DataType::UInt8 => integer(3),
-        DataType::Int16 | DataType::UInt16 => integer(5),
-        DataType::Int32 | DataType::UInt32 => integer(10),
-        DataType::Int64 => integer(19),
-        DataType::UInt64 => integer(20),
-        DataType::Decimal32(precision, scale)
-        | DataType::Decimal64(precision, scale)
-        | DataType::Decimal128(precision, scale)
-        | DataType::Decimal256(precision, scale) => {
-            let whole = i16::from(*precision) - i16::from(*scale);
-            Some(Digits { always: whole, at_most: whole, scale: *scale })
-        }
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -157,6 +157,8 @@ const CASES: &[Case] = &[
         ROWS,
         &[(LEAF, &[ROWS]), ("WindowAggExec", &[ROWS])],
     ),
+    // With a filter that can fail, the build side is broadcast and not cached.
+    ("SELECT a.k FROM u a JOIN u b ON a.k = b.fk WHERE b.k % 16 = 0", 48, &[("HashJoinExec", &[48])]),
     ("SELECT k FROM u LIMIT 5", 5, &[]),
     ("SELECT k, name FROM u ORDER BY name, k LIMIT 7", 7, &[]),
     ("SELECT name, count(DISTINCT fk) FROM u GROUP BY name ORDER BY 2, 1", 20, &[(LEAF, &[ROWS])]),

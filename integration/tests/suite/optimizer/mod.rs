@@ -1,7 +1,12 @@
 //! What the optimizer's rules save, in rows between operators, with each rule on and off.
 mod join_filters;
 mod join_order;
+mod plan_cache;
 mod reduction;
+mod repeated_work;
+mod shuffles;
+mod stages;
+mod writes;
 
 use ancho_integration::Client;
 use anyhow::Context;
@@ -12,8 +17,16 @@ const SCAN: &str = "DistributedLeafExec";
 /// Part of the name of every join operator.
 const JOIN: &str = "JoinExec";
 
-/// One row of `EXPLAIN ANALYZE`, by its `plan_type`. `disabled` is the list for `disable_rules`, or empty.
+/// The rules that remove stages. They are off where another rule is measured by the rows of scans and exchanges.
+const STAGE_RULES: &str = "ancho_cache_small_tables, ancho_colocate_broadcasts, ancho_prune_tasks, ancho_size_stages";
+
+/// As [`analyzed_without`], and without [`STAGE_RULES`].
 async fn analyzed(client: &Client, disabled: &str, sql: &str, plan_type: &str) -> anyhow::Result<String> {
+    analyzed_without(client, format!("{STAGE_RULES}, {disabled}").trim_end_matches(", "), sql, plan_type).await
+}
+
+/// One row of `EXPLAIN ANALYZE`, by its `plan_type`. `disabled` is the list for `disable_rules`, or empty.
+async fn analyzed_without(client: &Client, disabled: &str, sql: &str, plan_type: &str) -> anyhow::Result<String> {
     let hint = if disabled.is_empty() { String::new() } else { format!("/*+ disable_rules({disabled}) */ ") };
     let answer = client.query(&format!("{hint}EXPLAIN ANALYZE {sql}")).await.with_context(|| sql.to_owned())?;
     for batch in &answer.batches {

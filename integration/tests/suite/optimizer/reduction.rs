@@ -20,7 +20,7 @@ const TABLES: [&str; 6] = [
 
 /// Join filters would remove some of the same rows in the scans.
 async fn check_saving(client: &Client, rule: &str, sql: &str, operator: &str) -> anyhow::Result<()> {
-    let others = "ancho_join_filters, ancho_push_dynamic_filters";
+    let others = "ancho_join_filters, ancho_push_keys_to_scans, ancho_push_dynamic_filters";
     let with = output_rows(client, others, sql, operator).await?;
     let without = output_rows(client, &format!("{others}, {rule}"), sql, operator).await?;
     ensure!(with * 4 < without, "{operator} makes {with} rows with {rule}, and {without} without it: {sql}");

@@ -7,7 +7,7 @@ use datafusion::{
 use crate::{catalog::table::AnchoTable, distribute::partitioners::Partitioners};
 
 /// The number of buckets, if `key` is the bucket column of the table that the plan's rows come from.
-pub(super) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Partitioners) -> Option<u32> {
+pub(crate) fn bucket_count(mut plan: &LogicalPlan, key: &Expr, partitioners: &Partitioners) -> Option<u32> {
     let mut index = position(plan, key)?;
     loop {
         plan = match plan {

@@ -67,7 +67,7 @@ impl Graph {
         let mut joined: Set = 0;
         for &index in self.order.iter().filter(|index| contains(set, **index)) {
             let relation = &self.relations[index];
-            size.rows *= relation.rows / self.divisor(index, joined);
+            size.rows *= relation.rows / self.divisor(index, joined, set);
             size.unfiltered = size.unfiltered.max(relation.unfiltered);
             size.width += relation.width;
             joined |= 1 << index;
@@ -78,13 +78,14 @@ impl Graph {
         size
     }
 
-    /// By how much the keys between a relation and those in `joined` reduce their cross product.
-    fn divisor(&self, relation: usize, joined: Set) -> f64 {
+    /// By how much the keys between a relation and those in `joined` reduce their cross product, in the join of
+    /// `whole`.
+    fn divisor(&self, relation: usize, joined: Set, whole: Set) -> f64 {
         let mut shared: Vec<(Set, f64)> = Vec::new();
         for key in self.keys.iter().filter(|key| key.connects(1 << relation, joined)) {
             let fewest = |set: Set| {
                 let members = key.members.iter().filter(|member| contains(set, member.relation));
-                members.map(|member| member.distinct).fold(f64::INFINITY, f64::min)
+                members.map(|member| self.values(key, member, whole)).fold(f64::INFINITY, f64::min)
             };
             shared.push((key.relations, fewest(1 << relation).max(fewest(joined))));
         }

@@ -1,4 +1,5 @@
 //! Tells which expressions may be evaluated on rows that the query as written would not show them.
+use ancho_common::digits::digits;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, tree_node::TreeNode},
@@ -43,31 +44,13 @@ pub(crate) fn always_fits(from: &DataType, to: &DataType) -> bool {
         (Dictionary(_, values), _) => always_fits(values, to),
         (Utf8 | Utf8View, Utf8 | Utf8View | LargeUtf8) => true,
         (_, Float64) => from.is_numeric(),
-        (Decimal128(precision, scale), Decimal128(to_precision, to_scale)) => {
-            to_scale >= scale && whole_digits(*to_precision, *to_scale) >= whole_digits(*precision, *scale)
-        }
-        (_, Decimal128(precision, scale)) => {
-            *scale >= 0 && integer_digits(from).is_some_and(|digits| whole_digits(*precision, *scale) >= digits)
+        (_, Decimal128(..)) if from.is_integer() || matches!(from, Decimal128(..)) => {
+            digits(from).zip(digits(to)).is_some_and(|(from, to)| to.scale >= from.scale && to.always >= from.at_most)
         }
         _ if from.is_integer() && to.is_integer() => {
             to.primitive_width() > from.primitive_width() && (to.is_signed_integer() || from.is_unsigned_integer())
         }
         _ => false,
-    }
-}
-
-fn whole_digits(precision: u8, scale: i8) -> i16 {
-    i16::from(precision) - i16::from(scale)
-}
-
-fn integer_digits(data_type: &DataType) -> Option<i16> {
-    match data_type {
-        DataType::Int8 | DataType::UInt8 => Some(3),
-        DataType::Int16 | DataType::UInt16 => Some(5),
-        DataType::Int32 | DataType::UInt32 => Some(10),
-        DataType::Int64 => Some(19),
-        DataType::UInt64 => Some(20),
-        _ => None,
     }
 }
 

@@ -22,7 +22,11 @@ const MAX_DEPTH: usize = 400;
 #[must_use]
 pub fn rule_names() -> Vec<&'static str> {
     let reductions = reduce::before_join_order().into_iter().chain(reduce::after_join_order());
-    reductions.map(|rule| rule.name()).chain([JoinOrder::NAME, join_selection::NAME, shared::NAME]).collect()
+    reductions
+        .map(|rule| rule.name())
+        .chain([reduce::scan_keys::NAME, super::hot_keys::NAME])
+        .chain([JoinOrder::NAME, super::stages::SIZE_STAGES, join_selection::NAME, shared::NAME])
+        .collect()
 }
 
 /// The phase as a session runs it.
@@ -50,9 +54,11 @@ impl CostPhase {
         };
         let topology = session.config().get_extension::<Topology>();
         let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
+        let exchanges = reduce::exchanges::Exchanges { cluster, partitioners: partitioners.clone() };
         let mut rules = reduce::before_join_order();
         rules.push(Arc::new(JoinOrder { cluster, partitioners }));
         rules.extend(reduce::after_join_order());
+        rules.push(Arc::new(reduce::scan_keys::PushKeysToScans(exchanges)));
         let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
         rules.retain(|rule| !disabled.contains(rule.name()));
         let selects_joins = !disabled.contains(join_selection::NAME);
@@ -94,7 +100,7 @@ impl CostPhase {
         if !self.selects_joins {
             return Ok(None);
         }
-        let Some(plan) = join_selection::annotate(plan, estimator, &self.cluster)? else { return Ok(None) };
+        let Some(plan) = join_selection::annotate(plan, estimator, &self.cluster, session)? else { return Ok(None) };
         let mut session = session.clone();
         // Keeps `join_selection` and `SpreadJoins` from deciding again by DataFusion's statistics.
         session.config_mut().options_mut().optimizer.join_reordering = false;

@@ -1,7 +1,10 @@
 //! `/*+ disable_rules(name, …) */` before a statement plans it without some optimizer rules, or without `all` optional ones.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    operators::{self, Switches},
+};
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
 use super::cost_phase;
@@ -80,6 +83,7 @@ impl DisabledRules {
         let mut optional: BTreeSet<String> =
             names.filter(|name| !REQUIRED.contains(name)).map(str::to_lowercase).collect();
         optional.extend(cost_phase::rule_names().into_iter().map(str::to_lowercase));
+        optional.extend(operators::rule_names().into_iter().chain([super::distinct::NAME]).map(str::to_owned));
         if let Some(unknown) = self.0.iter().find(|name| *name != "all" && !optional.contains(*name)) {
             let known = optional.into_iter().collect::<Vec<_>>().join(", ");
             return Err(Error::invalid(format!(
@@ -96,6 +100,7 @@ impl DisabledRules {
         *session.execution_props_mut() = properties;
         // For the cost-based phase, whose rules are not the session's.
         session.config_mut().set_extension(Arc::new(self.clone()));
+        session.config_mut().set_extension(Arc::new(Switches::without(|name| self.contains(name))));
         Ok(session)
     }
 }

@@ -3,7 +3,9 @@
 mod bucket_lineage;
 pub mod colocate;
 pub mod cost_phase;
+pub mod distinct;
 pub mod hints;
+pub mod hot_keys;
 pub mod join_distribution;
 pub mod join_filters;
 pub mod join_selection;
@@ -11,3 +13,4 @@ pub mod projections;
 pub mod pushdown;
 pub mod rules;
 pub mod stages;
+pub mod top_n_per_group;

@@ -53,6 +53,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
         // Where the exchange between the two steps of an aggregate is gone, one step does.
         rules.push(Arc::new(CombinePartialFinalAggregate::new()));
     }
+    rules.push(Arc::new(super::top_n_per_group::TopNPerGroup));
     rules.push(Arc::new(DecimalKernels));
     rules
 }
@@ -66,8 +67,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 10);
-        assert_eq!(names(false).len(), engine + 8);
+        assert_eq!(names(true).len(), engine + 11);
+        assert_eq!(names(false).len(), engine + 9);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

@@ -80,6 +80,13 @@ impl Memo {
         self.shared.as_ref().map_or(0, |shared| shared.entries.lock().values().map(|entry| entry.bytes).sum())
     }
 
+    /// Whether a run in a session like this one has left a plan here, for whatever values of its subqueries.
+    pub(crate) fn has_plan_for(&self, session: &SessionState) -> Result<bool> {
+        let known = self.shared.as_ref().and_then(|shared| shared.entries.lock().get(&self.path).cloned());
+        let Some(entry) = known else { return Ok(false) };
+        Ok(Inputs::of(session, &entry.inputs.values)? == entry.inputs)
+    }
+
     /// What `optimize` gives, which is called unless the latest run had the same inputs.
     pub(crate) fn optimized(
         &self,

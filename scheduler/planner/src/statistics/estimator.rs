@@ -59,7 +59,7 @@ impl Estimator {
     }
 
     /// Goes bottom-up without recursion, since plans can be deep.
-    fn profile(&self, plan: &LogicalPlan) -> Profile {
+    pub(super) fn profile(&self, plan: &LogicalPlan) -> Profile {
         let (mut stack, mut nodes) = (vec![plan], Vec::new());
         while let Some(node) = stack.pop() {
             let inputs = node.inputs();

@@ -10,6 +10,7 @@ use super::{
     predicates::Predicates,
     profile::{ColumnProfile, Profile, Relation, Scope, bounded},
     sample_filters::SampleFilters,
+    scan_keys,
 };
 
 /// An anti join keeps at least this fraction: distinct counts cannot show that every row has a match.
@@ -84,7 +85,7 @@ pub(super) fn join(samples: &SampleFilters, join: &Join, left: &Profile, right: 
             let rows = (inner + left_unmatched + right_unmatched).max(left.rows).max(right.rows);
             beside(padded(left.clone(), right_unmatched / rows), padded(right.clone(), left_unmatched / rows), rows)
         }
-        JoinType::LeftSemi => left_semi,
+        JoinType::LeftSemi => scan_keys::narrowed(join, left_semi, right),
         JoinType::RightSemi => right_semi,
         JoinType::LeftAnti => left.clone().thinned((1.0 - left_matched).max(UNMATCHED)),
         JoinType::RightAnti => right.clone().thinned((1.0 - right_matched).max(UNMATCHED)),

@@ -6,10 +6,12 @@
 //! * `needs` – which statistics a plan needs; `collection` gets them from the `cache`, as `stored`, or else by `queries`
 //! * `table`, `sample` – what is collected
 //! * `estimator` – computes a `profile` for each plan node, by `operators`, `joins` and `predicates`
+//! * `frequencies` – hot join keys; `scan_keys` – the estimate above a scan that a copy of join keys has filtered
 //! * `sample_filters` – evaluates predicates on samples
 mod cache;
 mod collection;
 mod estimator;
+mod frequencies;
 mod joins;
 mod needs;
 mod operators;
@@ -18,12 +20,15 @@ mod profile;
 mod queries;
 mod sample;
 mod sample_filters;
+mod scan_keys;
 mod stored;
 mod table;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use self::cache::Cache;
+pub(crate) use self::frequencies::Frequencies;
+pub(crate) use self::scan_keys::SCAN_KEYS;
 pub(crate) use self::table::row_count;
 pub use self::{
     collection::{analyze, collect},

@@ -57,9 +57,9 @@ fn can_count(data_type: &DataType) -> bool {
     can_sample(data_type) && !data_type.is_floating()
 }
 
-/// The tables of a plan with what it needs of each; nothing for a plan without joins.
+/// The tables of a plan with what it needs of each; nothing for a plan that neither joins nor groups.
 pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<(Arc<Table>, Needs)> {
-    if !has_join(plan) {
+    if !joins_or_groups(plan) {
         return Vec::new();
     }
     let mut tables: BTreeMap<(TableId, u64), (Arc<Table>, Needs)> = BTreeMap::new();
@@ -77,10 +77,10 @@ pub(super) fn of_plan(plan: &LogicalPlan) -> Vec<(Arc<Table>, Needs)> {
     tables.into_values().map(|(table, needs)| (Arc::clone(&table), needs.collectable(&table))).collect()
 }
 
-fn has_join(plan: &LogicalPlan) -> bool {
+fn joins_or_groups(plan: &LogicalPlan) -> bool {
     let mut stack = vec![plan];
     while let Some(node) = stack.pop() {
-        if matches!(node, LogicalPlan::Join(_)) {
+        if matches!(node, LogicalPlan::Join(_) | LogicalPlan::Aggregate(_)) {
             return true;
         }
         stack.extend(node.inputs());

@@ -52,6 +52,12 @@ pub(super) async fn complete(
         filtered.extend(&needs.filtered);
         filtered.append(&mut keys);
     }
+    // The sample of a large table shows its hot keys. With more columns, that of a smaller one might not be whole.
+    if !keys.is_empty() && sampling_rate(table, &BTreeSet::new()) < 1.0 {
+        filtered.extend(&needs.filtered);
+        let room = MAX_COLUMNS.saturating_sub(filtered.len());
+        filtered.extend(keys.iter().take(room));
+    }
     if !filtered.is_empty() {
         // The new sample replaces the old one, whose columns other statements need.
         let others: Vec<usize> = statistics.sampled_columns().filter(|column| !filtered.contains(column)).collect();

@@ -209,7 +209,7 @@ async fn only_joined_grouped_and_filtered_columns_are_needed() {
     let found: Vec<Needs> = needs::of_plan(&database.plan(sql).await).into_iter().map(|(_, needs)| needs).collect();
     let of_fact = Needs { keys: [1, 2].into(), filtered: BTreeSet::new() };
     assert_eq!(found, [of_fact, Needs { keys: [0].into(), filtered: [1].into() }]);
-    assert!(needs::of_plan(&database.plan("SELECT kind FROM dim WHERE id = 1 GROUP BY kind").await).is_empty());
+    assert!(needs::of_plan(&database.plan("SELECT kind FROM dim WHERE id = 1").await).is_empty());
 }
 
 fn counted(table: &Table, now: Instant) -> TableStatistics {

@@ -42,7 +42,8 @@ use crate::{
 const MAX_VISITS: usize = 256;
 
 /// Functions that fail only by overflow.
-const ONLY_OVERFLOW: [&str; 8] = [
+const ONLY_OVERFLOW: [&str; 9] = [
+    "ancho_timestamp_to_date",
     "ancho_decimal_check",
     "ancho_integer_to_decimal",
     "checked_add",

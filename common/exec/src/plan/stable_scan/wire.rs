@@ -39,7 +39,9 @@ pub(super) fn columns(request: &v1::StableScanRequest) -> Result<(SchemaRef, Vec
     Ok((schema, projection))
 }
 
-pub(super) fn encode_partition(scan: &ScanPartition) -> v1::StableScanPartition {
+/// A partition as a request names it.
+#[must_use]
+pub fn encode_partition(scan: &ScanPartition) -> v1::StableScanPartition {
     v1::StableScanPartition {
         partition_id: scan.partition.0,
         epoch: scan.epoch,

@@ -15,7 +15,7 @@ use datafusion::{
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
-use super::Rewritten;
+use super::{Rewritten, unaliased};
 
 #[derive(Debug)]
 pub(super) struct ComputeSortKeys;
@@ -116,6 +116,7 @@ fn drop_repeated_keys(call: &mut Expr) -> bool {
     let Some(keys) = order_of(call) else { return false };
     let mut first: Vec<SortExpr> = Vec::new();
     for key in keys.iter() {
+        // Simplification leaves the former name on a key of `DISTINCT ON`.
         if !first.iter().any(|earlier| unaliased(&earlier.expr) == unaliased(&key.expr)) {
             first.push(key.clone());
         }
@@ -129,11 +130,6 @@ fn drop_repeated_keys(call: &mut Expr) -> bool {
     }
     *call = name.restore(std::mem::take(call));
     true
-}
-
-/// Simplification leaves the former name on a key of `DISTINCT ON`.
-fn unaliased(key: &Expr) -> &Expr {
-    if let Expr::Alias(alias) = key { unaliased(&alias.expr) } else { key }
 }
 
 fn order_of(call: &mut Expr) -> Option<&mut Vec<SortExpr>> {

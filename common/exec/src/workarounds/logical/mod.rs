@@ -17,7 +17,7 @@ use std::sync::Arc;
 use datafusion::{
     common::tree_node::Transformed,
     error::Result,
-    logical_expr::LogicalPlan,
+    logical_expr::{Expr, LogicalPlan},
     optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule, simplify_expressions::SimplifyExpressions},
 };
 
@@ -62,6 +62,15 @@ pub fn rules() -> Vec<Rule> {
         rules.extend(follower);
     }
     rules
+}
+
+/// An expression without the aliases around it.
+#[must_use]
+pub fn unaliased(mut expr: &Expr) -> &Expr {
+    while let Expr::Alias(alias) = expr {
+        expr = alias.expr.as_ref();
+    }
+    expr
 }
 
 /// The rule that folds constants and simplifies expressions, for use by itself.
