@@ -25,10 +25,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
-use futures::{
-    FutureExt, StreamExt, TryStreamExt,
-    future::{BoxFuture, join_all},
-};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use parking_lot::Mutex;
 use url::Url;
 
@@ -282,20 +279,15 @@ impl Attempt {
     }
 
     /// The values of scalar subqueries, or the error of the first that fails.
-    async fn run_subqueries(&self, found: &[LogicalPlan], memo: &Memo) -> PlanResult<Vec<ScalarValue>> {
+    fn run_subqueries<'a>(
+        &'a self,
+        found: &'a [LogicalPlan],
+        memo: &Memo,
+    ) -> BoxFuture<'a, PlanResult<Vec<ScalarValue>>> {
         let at_once = if found.iter().all(subqueries::is_streaming) { CONCURRENT_SUBQUERIES } else { 1 };
-        let mut values = Vec::new();
-        for group in found.chunks(at_once) {
-            let mut running = Vec::new();
-            for subquery in group {
-                running.push(self.scalar(subquery, memo.subquery(values.len() + running.len())));
-            }
-            let joined = join_all(running).boxed();
-            for value in joined.await {
-                values.push(value?);
-            }
-        }
-        Ok(values)
+        let runs: Vec<_> = found.iter().enumerate().map(|(n, plan)| self.scalar(plan, memo.subquery(n))).collect();
+        // An error does not wait for the subqueries after it.
+        Box::pin(stream::iter(runs).buffered(at_once).try_collect::<Vec<_>>())
     }
 
     fn scalar<'a>(&'a self, subquery: &'a LogicalPlan, memo: Memo) -> BoxFuture<'a, PlanResult<ScalarValue>> {
