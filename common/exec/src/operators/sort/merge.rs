@@ -5,10 +5,13 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::TreeNode,
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_plan::{ExecutionPlan, metrics::MetricsSet, sorts::sort_preserving_merge::SortPreservingMergeExec},
+    physical_plan::{
+        ExecutionPlan,
+        metrics::MetricsSet,
+        sorts::{sort::SortExec, sort_preserving_merge::SortPreservingMergeExec},
+    },
 };
 use datafusion_distributed::{DistributedConfig, NetworkBoundaryExt};
 
@@ -27,9 +30,14 @@ pub(super) struct Merge(Arc<dyn ExecutionPlan>);
 impl Merge {
     pub(super) fn of(node: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         let merge = node.downcast_ref::<SortPreservingMergeExec>()?;
-        let is_remote = merge.input().exists(|below| Ok(below.is_network_boundary())).ok()?;
-        is_remote.then(|| Self(Arc::clone(node)))
+        streams_remote_rows(merge.input()).then(|| Self(Arc::clone(node)))
     }
+}
+
+/// Whether the pace at which the plan is read reaches another stage. A sort reads all of its input first.
+fn streams_remote_rows(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    plan.is_network_boundary()
+        || (plan.downcast_ref::<SortExec>().is_none() && plan.children().into_iter().any(streams_remote_rows))
 }
 
 impl Operator for Merge {

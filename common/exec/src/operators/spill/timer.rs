@@ -1,5 +1,9 @@
 //! Times an operator's own work, and interrupts long work so that the task can be cancelled.
-use std::time::{Duration, Instant};
+use std::{
+    future::poll_fn,
+    task::Poll,
+    time::{Duration, Instant},
+};
 
 use datafusion::physical_plan::metrics::Time;
 
@@ -18,11 +22,20 @@ impl Timer {
         Self { metric: metric.clone(), since: Instant::now() }
     }
 
-    /// Returns to the runtime if the time slice is used up.
+    /// Returns to the runtime if the time slice is used up. It wakes itself, as paced streams do: after Tokio's `yield_now`
+    /// those would run dozens of turns first.
     pub(in crate::operators) async fn yield_if_due(&mut self) {
         if self.since.elapsed() >= TIME_SLICE {
             self.metric.add_elapsed(self.since);
-            tokio::task::yield_now().await;
+            let mut yielded = false;
+            poll_fn(|context| {
+                if std::mem::replace(&mut yielded, true) {
+                    return Poll::Ready(());
+                }
+                context.waker().wake_by_ref();
+                Poll::Pending
+            })
+            .await;
             self.since = Instant::now();
         }
     }
