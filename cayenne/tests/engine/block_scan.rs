@@ -128,7 +128,7 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
         "name >= 'a long name 074990'",
         "upper(name) LIKE '%0700_0' AND id > 10",
         "ratio > 9370.5",
-        "tiny > id",
+        "tiny < id AND id < 600",
     ]
     .into_iter()
     .enumerate()

@@ -101,9 +101,12 @@ impl BlockStream {
                 cursor.block.forget_predicates();
                 cursor.test_selected_again(&self.hints).await?;
             }
-            if let Some(rows) = cursor.selected.take().filter(|rows| rows.len() > 0) {
+            if let Some(mut rows) = cursor.selected.take().filter(|rows| rows.len() > 0) {
                 let mut count = rows.len().min(self.batch_rows);
                 if self.hints.may_tighten && count > self.step {
+                    if let Some(ranking) = self.hints.ranking {
+                        rows = cursor.best_first(&rows, ranking, self.step).await?;
+                    }
                     (count, self.step) = (self.step, self.step * 2);
                 }
                 cursor.selected = Some(rows.slice(count, rows.len() - count));
@@ -115,11 +118,7 @@ impl BlockStream {
             }
             cursor.rank_zones(self.hints.ranking).await?;
             let enough = if self.hints.may_tighten && self.step < ZONE_ROWS { 1 } else { self.batch_rows.div_ceil(2) };
-            let rows = cursor.select_zones(&self.hints, enough.min(ZONE_ROWS)).await?;
-            cursor.selected = Some(match self.hints.ranking.filter(|_| rows.len() > self.step) {
-                Some(ranking) => cursor.best_first(&rows, ranking),
-                None => rows,
-            });
+            cursor.selected = Some(cursor.select_zones(&self.hints, enough.min(ZONE_ROWS)).await?);
         }
     }
 
@@ -220,13 +219,16 @@ impl Cursor {
         Ok(())
     }
 
-    fn best_first(&self, rows: &Rows, ranking: Ranking) -> Rows {
+    /// The same rows, with the `count` best ones first. There must be more.
+    async fn best_first(&mut self, rows: &Rows, ranking: Ranking, count: usize) -> Result<Rows> {
+        self.fetch(&[ranking.column]).await?;
         let mut list = Vec::with_capacity(rows.len());
         rows.append_to(&mut list);
-        let key = |row: &u16| self.block.integer(ranking.column, *row).map_or(0, |value| ranking.key(value));
-        // Zone by zone, since gathering slows down where it changes zones.
-        list.sort_by_cached_key(|row| (usize::from(*row) / ZONE_ROWS, key(row)));
-        Rows::Listed(list.into())
+        let key = |row: u16| self.block.integer(ranking.column, row).map_or(0, |value| ranking.key(value));
+        let mut ranked: Vec<(i64, u16)> = list.into_iter().map(|row| (key(row), row)).collect();
+        ranked.select_nth_unstable(count);
+        ranked[..count].sort_unstable();
+        Ok(Rows::Listed(ranked.into_iter().map(|(_, row)| row).collect()))
     }
 
     /// Drops the selected rows that the hints now reject.
