@@ -127,6 +127,8 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
         "CAST(digit AS INT) = 2 AND id < 500",
         "name >= 'a long name 074990'",
         "upper(name) LIKE '%0700_0' AND id > 10",
+        "name LIKE '%name%070%1'",
+        "name NOT LIKE '%name 0%0%'",
         "ratio > 9370.5",
         "tiny < id AND id < 600",
     ]

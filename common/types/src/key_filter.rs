@@ -13,8 +13,10 @@ use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
 pub const MAX_KEYS: usize = 1 << 23;
 /// The largest set, in 64-bit words: 8 MiB.
 const MAX_WORDS: usize = 1 << 20;
-/// A bitmap of 32 KiB is used however few keys it holds.
-const SMALL_BITMAP_WORDS: usize = 1 << 12;
+/// A bitmap of 1 MiB is used however few keys it holds: it stays in the processor's cache, and a test is cheaper.
+const SMALL_BITMAP_WORDS: usize = 1 << 17;
+/// A larger one may have this many words for each key.
+const WORDS_PER_KEY: usize = 4;
 const MIN_BLOOM_WORDS: usize = 1 << 8;
 /// Rows that a filter sees before its selectivity is judged.
 const SAMPLE_ROWS: usize = 1 << 16;
@@ -58,7 +60,7 @@ impl KeySet {
             return None;
         }
         let bitmap_words = usize::try_from(high.abs_diff(low) / 64 + 1).unwrap_or(usize::MAX);
-        let is_bitmap = bitmap_words <= count.clamp(SMALL_BITMAP_WORDS, MAX_WORDS);
+        let is_bitmap = bitmap_words <= (count * WORDS_PER_KEY).clamp(SMALL_BITMAP_WORDS, MAX_WORDS);
         let bloom_words = (count / 4).next_power_of_two().clamp(MIN_BLOOM_WORDS, MAX_WORDS);
         let words = vec![0; if is_bitmap { bitmap_words } else { bloom_words }];
         let mut set = Self { min: low, max: high, is_bitmap, words };

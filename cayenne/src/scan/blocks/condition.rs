@@ -11,10 +11,11 @@ use datafusion::error::Result;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal, NotExpr,
+    BinaryExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, LikeExpr, Literal, NotExpr,
 };
 use datafusion::physical_expr::utils::collect_columns;
 
+use super::like::Like;
 use crate::cache::column_block::{Bounds, is_packable};
 use crate::scan::convert::{is_exact, widens};
 
@@ -32,6 +33,7 @@ pub(super) struct Bound {
     pub(super) columns: Vec<usize>,
     schema: SchemaRef,
     expr: Expr,
+    like: Option<Like>,
 }
 
 impl Bound {
@@ -43,11 +45,14 @@ impl Bound {
             Ok(Transformed::yes(Arc::new(Column::new(column.name(), index)) as Expr))
         };
         let expr = Arc::clone(expr).transform(renumber).data()?;
-        Ok(Self { schema: Arc::new(table.project(&columns)?), columns, expr })
+        Ok(Self { schema: Arc::new(table.project(&columns)?), columns, like: like_of(&expr), expr })
     }
 
     /// The rows for which it is true.
     pub(super) fn evaluate(&self, columns: Vec<ArrayRef>, rows: usize) -> Result<BooleanBuffer> {
+        if let Some((like, strings)) = self.like.as_ref().zip(columns.first().and_then(AsArray::as_string_view_opt)) {
+            return Ok(like.evaluate(strings));
+        }
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
         let result = self.expr.evaluate(&batch)?.into_array(rows)?;
@@ -57,6 +62,11 @@ impl Bound {
             None => Err(internal_datafusion_err!("the predicate {} is not boolean", self.expr)),
         }
     }
+}
+
+fn like_of(expr: &Expr) -> Option<Like> {
+    let like = expr.downcast_ref::<LikeExpr>().filter(|like| !like.case_insensitive() && like.expr().is::<Column>())?;
+    Like::parse(like.pattern().downcast_ref::<Literal>()?.value().try_as_str()??, like.negated())
 }
 
 /// Passes at least the rows for which a predicate is true.

@@ -4,6 +4,7 @@
 //! only the rows that pass are widened to Arrow. Dynamic filters are read again for every batch.
 //!
 //! * [`condition`]: turns predicates into tests that bounds, offsets and dictionaries can decide;
+//! * [`like`]: a faster `LIKE`;
 //! * [`select`]: applies them to a zone;
 //! * [`file`]: gets a file's blocks from the cache or decodes them;
 //! * [`stream`]: chooses the order of files, zones and rows, and makes batches;
@@ -12,6 +13,7 @@
 mod condition;
 mod exec;
 mod file;
+mod like;
 mod select;
 mod stream;
 

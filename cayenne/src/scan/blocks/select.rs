@@ -1,4 +1,4 @@
-//! Finds the rows of a zone that pass tests: first as a mask of bytes, which vector instructions fill, then as a list.
+//! Finds the rows of a zone that pass tests: as bytes, which vector instructions fill, then as bits, then as a list.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,10 +11,12 @@ use datafusion::common::internal_datafusion_err;
 use datafusion::error::Result;
 
 use super::condition::{Bound, Summary, Test};
-use crate::cache::column_block::{Bounds, ColumnBlock, Lanes, Rows, ZONE_ROWS, unpack, with_lanes};
+use crate::cache::column_block::{Bounds, ColumnBlock, Lanes, Rows, unpack, with_lanes};
 
 /// Up to so many codes are compared with, rather than looked up.
 const FEW_CODES: usize = 4;
+/// With more of 64 rows selected, testing all is faster than finding those.
+const SPARSE_BITS: u32 = 32;
 
 /// The columns of one block that have been fetched so far.
 pub(super) struct Block {
@@ -105,14 +107,17 @@ impl Block {
         true
     }
 
-    /// The rows whose value may be among the keys. `None` if the column is not packed.
-    pub(super) fn with_keys(&self, column: usize, keys: &KeySet, rows: &Rows) -> Option<Rows> {
-        let ColumnBlock::Packed { base, offsets, nulls, .. } = self.columns[column].as_deref()? else { return None };
-        let mut kept = with_lanes!(offsets, offsets => members(offsets, *base, keys, rows));
+    /// Clears the bits of rows whose value is not among the keys. False if the column is not packed.
+    pub(super) fn keep_keys(&self, column: usize, keys: &KeySet, rows: &Range<usize>, words: &mut [u64]) -> bool {
+        let Some(ColumnBlock::Packed { base, offsets, nulls, .. }) = self.columns[column].as_deref() else {
+            return false;
+        };
         if let Some(nulls) = nulls {
-            kept.retain(|row| nulls.is_valid(usize::from(*row)));
+            let valid = nulls.inner().slice(rows.start, rows.len());
+            words.iter_mut().zip(valid.bit_chunks().iter_padded()).for_each(|(word, valid)| *word &= valid);
         }
-        Some(if kept.len() == rows.len() { rows.clone() } else { Rows::Listed(kept.into()) })
+        with_lanes!(offsets, offsets => keep_members(&offsets[rows.clone()], *base, keys, words));
+        true
     }
 
     /// The stored integer of a row, if the column is packed.
@@ -144,10 +149,19 @@ fn keep_nulls(nulls: Option<&NullBuffer>, rows: &Range<usize>, is_null: bool, ma
     let valid = nulls.inner().slice(rows.start, rows.len());
     for (chunk, word) in mask.chunks_mut(64).zip(valid.bit_chunks().iter_padded()) {
         let word = if is_null { !word } else { word };
-        if word != u64::MAX {
-            chunk.iter_mut().enumerate().for_each(|(bit, keep)| *keep &= (word >> bit) as u8 & 1);
+        let (whole, rest) = chunk.as_chunks_mut::<8>();
+        for (bytes, bits) in whole.iter_mut().zip(word.to_le_bytes()) {
+            *bytes = (u64::from_le_bytes(*bytes) & bytes_of(bits)).to_le_bytes();
         }
+        let done = 8 * whole.len();
+        rest.iter_mut().enumerate().for_each(|(bit, keep)| *keep &= (word >> (done + bit)) as u8 & 1);
     }
+}
+
+/// A byte of 0 or 1 for each bit.
+fn bytes_of(bits: u8) -> u64 {
+    let isolated = u64::from(bits).wrapping_mul(0x0101_0101_0101_0101) & 0x8040_2010_0804_0201;
+    ((isolated + 0x7F7F_7F7F_7F7F_7F7F) >> 7) & 0x0101_0101_0101_0101
 }
 
 fn keep_codes<T: ArrowNativeType>(codes: &[T], passing: &[u8], mask: &mut [u8]) {
@@ -164,32 +178,50 @@ fn keep_codes<T: ArrowNativeType>(codes: &[T], passing: &[u8], mask: &mut [u8]) 
     }
 }
 
-fn members<T: Copy + Into<u64>>(offsets: &[T], base: i64, keys: &KeySet, rows: &Rows) -> Vec<u16> {
+fn keep_members<T: Copy + Into<u64>>(offsets: &[T], base: i64, keys: &KeySet, words: &mut [u64]) {
     match keys.bitmap() {
-        Some((min, words)) => retain(offsets, rows, |offset| {
+        Some((min, bitmap)) => retain(offsets, words, move |offset| {
             let bit = unpack(base.wrapping_sub(min), offset).cast_unsigned();
-            words.get((bit / 64) as usize).is_some_and(|word| word >> (bit % 64) & 1 == 1)
+            bitmap.get((bit / 64) as usize).copied().unwrap_or(0) >> (bit % 64) & 1
         }),
-        None => retain(offsets, rows, |offset| keys.may_contain(unpack(base, offset))),
+        None => retain(offsets, words, |offset| u64::from(keys.may_contain(unpack(base, offset)))),
     }
 }
 
-/// Without a branch on the outcome, which could not be predicted. `rows` are of one zone.
-fn retain<T: Copy>(values: &[T], rows: &Rows, keeps: impl Fn(T) -> bool) -> Vec<u16> {
-    let (mut kept, mut count) = ([0_u16; ZONE_ROWS], 0);
-    let mut test = |row: usize, value: T| {
-        kept[count % ZONE_ROWS] = row as u16;
-        count += usize::from(keeps(value));
-    };
-    match rows {
-        Rows::Range(range) => range.clone().zip(&values[range.clone()]).for_each(|(row, value)| test(row, *value)),
-        Rows::Listed(rows) => rows.iter().for_each(|row| test(usize::from(*row), values[usize::from(*row)])),
+/// Clears the bit of each value for which `keeps` gives 0. There is no branch on the outcome, which could not be predicted.
+fn retain<T: Copy>(values: &[T], words: &mut [u64], keeps: impl Fn(T) -> u64) {
+    for (word, values) in words.iter_mut().zip(values.chunks(64)).filter(|(word, _)| **word != 0) {
+        match values.first_chunk::<64>().filter(|_| word.count_ones() > SPARSE_BITS) {
+            Some(values) => {
+                let byte = |values: &[T; 8]| values.iter().rev().fold(0, |bits, value| bits * 2 + keeps(*value));
+                *word &= values.as_chunks().0.iter().rev().fold(0, |bits, values| bits << 8 | byte(values));
+            }
+            None => {
+                let (mut rest, mut kept) = (*word, 0);
+                while rest != 0 {
+                    let bit = rest.trailing_zeros();
+                    kept |= keeps(values[bit as usize]) << bit;
+                    rest &= rest - 1;
+                }
+                *word = kept;
+            }
+        }
     }
-    kept[..count].to_vec()
 }
 
-/// The rows of `range` whose byte is 1.
-pub(super) fn rows_of_mask(mask: &[u8], range: Range<usize>) -> Rows {
+/// A set bit for each of so many rows.
+pub(super) fn full_words(rows: usize) -> Vec<u64> {
+    let mut words = vec![u64::MAX; rows / 64];
+    words.push((1 << (rows % 64)) - 1);
+    words
+}
+
+pub(super) fn count_bits(words: &[u64]) -> usize {
+    words.iter().map(|word| word.count_ones() as usize).sum()
+}
+
+/// A bit for each byte.
+pub(super) fn words_of_mask(mask: &[u8]) -> Vec<u64> {
     // The product has the lowest bit of each byte in its highest byte.
     let bits = |bytes: [u8; 8]| u64::from_le_bytes(bytes).wrapping_mul(0x0102_0408_1020_4080) >> 56;
     let word = |chunk: &[u8; 64]| {
@@ -198,17 +230,20 @@ pub(super) fn rows_of_mask(mask: &[u8], range: Range<usize>) -> Rows {
     let (whole, rest) = mask.as_chunks::<64>();
     let mut last = [0; 64];
     last[..rest.len()].copy_from_slice(rest);
-    let words: Vec<u64> = whole.iter().chain([&last]).map(word).collect();
-    rows_of_words(&words, range)
+    let mut words = Vec::with_capacity(whole.len() + 1);
+    words.extend(whole.iter().map(word));
+    words.push(word(&last));
+    words
 }
 
-fn rows_of_words(words: &[u64], range: Range<usize>) -> Rows {
-    let count = words.iter().map(|word| word.count_ones() as usize).sum();
+/// The rows of `range` whose bit is set.
+pub(super) fn rows_of_words(words: &[u64], range: Range<usize>) -> Rows {
+    let count = count_bits(words);
     if count == range.len() {
         return Rows::Range(range);
     }
     let mut rows = Vec::with_capacity(count);
-    for (at, word) in words.iter().enumerate() {
+    for (at, word) in words.iter().enumerate().filter(|(_, word)| **word != 0) {
         let (first, mut word) = (range.start + 64 * at, *word);
         rows.extend((0..word.count_ones()).map(|_| {
             let bit = word.trailing_zeros() as usize;

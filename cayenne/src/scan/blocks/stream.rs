@@ -16,7 +16,7 @@ use datafusion::physical_plan::metrics::{Count, MetricBuilder};
 use super::condition::{Condition, Ranking, Summary, Test, Verdict, is_true};
 use super::exec::{BlockScan, Piece};
 use super::file::{BlockFile, file_bounds};
-use super::select::{Block, ZoneSummary, rows_of_mask, rows_that_pass};
+use super::select::{Block, ZoneSummary, count_bits, full_words, rows_of_words, rows_that_pass, words_of_mask};
 use crate::cache::column_block::{BLOCK_ROWS, Rows, ZONE_ROWS};
 
 const BLOCK_ZONES: u64 = (BLOCK_ROWS / ZONE_ROWS) as u64;
@@ -289,7 +289,7 @@ impl Cursor {
         if lacks_join_keys(&scan, &ZoneSummary(&self.block, within)) {
             return none(&self.counts);
         }
-        let mut rows = Rows::Range(range.clone());
+        let mut words = full_words(range.len());
         let deleted = self.file.pinned.entry.deleted.as_deref();
         if deleted.is_some() || !open.is_empty() {
             let mut mask = vec![1; range.len()];
@@ -301,18 +301,18 @@ impl Cursor {
                     .for_each(|row| mask[(row - positions.start) as usize] = 0);
             }
             open.retain(|condition| !self.block.apply(&condition.test, &range, &mut mask));
-            rows = rows_of_mask(&mask, range.clone());
+            words = words_of_mask(&mask);
         }
         let mut join_keys: Vec<_> = scan.join_keys.iter().collect();
         join_keys.sort_by_cached_key(|(_, filter)| filter.kept_per_mille());
         for (column, filter) in join_keys {
-            let Some(keys) = filter.selective_keys().filter(|_| rows.len() > 0) else { continue };
+            let tested = count_bits(&words);
+            let Some(keys) = filter.selective_keys().filter(|_| tested > 0) else { continue };
             self.fetch(&[*column]).await?;
-            if let Some(kept) = self.block.with_keys(*column, keys, &rows) {
-                filter.record(rows.len(), kept.len());
-                rows = kept;
+            if self.block.keep_keys(*column, keys, &range, &mut words) {
+                filter.record(tested, count_bits(&words));
             }
         }
-        self.evaluate(&open, rows).await
+        self.evaluate(&open, rows_of_words(&words, range)).await
     }
 }
