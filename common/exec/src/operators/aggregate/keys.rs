@@ -17,8 +17,11 @@ use datafusion::{
 
 use super::{columns::Encoder, strings::Dictionary, words::WordTable};
 
-/// Each string column costs a lookup of its own. In wider keys they tend to have many values, and one lookup is faster.
+/// Each string column costs a lookup of its own. If the strings of a wider key rarely repeat, one lookup is faster.
 const MAX_COLUMNS_WITH_STRINGS: usize = 4;
+
+/// Rows that show whether strings repeat.
+const SAMPLE_ROWS: usize = 2048;
 
 pub(super) enum Keys {
     Encoded(Box<EncodedKeys>),
@@ -84,6 +87,8 @@ pub(super) struct EncodedKeys {
     table: WordTable,
     /// The words of the current batch.
     words: Vec<Vec<i64>>,
+    /// Rows so far.
+    rows: usize,
 }
 
 impl EncodedKeys {
@@ -91,11 +96,8 @@ impl EncodedKeys {
         let encoders: Vec<Encoder> =
             schema.fields().iter().map(|field| Encoder::new(field.data_type())).collect::<Option<_>>()?;
         let width = encoders.len();
-        if width > MAX_COLUMNS_WITH_STRINGS && encoders.iter().any(|encoder| encoder.dictionary.is_some()) {
-            return None;
-        }
         let words = vec![Vec::new(); width];
-        Some(Self { schema: Arc::clone(schema), encoders, table: WordTable::new(width), words })
+        Some(Self { schema: Arc::clone(schema), encoders, table: WordTable::new(width), words, rows: 0 })
     }
 
     /// The dictionary of a key that is one string. Its codes are the group numbers, and the table stays empty.
@@ -115,8 +117,19 @@ impl EncodedKeys {
         self.table.size() + dictionaries.map(Dictionary::size).sum::<usize>()
     }
 
-    /// Returns false, and adds no group, if a value has no encoding.
+    /// Whether the key is wide and the average row has brought more than one and a half new strings.
+    fn has_too_many_strings(&self) -> bool {
+        let dictionaries = self.encoders.iter().filter_map(|encoder| encoder.dictionary.as_ref());
+        self.encoders.len() > MAX_COLUMNS_WITH_STRINGS
+            && self.rows >= SAMPLE_ROWS
+            && dictionaries.map(Dictionary::len).sum::<usize>() > self.rows + self.rows / 2
+    }
+
+    /// Returns false, and adds no group, if a value has no encoding or encoding does not pay.
     fn intern(&mut self, columns: &[ArrayRef], groups: &mut Vec<usize>) -> Result<bool> {
+        if self.has_too_many_strings() {
+            return Ok(false);
+        }
         for ((encoder, values), words) in self.encoders.iter_mut().zip(columns).zip(&mut self.words) {
             if !encoder.encode(values, words)? {
                 return Ok(false);
@@ -128,7 +141,17 @@ impl EncodedKeys {
         } else {
             self.table.intern(&self.words, groups);
         }
+        self.rows += groups.len();
         Ok(true)
+    }
+
+    /// One key column of some groups.
+    pub(super) fn words_of(&self, column: usize, groups: &[u32]) -> Vec<i64> {
+        if self.only_dictionary().is_some() {
+            return groups.iter().map(|group| i64::from(*group)).collect();
+        }
+        let words = self.table.column(column);
+        groups.iter().map(|group| words[*group as usize]).collect()
     }
 
     fn decode(&self, groups: Range<usize>) -> Result<Vec<ArrayRef>> {
@@ -173,6 +196,14 @@ impl KeyList {
         }
     }
 
+    /// One key column of some groups.
+    pub(super) fn values(&self, column: usize, groups: &[u32]) -> Result<ArrayRef> {
+        match self {
+            Self::Encoded(keys) => keys.encoders[column].decode(&keys.words_of(column, groups)),
+            Self::Arrays(columns) => gather(&columns[column], &UInt32Array::from(groups.to_vec())),
+        }
+    }
+
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Encoded(keys) => keys.size(),
@@ -186,7 +217,11 @@ pub(super) fn copy_of(column: &ArrayRef, rows: Range<usize>) -> Result<ArrayRef>
     if rows.len() == column.len() {
         return Ok(Arc::clone(column));
     }
-    let taken = take(column.as_ref(), &UInt32Array::from_iter_values(rows.start as u32..rows.end as u32), None)?;
+    gather(column, &UInt32Array::from_iter_values(rows.start as u32..rows.end as u32))
+}
+
+fn gather(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
+    let taken = take(column.as_ref(), rows, None)?;
     Ok(match taken.data_type() {
         DataType::Utf8View => Arc::new(taken.as_string_view().gc()),
         DataType::BinaryView => Arc::new(taken.as_binary_view().gc()),

@@ -5,10 +5,12 @@
 //! * `keys` numbers the groups. `columns` and `strings` encode each key column as 64-bit words, and `words` maps rows of
 //!   words to numbers, through an array if their ranges are dense and through the hash table of `index` otherwise.
 //! * `table` holds the groups with their accumulators.
+//! * `sets` derives grouping sets from the groups of the finest one.
 //! * `stream` drives a table: it emits early, stops aggregating or spills.
 mod columns;
 mod index;
 mod keys;
+mod sets;
 mod stream;
 mod strings;
 mod table;
@@ -54,6 +56,8 @@ struct HashAggregate {
 struct Spec {
     keys: Vec<Arc<dyn PhysicalExpr>>,
     calls: Vec<Call>,
+    /// Empty for a plain `GROUP BY`. The grouping ID is a column of `schema` only.
+    sets: Vec<sets::GroupingSet>,
     /// The input holds partial states instead of rows.
     merges: bool,
     /// The output holds partial states, and may repeat a group.
@@ -83,9 +87,12 @@ impl HashAggregate {
             AggregateMode::PartialReduce => return None,
         };
         let group_by = node.group_expr();
-        let is_supported = group_by.is_single()
-            && !group_by.expr().is_empty()
-            && matches!(group_by.groups(), [nulled] if !nulled.contains(&true))
+        let is_supported = !group_by.expr().is_empty()
+            && if group_by.is_single() {
+                matches!(group_by.groups(), [nulled] if !nulled.contains(&true))
+            } else {
+                is_partial
+            }
             && *node.input_order_mode() == InputOrderMode::Linear
             && node.properties().output_ordering().is_none()
             && node.limit_options().is_none()
@@ -95,8 +102,9 @@ impl HashAggregate {
             return None;
         }
         let input_schema = node.input().schema();
-        let key_schema = group_by.group_schema(&input_schema).ok()?;
-        let mut fields: Vec<FieldRef> = key_schema.fields().to_vec();
+        let mut fields: Vec<FieldRef> = group_by.group_schema(&input_schema).ok()?.fields().to_vec();
+        let sets = if group_by.is_single() { Vec::new() } else { sets::of(node, fields.pop()?.data_type())? };
+        let key_schema = Arc::new(Schema::new(fields.clone()));
         let mut calls = Vec::new();
         for (function, filter) in node.aggr_expr().iter().zip(node.filter_expr()) {
             let start = fields.len();
@@ -115,6 +123,7 @@ impl HashAggregate {
         let spec = Spec {
             keys: group_by.expr().iter().map(|(key, _)| with_kernels(key, &input_schema)).collect(),
             calls,
+            sets,
             merges,
             is_partial,
             key_schema,

@@ -24,6 +24,7 @@ use futures::{StreamExt, stream::try_unfold};
 
 use super::{
     Spec,
+    sets::{Expansion, SETS_IN_MEMORY},
     table::{Output, Table},
 };
 use crate::operators::spill::{Partitioner, Spilled};
@@ -68,6 +69,7 @@ pub(super) fn aggregate(
         input: Some(input),
         splits: 0,
         output: None,
+        expansion: None,
         partitioner: None,
         waiting: Vec::new(),
         turn: Instant::now(),
@@ -114,6 +116,8 @@ struct Aggregation {
     table: Table,
     /// Groups on their way to the partitioner if there is one, and to the consumer otherwise.
     output: Option<Output>,
+    /// In place of `output` if there are grouping sets.
+    expansion: Option<Expansion>,
     partitioner: Option<Partitioner>,
     /// Spilled partitions, with their number of splits.
     waiting: Vec<(Spilled, u32)>,
@@ -133,6 +137,8 @@ impl Aggregation {
             }
             let batch = if self.output.is_some() {
                 self.timed(Self::emit)?
+            } else if self.expansion.is_some() {
+                self.timed(Self::expand)?
             } else if let Some(input) = &mut self.input {
                 let batch = input.next().await.transpose()?;
                 self.timed(|this| this.consume(batch))?
@@ -156,7 +162,11 @@ impl Aggregation {
     /// Takes the next batch of the input, or its end. Returns a batch that passes through.
     fn consume(&mut self, batch: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
         let Some(batch) = batch else {
-            self.input = None;
+            if let Some(input) = self.input.take()
+                && self.reduction.as_ref().is_some_and(|reduction| reduction.rows == 0)
+            {
+                self.expansion = Expansion::of_no_rows(&self.spec, &input.schema())?;
+            }
             return self.flush().map(|()| None);
         };
         if batch.num_rows() == 0 {
@@ -170,7 +180,8 @@ impl Aggregation {
         let refusal = self.reserve().err();
         if let Some(reduction) = &mut self.reduction {
             reduction.rows += batch.num_rows();
-            reduction.is_skipping = reduction.is_poor(self.table.len());
+            // Coarser sets reduce the rows even if the finest does not.
+            reduction.is_skipping = self.spec.sets.is_empty() && reduction.is_poor(self.table.len());
             if reduction.is_skipping || refusal.is_some() {
                 reduction.emitted += self.table.len();
                 self.flush()?;
@@ -192,7 +203,7 @@ impl Aggregation {
         if self.table.len() > MAX_GROUPS {
             return Err(resources_datafusion_err!("an aggregate has too many groups"));
         }
-        let size = self.table.size();
+        let size = self.table.size() * if self.spec.sets.is_empty() { 1 } else { SETS_IN_MEMORY };
         self.reservation.try_resize(size).or_else(|refusal| if size <= MIN_SPILL_BYTES { Ok(()) } else { Err(refusal) })
     }
 
@@ -201,8 +212,12 @@ impl Aggregation {
         if self.table.len() > 0 {
             let table = std::mem::replace(&mut self.table, Table::new(&self.spec)?);
             let output = table.finish(self.partitioner.is_some())?;
-            self.reservation.resize(self.reservation.size().min(output.size()));
-            self.output = Some(output);
+            if self.spec.sets.is_empty() {
+                self.reservation.resize(self.reservation.size().min(output.size()));
+                self.output = Some(output);
+            } else {
+                self.expansion = Some(Expansion::new(&self.spec, output));
+            }
         }
         Ok(())
     }
@@ -218,6 +233,17 @@ impl Aggregation {
         let Some(partitioner) = &mut self.partitioner else { return Ok(Some(batch)) };
         partitioner.push(&batch, &batch.columns()[..self.spec.keys.len()])?;
         Ok(None)
+    }
+
+    /// Takes the next step through the grouping sets.
+    fn expand(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(expansion) = &mut self.expansion else { return Ok(None) };
+        let batch = expansion.step(self.context.session_config().batch_size())?;
+        if expansion.is_exhausted() {
+            self.expansion = None;
+            self.reservation.free();
+        }
+        Ok(batch)
     }
 
     /// Makes a spilled partition the input, and returns whether there was one.

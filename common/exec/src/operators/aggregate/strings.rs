@@ -1,6 +1,8 @@
 //! A dictionary that gives each distinct string of a column, and NULL, a dense code.
 use arrow::{
-    array::{Array, BinaryViewBuilder, StringViewArray},
+    array::{Array, AsArray, BinaryViewBuilder, StringViewArray, UInt32Array},
+    buffer::Buffer,
+    compute::take,
     error::ArrowError,
 };
 
@@ -9,8 +11,10 @@ use super::index::{CHUNK, Index, SEED, mix};
 /// A view holds a string of at most this many bytes itself.
 const INLINE_BYTES: usize = 12;
 
-const CACHE_BITS: u32 = 10;
-const CACHE_SLOTS: usize = 1 << CACHE_BITS;
+const CACHE_SLOTS: usize = 1 << 10;
+
+/// The size of a cache that has missed this often on the same buffers, as it does on those of a join's build side.
+const LARGE_CACHE_SLOTS: usize = 1 << 16;
 
 /// Not the view of any string.
 const NO_VIEW: u128 = u128::MAX;
@@ -21,9 +25,43 @@ pub(super) struct Dictionary {
     bytes: Vec<u8>,
     index: Index,
     null: Option<usize>,
-    /// Recent views and their codes. A hit needs no access to the string.
-    cached_views: Box<[u128; CACHE_SLOTS]>,
-    cached_codes: Box<[u32; CACHE_SLOTS]>,
+    cache: ViewCache,
+}
+
+/// Recent views and their codes. A hit needs no access to the string.
+struct ViewCache {
+    views: Vec<u128>,
+    codes: Vec<u32>,
+    /// What the views point into. Holding the buffers keeps their addresses from being reused.
+    buffers: Vec<Buffer>,
+    /// Since the buffers changed.
+    misses: usize,
+}
+
+impl ViewCache {
+    /// `slots` is a power of two, or 0 for a cache that is not used.
+    fn new(slots: usize, buffers: Vec<Buffer>) -> Self {
+        Self { views: vec![NO_VIEW; slots], codes: vec![0; slots], buffers, misses: 0 }
+    }
+
+    /// Forgets the views that mean other strings in an array with these buffers.
+    fn prepare(&mut self, buffers: &[Buffer]) {
+        let is_large = self.views.len() == LARGE_CACHE_SLOTS;
+        if self.buffers.iter().zip(buffers).all(|(old, new)| old.ptr_eq(new)) {
+            if buffers.len() > self.buffers.len() {
+                self.buffers = buffers.to_vec();
+            }
+            if !is_large && !buffers.is_empty() && self.misses >= LARGE_CACHE_SLOTS {
+                *self = Self::new(LARGE_CACHE_SLOTS, buffers.to_vec());
+            }
+        } else if is_large {
+            *self = Self::new(CACHE_SLOTS, buffers.to_vec());
+        } else {
+            self.views.iter_mut().filter(|view| length(**view) > INLINE_BYTES).for_each(|view| *view = NO_VIEW);
+            self.buffers = buffers.to_vec();
+            self.misses = 0;
+        }
+    }
 }
 
 #[inline]
@@ -37,9 +75,9 @@ fn offset(entry: u128) -> usize {
 }
 
 #[inline]
-fn cache_slot(view: u128) -> usize {
+fn cache_slot(view: u128, slots: usize) -> usize {
     let folded = ((view >> 64) as u64).wrapping_mul(SEED).wrapping_add(view as u64);
-    (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - CACHE_BITS)) as usize
+    (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - slots.trailing_zeros())) as usize
 }
 
 /// The hash of a string of at least 8 bytes.
@@ -57,8 +95,7 @@ impl Dictionary {
             bytes: Vec::new(),
             index: Index::default(),
             null: None,
-            cached_views: Box::new([NO_VIEW; CACHE_SLOTS]),
-            cached_codes: Box::new([0; CACHE_SLOTS]),
+            cache: ViewCache::new(CACHE_SLOTS, Vec::new()),
         }
     }
 
@@ -67,25 +104,28 @@ impl Dictionary {
     }
 
     pub(super) fn size(&self) -> usize {
-        let cache = CACHE_SLOTS * (size_of::<u128>() + size_of::<u32>());
+        let cache = self.cache.views.len() * (size_of::<u128>() + size_of::<u32>());
         self.entries.capacity() * size_of::<u128>() + self.bytes.capacity() + self.index.size() + cache
     }
 
     /// Frees what only [`Self::encode`] needs, which must not be called again.
     pub(super) fn close(&mut self) {
         self.index = Index::default();
+        self.cache = ViewCache::new(0, Vec::new());
     }
 
     /// Replaces `codes` with the code of each row.
     pub(super) fn encode(&mut self, strings: &StringViewArray, codes: &mut Vec<i64>) {
         codes.resize(strings.len(), 0);
         let nulls = strings.nulls().filter(|nulls| nulls.null_count() > 0);
+        self.cache.prepare(strings.data_buffers());
         let mut misses = [0_usize; CHUNK];
         for (chunk, views) in strings.views().chunks(CHUNK).enumerate() {
             let (start, mut missed) = (chunk * CHUNK, 0_usize);
-            let (cached_views, cached_codes) = (&*self.cached_views, &*self.cached_codes);
+            let cached_views = self.cache.views.as_slice();
+            let cached_codes = &self.cache.codes[..cached_views.len()];
             for (row, (code, &view)) in codes[start..].iter_mut().zip(views).enumerate() {
-                let slot = cache_slot(view);
+                let slot = cache_slot(view, cached_views.len());
                 *code = i64::from(cached_codes[slot]);
                 if cached_views[slot] != view {
                     misses[missed] = start + row;
@@ -99,12 +139,8 @@ impl Dictionary {
                 }
             }
             if missed > 0 {
-                self.look_up(strings, &misses[..missed], codes);
+                self.look_up_runs(strings, &misses[..missed], codes);
             }
-        }
-        if !strings.data_buffers().is_empty() {
-            // These views mean other strings in the next array.
-            self.cached_views.iter_mut().filter(|view| length(**view) > INLINE_BYTES).for_each(|view| *view = NO_VIEW);
         }
         if let Some(nulls) = nulls {
             let null = *self.null.get_or_insert_with(|| {
@@ -115,9 +151,27 @@ impl Dictionary {
         }
     }
 
+    /// Like [`Self::look_up`], which gets only the first row of each run of equal views.
+    fn look_up_runs(&mut self, strings: &StringViewArray, rows: &[usize], codes: &mut [i64]) {
+        let views: &[u128] = strings.views();
+        let (mut heads, mut runs, mut last) = ([0_usize; CHUNK], 0_usize, NO_VIEW);
+        for &row in rows {
+            heads[runs] = row;
+            runs += usize::from(views[row] != last);
+            last = views[row];
+        }
+        self.cache.misses += runs;
+        self.look_up(strings, &heads[..runs], codes);
+        if runs < rows.len() {
+            for pair in rows.windows(2).filter(|pair| views[pair[0]] == views[pair[1]]) {
+                codes[pair[1]] = codes[pair[0]];
+            }
+        }
+    }
+
     /// Finds or assigns the codes of at most [`CHUNK`] rows that are not NULL.
     fn look_up(&mut self, strings: &StringViewArray, rows: &[usize], codes: &mut [i64]) {
-        let Self { entries, bytes, index, cached_views, cached_codes, .. } = self;
+        let Self { entries, bytes, index, cache, .. } = self;
         let views: &[u128] = strings.views();
         let mut hashes = [0_u64; CHUNK];
         for (hash, &row) in hashes.iter_mut().zip(rows) {
@@ -155,16 +209,26 @@ impl Dictionary {
                 code
             };
             codes[row] = code as i64;
-            let slot = cache_slot(view);
-            (cached_views[slot], cached_codes[slot]) = (view, code as u32);
+            let slot = cache_slot(view, cache.views.len());
+            (cache.views[slot], cache.codes[slot]) = (view, code as u32);
         }
     }
 
     /// The strings of some codes, in buffers of their own.
     pub(super) fn decode(&self, codes: &[i64]) -> Result<StringViewArray, ArrowError> {
-        let mut strings = BinaryViewBuilder::with_capacity(codes.len());
-        for code in codes {
-            match self.entries[*code as usize] {
+        if self.len() > codes.len() / 2 || self.bytes.len() > size_of::<u128>() * codes.len() {
+            return self.build(codes.iter().map(|code| self.entries[*code as usize]));
+        }
+        // Each string of a small dictionary is copied and validated once.
+        let all = self.build(self.entries.iter().copied())?;
+        let codes = UInt32Array::from_iter_values(codes.iter().map(|code| *code as u32));
+        Ok(take(&all, &codes, None)?.as_string_view().clone())
+    }
+
+    fn build(&self, entries: impl ExactSizeIterator<Item = u128>) -> Result<StringViewArray, ArrowError> {
+        let mut strings = BinaryViewBuilder::with_capacity(entries.len());
+        for entry in entries {
+            match entry {
                 NO_VIEW => strings.append_null(),
                 view if length(view) <= INLINE_BYTES => strings.append_value(&view.to_le_bytes()[4..][..length(view)]),
                 entry => strings.append_value(&self.bytes[offset(entry)..][..length(entry)]),

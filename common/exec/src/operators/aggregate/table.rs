@@ -32,7 +32,7 @@ pub(super) struct Table {
     groups: Vec<usize>,
 }
 
-fn accumulator(call: &Call) -> Result<Box<dyn GroupsAccumulator>> {
+pub(super) fn accumulator(call: &Call) -> Result<Box<dyn GroupsAccumulator>> {
     if call.function.groups_accumulator_supported() {
         return call.function.create_groups_accumulator();
     }
@@ -142,6 +142,11 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn size(&self) -> usize {
         self.keys.size() + self.values.iter().map(|column| column.get_array_memory_size()).sum::<usize>()
+    }
+
+    /// The keys, the other columns and the number of groups.
+    pub(super) fn into_parts(self) -> (KeyList, Vec<ArrayRef>, usize) {
+        (self.keys, self.values, self.len)
     }
 
     pub(super) fn is_exhausted(&self) -> bool {

@@ -3,15 +3,19 @@ use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray},
-    compute::cast,
+    compute::{cast, take},
     datatypes::{DataType, Field, Schema, TimeUnit},
     row::{RowConverter, SortField},
 };
 use datafusion::{
+    common::ScalarValue,
     datasource::memory::MemorySourceConfig,
     execution::{TaskContext, runtime_env::RuntimeEnvBuilder},
     functions_aggregate::{count::count_udaf, min_max::max_udaf},
-    physical_expr::{aggregate::AggregateExprBuilder, expressions::col},
+    physical_expr::{
+        aggregate::AggregateExprBuilder,
+        expressions::{col, lit},
+    },
     physical_plan::{
         ExecutionPlan,
         aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy},
@@ -105,6 +109,7 @@ fn groups_match_the_model_for_all_key_types_as_ranges_grow() {
         vec![UInt64, Timestamp(TimeUnit::Second, None)],
         vec![Float64, Int32],
         vec![Int32, Int32, Utf8View, Int64, Boolean],
+        vec![Utf8View; 5],
     ];
     let mut random = Random(1);
     for types in types {
@@ -134,6 +139,22 @@ fn groups_keep_their_numbers_when_a_value_has_no_encoding() {
     assert_groups_match_the_model(&[decimals([5, 0, 5]), decimals([1 << 64, 0, 5 + (1 << 64)])]);
 }
 
+#[test]
+fn equal_views_are_one_group_only_while_they_point_into_the_same_buffers() {
+    let strings = |suffix: &str| -> ArrayRef {
+        Arc::new(StringViewArray::from_iter_values((0..5000).map(|n| format!("a long prefix {n:04}{suffix}"))))
+    };
+    let (first, second) = (strings("a"), strings("b"));
+    let mut random = Random(3);
+    let mut some = |strings: &ArrayRef, rows: usize| {
+        let indices = Int64Array::from_iter_values((0..rows).map(|_| random.below(5000)));
+        vec![take(strings.as_ref(), &indices, None).unwrap()]
+    };
+    // The long batch makes the cache grow.
+    let sizes = [(&first, 2000), (&second, 2000), (&first, 100_000), (&first, 5000), (&second, 2000)];
+    assert_groups_match_the_model(&sizes.map(|(strings, rows)| some(strings, rows)));
+}
+
 fn source(batches: Vec<RecordBatch>) -> Arc<dyn ExecutionPlan> {
     let schema = batches[0].schema();
     MemorySourceConfig::try_new_exec(&[batches], schema, None).unwrap()
@@ -154,6 +175,16 @@ fn input(batches: usize, distinct: u64) -> Arc<dyn ExecutionPlan> {
 
 /// `sum(v), avg(v) FILTER (WHERE f), count(v), max(v) GROUP BY k` over the rows of `raw`, reading `input`.
 fn node(mode: AggregateMode, input: Arc<dyn ExecutionPlan>, raw: &Arc<dyn ExecutionPlan>) -> AggregateExec {
+    let keys = PhysicalGroupBy::new_single(vec![(col("k", &raw.schema()).unwrap(), "k".to_owned())]);
+    node_by(keys, mode, input, raw)
+}
+
+fn node_by(
+    keys: PhysicalGroupBy,
+    mode: AggregateMode,
+    input: Arc<dyn ExecutionPlan>,
+    raw: &Arc<dyn ExecutionPlan>,
+) -> AggregateExec {
     let schema = raw.schema();
     let calls = [checked_sum(), exact_average(), count_udaf(), max_udaf()].map(|function| {
         let name = function.name().to_owned();
@@ -161,7 +192,6 @@ fn node(mode: AggregateMode, input: Arc<dyn ExecutionPlan>, raw: &Arc<dyn Execut
         Arc::new(call.schema(Arc::clone(&schema)).alias(name).build().unwrap())
     });
     let filter = (mode != AggregateMode::Final).then(|| col("f", &schema).unwrap());
-    let keys = PhysicalGroupBy::new_single(vec![(col("k", &schema).unwrap(), "k".to_owned())]);
     AggregateExec::try_new(mode, keys, calls.to_vec(), vec![None, filter, None, None], input, schema).unwrap()
 }
 
@@ -203,6 +233,43 @@ async fn all_modes_equal_datafusion_with_and_without_memory() {
         let last = || node(AggregateMode::Final, source(states.clone()), &raw);
         assert!(sorted(&run(&last(), pool).await.0) == expected, "{distinct} keys");
         assert!(by_datafusion(last()).await == expected, "{distinct} keys");
+    }
+}
+
+#[tokio::test]
+async fn grouping_sets_equal_datafusion() {
+    let (all, first, second, none) = ([false, false], [false, true], [true, false], [true, true]);
+    let cases = [
+        (DataType::Utf8View, 0, 1 << 30),
+        (DataType::Utf8View, 5000, 1 << 30),
+        (DataType::Utf8View, 8000, 1),
+        (DataType::Float64, 5000, 1 << 30),
+    ];
+    for (key_type, rows, pool) in cases {
+        let mut random = Random(4);
+        let batch = |_| {
+            let columns = [
+                ("k", column(&random.numbers(rows, 20_000), &key_type), true),
+                ("v", column(&random.numbers(rows, 1000), &DataType::Int64), true),
+                ("f", column(&random.numbers(rows, 2), &DataType::Boolean), true),
+            ];
+            RecordBatch::try_from_iter_with_nullable(columns).unwrap()
+        };
+        let raw = source((0..2).map(batch).collect());
+        let schema = raw.schema();
+        let null = |name: &str| lit(ScalarValue::try_from(schema.field_with_name(name).unwrap().data_type()).unwrap());
+        let keys = PhysicalGroupBy::new(
+            ["k", "f"].map(|name| (col(name, &schema).unwrap(), name.to_owned())).to_vec(),
+            ["k", "f"].map(|name| (null(name), name.to_owned())).to_vec(),
+            [none, first, all, second, none].map(Vec::from).to_vec(),
+            true,
+        );
+        let partial = || node_by(keys.clone(), AggregateMode::Partial, Arc::clone(&raw), &raw);
+        let last = |states| node_by(keys.as_final(), AggregateMode::Final, states, &raw);
+        let expected = by_datafusion(last(Arc::new(partial()))).await;
+        let (states, metrics) = run(&partial(), pool).await;
+        assert!(pool == 1 || metrics.output_rows() == Some(expected.len()));
+        assert!(by_datafusion(last(source(states))).await == expected, "{rows} rows of {key_type}");
     }
 }
 
