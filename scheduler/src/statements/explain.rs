@@ -39,7 +39,7 @@ impl QueryEngine {
                     return Ok(explain::without_plan("all rows of the table go at once, and none is read")?);
                 };
                 if analyze {
-                    explain::analyze(&attempt.analyzing()?, plan, verbose, started).await
+                    explain::analyze(&attempt, plan, verbose, started).await
                 } else {
                     explain::explain(&attempt, plan, tree).await
                 }

@@ -43,8 +43,10 @@ pub mod running;
 pub mod salt;
 pub mod scan;
 pub mod session;
+mod small_batches;
 pub mod snapshot_scan;
 pub mod stable_scan;
+mod task_root;
 pub mod write;
 
 pub use ancho_core::row_ids;

@@ -26,7 +26,9 @@ use futures::{
 use http::HeaderMap;
 use parking_lot::Mutex;
 
-/// A connection to a worker whose tasks all report.
+use super::task_root::is_analyzed;
+
+/// A connection to a worker whose tasks all report under `EXPLAIN ANALYZE`.
 pub struct Reporting(pub Box<dyn WorkerChannel>);
 
 #[async_trait]
@@ -40,8 +42,8 @@ impl WorkerChannel for Reporting {
         context: &Arc<TaskContext>,
     ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
         let nodes = match &request.plan {
-            MaybeEncoded::Decoded(plan) => Some(nodes(plan)),
-            MaybeEncoded::Encoded(_) => None,
+            MaybeEncoded::Decoded(plan) if is_analyzed(context.session_config()) => Some(nodes(plan)),
+            _ => None,
         };
         let request = SetPlanRequest { plan: crate::sealed::encode_plan(request.plan, context)?, ..request };
         let messages = self.0.coordinator_channel(headers, request, to_worker, metrics, context).await?;

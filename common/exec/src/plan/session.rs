@@ -37,6 +37,7 @@ use super::{
     pace::EndOfTask,
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
+    task_root,
 };
 use crate::{
     functions::{aggregates, configure},
@@ -208,7 +209,8 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
 }
 
 fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {
-    operators::replace(event.plan, event.session_config).map(WorkerPlanRewriteEventResponse::new)
+    let plan = operators::replace(event.plan, event.session_config)?;
+    Ok(WorkerPlanRewriteEventResponse::new(task_root::wrap(plan, event.session_config)))
 }
 
 /// A session with all functions. Making and registering them costs more than a small task.

@@ -1,5 +1,8 @@
 //! What the distribution library asks about Ancho's leaves: how many tasks, what each task reads, and where it runs.
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use ancho_common::{
     error::Error,
@@ -16,8 +19,8 @@ use datafusion::{
 };
 use datafusion_distributed::{
     DesiredTaskCountEvent, DesiredTaskCountEventResponse, DistributedGetterExt, DistributedLeafExec,
-    NetworkCoalesceExec, RouteTasksEvent, RouteTasksEventResponse, ScaleUpLeafNodeEvent, ScaleUpLeafNodeEventResponse,
-    WorkerResolver,
+    NetworkCoalesceExec, NetworkShuffleExec, RouteTasksEvent, RouteTasksEventResponse, ScaleUpLeafNodeEvent,
+    ScaleUpLeafNodeEventResponse, WorkerResolver,
 };
 use url::Url;
 
@@ -129,7 +132,15 @@ pub fn route_tasks(event: RouteTasksEvent<'_>) -> Option<Result<RouteTasksEventR
         // Stages without a leaf of ours: in slot order, so that part of each shuffle stays in its process.
         Ok(None) if event.task_count > 1 => {
             let resolver = event.task_ctx.session_config().get_distributed_worker_resolver();
-            Some(resolver.and_then(|r| r.get_urls()).and_then(|urls| cycle(&urls, event.task_count)))
+            Some(resolver.and_then(|r| r.get_urls()).and_then(|mut urls| {
+                // Narrow stages take turns, or the first executors would run them all.
+                if event.task_count < urls.len() && event.plan.exists(|node| Ok(node.is::<NetworkShuffleExec>()))? {
+                    static TURN: AtomicUsize = AtomicUsize::new(0);
+                    let first = TURN.fetch_add(event.task_count, Ordering::Relaxed) % urls.len();
+                    urls.rotate_left(first);
+                }
+                cycle(&urls, event.task_count)
+            }))
         }
         Ok(None) => None,
     }

@@ -92,6 +92,8 @@ pub async fn analyze(
     per_task: bool,
     started: Instant,
 ) -> PlanResult<RecordBatch> {
+    // Tasks report their metrics only then.
+    let attempt = &attempt.analyzing()?;
     let sharing = Instant::now();
     let Shared { plan, descriptions } = share(attempt, plan, Purpose::Run).await;
     let (sharing, nested) = (sharing.elapsed(), attempt.subqueries_took());

@@ -24,7 +24,9 @@ use datafusion::{
         projection::ProjectionExec,
     },
 };
-use datafusion_distributed::{BroadcastExec, DistributedLeafExec, NetworkBoundaryExt};
+use datafusion_distributed::{
+    BroadcastExec, DistributedLeafExec, NetworkBoundary, NetworkBoundaryExt, NetworkBroadcastExec, Stage,
+};
 
 use super::{Plan, map_children, with_children};
 use crate::optimizer::bucket_lineage::inputs_are_colocated;
@@ -106,6 +108,28 @@ impl Broadcasts<'_> {
             && source.statistics.num_rows.get_value().is_some_and(|rows| *rows <= MAX_ROWS)
             && stored.sum::<Option<u64>>().is_some_and(|bytes| bytes <= MAX_BYTES)
     }
+}
+
+/// The plan with the streams of each broadcast merged by its producers, once, and not by each of its consumers.
+pub(super) fn merge_streams(node: &Plan) -> Result<Plan> {
+    let node = map_children(node, &merge_streams)?;
+    if let Some(merge) = node.downcast_ref::<CoalescePartitionsExec>().filter(|_| node.fetch().is_none())
+        && let Some(boundary) = merge.input().downcast_ref::<NetworkBroadcastExec>()
+        && let Stage::Local(stage) = boundary.input_stage()
+        && let Some(head) = stage.plan.downcast_ref::<BroadcastExec>()
+        && head.input_partition_count() > 1
+        && head.consumer_task_count() > 1
+    {
+        let merged: Plan = Arc::new(CoalescePartitionsExec::new(Arc::clone(head.input())));
+        // A boundary takes its number of streams from a head with one consumer.
+        let boundary =
+            NetworkBroadcastExec::try_new(Arc::new(BroadcastExec::new(Arc::clone(&merged), 1)), stage.tasks)?;
+        let mut stage = stage.clone();
+        stage.plan = Arc::new(BroadcastExec::new(merged, head.consumer_task_count()));
+        let boundary: Plan = boundary.with_input_stage(Stage::Local(stage))?;
+        return Ok(boundary);
+    }
+    Ok(node)
 }
 
 /// What is broadcast to a join, and by how many tasks.

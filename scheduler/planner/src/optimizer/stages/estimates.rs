@@ -1,12 +1,14 @@
-//! Estimates the rows that are shuffled to an aggregate or a window.
+//! Estimates the rows that are shuffled to an aggregate, a window or a join.
 //!
 //! Estimates exist for logical plans only. A physical operator finds its logical node by the names of its columns. Where
 //! several nodes have these names, the largest estimate counts.
 use arrow::datatypes::Schema;
 use datafusion::{
-    logical_expr::{Aggregate, LogicalPlan, utils::grouping_set_to_exprlist},
+    logical_expr::{Aggregate, Join, LogicalPlan, utils::grouping_set_to_exprlist},
+    physical_expr::expressions::Column,
     physical_plan::{
         aggregates::{AggregateExec, AggregateInputMode},
+        joins::HashJoinExec,
         windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
@@ -14,29 +16,58 @@ use datafusion::{
 use super::Plan;
 use crate::{cost::size::largest_input, statistics::Estimator};
 
-/// Most aggregates and windows of a plan that is estimated, and most keys of one. Each takes a pass over the plan.
+/// Most aggregates and windows, or joins, of a plan that is estimated, and most keys of one. Each takes a pass over the plan.
 const MAX_NODES: usize = 32;
 const MAX_KEYS: usize = 8;
 
-/// The aggregates and windows of one plan.
+/// The aggregates, windows and joins of one plan.
 pub(super) struct Estimates<'a> {
     nodes: Vec<&'a LogicalPlan>,
+    joins: Vec<&'a Join>,
     estimator: Estimator,
 }
 
 impl<'a> Estimates<'a> {
     pub(super) fn new(plan: &'a LogicalPlan, estimator: Estimator) -> Self {
-        let (mut nodes, mut stack) = (Vec::new(), vec![plan]);
+        let (mut nodes, mut joins, mut stack) = (Vec::new(), Vec::new(), vec![plan]);
         while let Some(node) = stack.pop() {
             if matches!(node, LogicalPlan::Aggregate(_) | LogicalPlan::Window(_)) {
                 nodes.push(node);
+            } else if let LogicalPlan::Join(join) = node {
+                joins.push(join);
             }
             stack.extend(node.inputs());
         }
         if nodes.len() > MAX_NODES {
             nodes.clear();
         }
-        Self { nodes, estimator }
+        if joins.len() > MAX_NODES {
+            joins.clear();
+        }
+        Self { nodes, joins, estimator }
+    }
+
+    /// The rows of both inputs of a join, or the pairs with equal keys if these are more; `None` if they are unknown.
+    pub(super) fn join_rows(&self, join: &HashJoinExec) -> Option<f64> {
+        let physical = join.on().iter().flat_map(|(left, right)| [left, right]);
+        let names = sorted(physical.map(|key| key.downcast_ref::<Column>().map(Column::name)))?;
+        let mut largest: Option<f64> = None;
+        for join in self.joins.iter().filter(|join| join.on.len() <= MAX_KEYS) {
+            let logical = join.on.iter().flat_map(|(left, right)| [left, right]);
+            if sorted(logical.map(|key| key.try_as_col().map(|column| column.name.as_str()))).as_ref() != Some(&names) {
+                continue;
+            }
+            let (left, right) = (self.cautious_rows(&join.left)?, self.cautious_rows(&join.right)?);
+            let distinct = join.on.iter().flat_map(|(left_key, right_key)| {
+                [
+                    self.estimator.domain(&join.left, left_key).min(left),
+                    self.estimator.domain(&join.right, right_key).min(right),
+                ]
+            });
+            let rows = (left + right).max(left * right / distinct.fold(1.0, f64::max));
+            largest = Some(largest.map_or(rows, |largest| largest.max(rows)));
+        }
+        largest
     }
 
     /// The input rows of an aggregate or window whose input is made in so many streams; `None` if they are unknown.
@@ -91,6 +122,13 @@ impl<'a> Estimates<'a> {
 
 pub(super) fn is_window(node: &Plan) -> bool {
     node.is::<BoundedWindowAggExec>() || node.is::<WindowAggExec>()
+}
+
+/// The names in order; `None` if one is missing.
+fn sorted<'a>(names: impl Iterator<Item = Option<&'a str>>) -> Option<Vec<&'a str>> {
+    let mut names = names.collect::<Option<Vec<_>>>()?;
+    names.sort_unstable();
+    Some(names)
 }
 
 /// The names of the columns before the last `functions` ones.

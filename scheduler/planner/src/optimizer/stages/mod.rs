@@ -3,7 +3,7 @@
 //! * `broadcasts` – build sides that each task can make itself
 //! * `tasks` – how many tasks a stage gets; `estimates` says how many rows a shuffle carries
 //!
-//! No rule changes the number of streams that a stage's consumer relies on: network nodes have it fixed.
+//! Network nodes have their number of streams fixed, so only a rule that makes a new node can change it.
 mod broadcasts;
 mod estimates;
 mod tasks;
@@ -24,7 +24,7 @@ use datafusion_distributed::DistributedExec;
 use self::{
     broadcasts::Broadcasts,
     estimates::Estimates,
-    tasks::{ROWS_PER_TASK, Tasks},
+    tasks::{SCHEDULER_ROWS, Tasks},
 };
 use super::hints::DisabledRules;
 use crate::{cost::size::largest_input, distribute::topology::Topology, statistics::Estimator};
@@ -35,7 +35,8 @@ pub const CACHE_SMALL_TABLES: &str = "ancho_cache_small_tables";
 pub const COLOCATE_BROADCASTS: &str = "ancho_colocate_broadcasts";
 /// Drops the tasks that have no partition to read.
 pub const PRUNE_TASKS: &str = "ancho_prune_tasks";
-/// Gives the consumer of a shuffle as many tasks as its estimated rows need. It counts as a cost-based rule.
+/// Gives the consumer of a shuffle as many tasks as its estimated rows need, and a broadcast one stream for each
+/// producer. It counts as a cost-based rule.
 pub const SIZE_STAGES: &str = "ancho_size_stages";
 
 /// Over a larger table, a query takes so long that the tasks that statistics could save do not matter.
@@ -67,7 +68,7 @@ pub fn needs_statistics(plan: &LogicalPlan, session: &SessionState) -> bool {
     let groups = |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(node) if !node.group_expr.is_empty());
     sizes_stages(session)
         && plan.exists(|node| Ok(groups(node))).unwrap_or(false)
-        && largest_input(plan).is_some_and(|rows| rows > ROWS_PER_TASK && rows <= MAX_COUNTED_ROWS)
+        && largest_input(plan).is_some_and(|rows| rows > SCHEDULER_ROWS && rows <= MAX_COUNTED_ROWS)
 }
 
 fn sizes_stages(session: &SessionState) -> bool {
@@ -90,8 +91,10 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let state = topology.state.as_ref();
     let broadcasts = Broadcasts { state, colocate: has(COLOCATE_BROADCASTS), cache: has(CACHE_SMALL_TABLES) };
     let plan = broadcasts.rewrite(&plan, 1)?;
-    let estimates = sizes_stages(session).then(|| Estimates::new(logical, estimator));
-    Tasks { state, prune: has(PRUNE_TASKS), estimates }.rewrite(&plan, 1, false)
+    let sizes = sizes_stages(session);
+    let estimates = sizes.then(|| Estimates::new(logical, estimator));
+    let plan = Tasks { state, prune: has(PRUNE_TASKS), estimates }.rewrite(&plan, 1, false)?;
+    if sizes { broadcasts::merge_streams(&plan) } else { Ok(plan) }
 }
 
 /// The node with each child rewritten; the same node if none changes.

@@ -3,6 +3,7 @@
 //! * A stage that scans tables keeps the tasks whose executors read a partition.
 //! * A stage that only finishes an aggregate or a window gets tasks by its estimated input. A single task runs in the
 //!   scheduler, as part of its consumer if that runs there too. The operators stay the same, and spill as before.
+//! * So does a stage that joins shuffled rows, but it stays on the executors.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -18,6 +19,7 @@ use datafusion::{
         coalesce_partitions::CoalescePartitionsExec,
         coop::CooperativeExec,
         filter::FilterExec,
+        joins::HashJoinExec,
         limit::LocalLimitExec,
         projection::ProjectionExec,
         repartition::RepartitionExec,
@@ -36,8 +38,12 @@ use super::{
 };
 use crate::batch_size::has_narrow_rows;
 
-/// Shuffled rows for each task. Fewer take less time than setting the task up.
-pub(super) const ROWS_PER_TASK: f64 = 32_768.0;
+/// Most shuffled rows for a single task, which runs in the scheduler.
+pub(super) const SCHEDULER_ROWS: f64 = 32_768.0;
+/// Shuffled rows for each task on an executor. Fewer take less time than setting it up and calling every producer.
+const ROWS_PER_TASK: f64 = 131_072.0;
+/// Fewest tasks of a stage that runs on executors.
+const MIN_EXECUTOR_TASKS: usize = 2;
 
 /// The two rules.
 pub(super) struct Tasks<'a> {
@@ -59,7 +65,8 @@ impl Tasks<'_> {
         let (mut stage, mut sized) = (old.clone(), false);
         // The streams of a `NetworkCoalesceExec` are those of all its producers.
         if !node.is::<NetworkCoalesceExec>() || (merged && consumers == 1) {
-            if let Some(tasks) = self.needed_tasks(&old.plan).filter(|tasks| *tasks < old.tasks) {
+            let needed = self.needed_tasks(&old.plan).or_else(|| self.needed_for_joins(&old.plan, old.tasks));
+            if let Some(tasks) = needed.filter(|tasks| *tasks < old.tasks) {
                 (stage.tasks, sized) = (tasks, true);
             } else if self.prune
                 && let Some(kept) = tasks_with_partitions(&old.plan).filter(|kept| kept.len() < old.tasks)
@@ -83,19 +90,67 @@ impl Tasks<'_> {
         let estimates = self.estimates.as_ref()?;
         let (mut node, mut lowest) = (stage, None);
         while !node.is::<NetworkShuffleExec>() {
-            if node.downcast_ref::<AggregateExec>().is_some_and(|a| a.group_expr().is_single()) || is_window(node) {
+            if groups_rows(node) {
                 lowest = Some(node);
             } else if !passes_rows_on(node) {
                 return None;
             }
             node = node.children().pop()?;
         }
-        let producers = node.as_network_boundary()?.input_stage();
-        let streams = producers.task_count() * node.properties().partitioning.partition_count();
-        let rows = estimates.input_rows(lowest?, streams)?;
+        let rows = estimates.input_rows(lowest?, producer_streams(node)?)?;
         // Only then do few rows mean few bytes.
-        has_narrow_rows(stage, self.state).then(|| ((rows / ROWS_PER_TASK).ceil() as usize).max(1))
+        has_narrow_rows(stage, self.state).then(|| if rows <= SCHEDULER_ROWS { 1 } else { executor_tasks(rows) })
     }
+
+    /// The tasks for a stage of hash joins that scans no partition; `None` for any other stage.
+    fn needed_for_joins(&self, stage: &Plan, tasks: usize) -> Option<usize> {
+        let estimates = self.estimates.as_ref().filter(|_| tasks > MIN_EXECUTOR_TASKS)?;
+        // Each node with the lowest aggregate or window between it and the join above.
+        let mut stack: Vec<(&Plan, Option<&Plan>)> = vec![(stage, None)];
+        let (mut joins, mut shuffles) = (Vec::new(), Vec::new());
+        while let Some((node, mut lowest)) = stack.pop() {
+            if node.is::<NetworkShuffleExec>() {
+                shuffles.push((node, lowest));
+                continue;
+            }
+            if node.is::<NetworkBroadcastExec>() || node.is::<SmallTableExec>() {
+                continue;
+            }
+            if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+                joins.push(join);
+                lowest = None;
+            } else if groups_rows(node) {
+                lowest = Some(node);
+            } else if !passes_rows_on(node) && !node.is::<CoalescePartitionsExec>() {
+                return None;
+            }
+            stack.extend(node.children().into_iter().map(|child| (child, lowest)));
+        }
+        if joins.is_empty() || shuffles.is_empty() || !has_narrow_rows(stage, self.state) {
+            return None;
+        }
+        let mut rows = joins.into_iter().map(|join| estimates.join_rows(join)).sum::<Option<f64>>()?;
+        for (shuffle, lowest) in shuffles {
+            if let Some(operator) = lowest {
+                rows += estimates.input_rows(operator, producer_streams(shuffle)?)?;
+            }
+        }
+        Some(executor_tasks(rows))
+    }
+}
+
+fn executor_tasks(rows: f64) -> usize {
+    ((rows / ROWS_PER_TASK).ceil() as usize).max(MIN_EXECUTOR_TASKS)
+}
+
+fn producer_streams(shuffle: &Plan) -> Option<usize> {
+    let producers = shuffle.as_network_boundary()?.input_stage().task_count();
+    Some(producers * shuffle.properties().partitioning.partition_count())
+}
+
+/// An aggregate without grouping sets, or a window.
+fn groups_rows(node: &Plan) -> bool {
+    node.downcast_ref::<AggregateExec>().is_some_and(|a| a.group_expr().is_single()) || is_window(node)
 }
 
 fn passes_rows_on(node: &Plan) -> bool {
