@@ -2,12 +2,15 @@
 //!
 //! DataFusion's `WindowAggExec` holds its whole input outside the memory pool. Here it holds one window partition, in the
 //! pool. A partition that does not fit is spilled if all `functions` can be computed in `two_passes`; otherwise the query
-//! fails as out of memory. A `BoundedWindowAggExec` that only numbers rows is computed a batch at a time (`ranking`).
+//! fails as out of memory. A `BoundedWindowAggExec` that only numbers rows is computed a batch at a time (`ranking`), and
+//! so is one that also has simple running aggregates (`running`).
 mod boundaries;
+mod cumulative;
 mod functions;
 mod in_memory;
 mod partitions;
 mod ranking;
+mod running;
 #[cfg(test)]
 mod tests;
 mod two_passes;
@@ -19,7 +22,7 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::{
-    error::Result,
+    error::{DataFusionError, Result},
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::PhysicalExpr,
     physical_plan::{
@@ -37,14 +40,26 @@ use super::{Operator, Switches};
 
 const PARTITIONS: &str = "ancho_window_partitions";
 const RANKING: &str = "ancho_window_ranking";
-pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING];
+const RUNNING: &str = "ancho_window_running";
+pub(super) const RULES: &[&str] = &[PARTITIONS, RANKING, RUNNING];
 
 type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     let window = Window::of(node)?;
-    let name = if window.is_ranking { RANKING } else { PARTITIONS };
+    let name = match window.method {
+        Method::Partitions => PARTITIONS,
+        Method::Ranking => RANKING,
+        Method::Running => RUNNING,
+    };
     switches.is_on(name).then(|| Arc::new(window) as Arc<dyn Operator>)
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Method {
+    Partitions,
+    Ranking,
+    Running,
 }
 
 #[derive(Debug)]
@@ -52,28 +67,34 @@ struct Window {
     input: Arc<dyn ExecutionPlan>,
     schema: SchemaRef,
     exprs: Vec<Arc<dyn WindowExpr>>,
-    is_ranking: bool,
+    method: Method,
     metrics: ExecutionPlanMetricsSet,
 }
 
 impl Window {
     fn of(node: &Arc<dyn ExecutionPlan>) -> Option<Self> {
-        let (input, exprs, sorted_keys, is_ranking) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
-            (window.input(), window.window_expr(), window.partition_by_sort_keys(), false)
+        let (input, exprs, sorted_keys, method) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
+            (window.input(), window.window_expr(), window.partition_by_sort_keys(), Method::Partitions)
         } else {
             let window = node.downcast_ref::<BoundedWindowAggExec>()?;
             let ranks = |expr: &Arc<dyn WindowExpr>| matches!(Function::of(expr.as_ref()), Some(Function::Counted(_)));
-            if window.input_order_mode != InputOrderMode::Sorted || !window.window_expr().iter().all(ranks) {
+            if window.input_order_mode != InputOrderMode::Sorted {
                 return None;
             }
-            (window.input(), window.window_expr(), window.partition_by_sort_keys(), true)
+            let method = if window.window_expr().iter().all(ranks) {
+                Method::Ranking
+            } else {
+                running::Functions::of(window.window_expr(), &window.input().schema())?;
+                Method::Running
+            };
+            (window.input(), window.window_expr(), window.partition_by_sort_keys(), method)
         };
         // The rows of a partition must be adjacent.
         (sorted_keys.ok()?.len() == exprs.first()?.partition_by().len()).then(|| Self {
             input: Arc::clone(input),
             schema: node.schema(),
             exprs: exprs.to_vec(),
-            is_ranking,
+            method,
             metrics: ExecutionPlanMetricsSet::new(),
         })
     }
@@ -92,8 +113,15 @@ impl Operator for Window {
             compute: metrics.elapsed_compute().clone(),
             spills: SpillMetrics::new(&self.metrics, partition),
         });
-        let batches =
-            if self.is_ranking { ranking::stream(execution, input) } else { partitions::stream(execution, input) };
+        let batches = match self.method {
+            Method::Partitions => partitions::stream(execution, input),
+            Method::Ranking => ranking::stream(execution, input),
+            Method::Running => {
+                let functions = running::Functions::of(&self.exprs, &execution.input_schema)
+                    .ok_or_else(|| DataFusionError::Internal("a window has no running functions".into()))?;
+                running::stream(execution, functions, input)
+            }
+        };
         let batches = batches.map_ok(move |batch| batch.record_output(&metrics));
         Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), batches))))
     }

@@ -1,6 +1,7 @@
 //! The windows against DataFusion's, in memory and spilled.
 use std::sync::Arc;
 
+use ancho_core::error::{Error, ErrorKind};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -11,9 +12,12 @@ use datafusion::{
 };
 
 use super::Window;
-use crate::operators::{
-    Operator,
-    spill::testing::{concatenated, context, sliced},
+use crate::{
+    exact::sum::checked_sum,
+    operators::{
+        Operator,
+        spill::testing::{concatenated, context, sliced},
+    },
 };
 
 const BATCH_ROWS: usize = 16;
@@ -35,6 +39,8 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
     let table = table.with_sort_order(vec![vec![col("p").sort(true, false), col("o").sort(true, false)]]);
     let session = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
     session.register_table("t", Arc::new(table)).unwrap();
+    session.register_udaf(checked_sum().as_ref().clone());
+    let functions = functions.replace("RUNNING", "(PARTITION BY p ORDER BY o ROWS UNBOUNDED PRECEDING)");
     let whole = "(PARTITION BY p ORDER BY o ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)";
     let functions = functions.replace("ORDERED", "(PARTITION BY p ORDER BY o)").replace("WHOLE", whole);
     let plan = session.sql(&format!("SELECT {functions} FROM t")).await.unwrap().create_physical_plan().await.unwrap();
@@ -84,5 +90,25 @@ async fn what_cannot_spill_is_out_of_memory() {
 async fn ranks_need_no_memory() {
     let functions = "row_number() OVER ORDERED, rank() OVER ORDERED, dense_rank() OVER ORDERED";
     assert_eq!(check(functions, 0).await.unwrap(), 0);
-    assert!(Window::of(&window_node("rank() OVER ORDERED, sum(v) OVER ORDERED").await).is_none());
+    assert!(Window::of(&window_node("rank() OVER ORDERED, avg(v) OVER ORDERED").await).is_none());
+}
+
+#[tokio::test]
+async fn running_aggregates_cross_batches_and_need_no_memory() {
+    for functions in [
+        "sum(v) OVER ORDERED, rank() OVER ORDERED, count(v) OVER ORDERED, max(v) OVER RUNNING, min(v) OVER ORDERED",
+        "row_number() OVER RUNNING, count(*) OVER RUNNING, sum(CAST(v AS DECIMAL(9, 2))) OVER RUNNING",
+    ] {
+        assert_eq!(check(functions, AMPLE).await.unwrap(), 0);
+        assert_eq!(check(functions, 0).await.unwrap(), 0);
+    }
+}
+
+#[tokio::test]
+async fn a_running_sum_that_does_not_fit_is_out_of_range() {
+    for value in ["CAST(v + 9000000000000000000 AS BIGINT)", "CAST(CAST(o % 2 + 1 AS DOUBLE) * 4e37 AS DECIMAL(38, 0))"]
+    {
+        let error = check(&format!("sum({value}) OVER RUNNING"), AMPLE).await.unwrap_err();
+        assert_eq!(Error::from(error).kind, ErrorKind::OutOfRange, "{value}");
+    }
 }
