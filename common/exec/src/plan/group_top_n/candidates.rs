@@ -2,32 +2,27 @@
 //!
 //! A row is admitted unless the prefix of its normalized sort key is beyond its group's threshold. Admitted rows stay in
 //! their input batches until a compaction selects each group's best and tightens the thresholds.
-use std::{cmp::Ordering, mem, sync::Arc};
+use std::{cmp::Ordering, hint::black_box, mem, sync::Arc};
 
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch},
     buffer::BooleanBuffer,
     compute::{BatchCoalescer, filter_record_batch},
-    datatypes::{DataType, Field, Schema, SchemaRef},
+    datatypes::{DataType, Field, SchemaRef},
     row::{RowConverter, Rows, SortField},
 };
-use datafusion::{
-    common::utils::memory::get_record_batch_memory_size,
-    error::Result,
-    physical_expr::PhysicalExpr,
-    physical_plan::aggregates::{
-        group_values::{GroupValues, new_group_values},
-        order::GroupOrdering,
-    },
-};
+use datafusion::{common::utils::memory::get_record_batch_memory_size, error::Result, physical_expr::PhysicalExpr};
 
-use super::GroupTopN;
+use super::{GroupTopN, groups::Groups};
 
 /// The first 16 bytes of a normalized key. A smaller prefix means a smaller key.
 type Prefix = u128;
 
 /// Bytes that a compaction needs for each row, besides the copies.
 const SCRATCH_BYTES: usize = size_of::<Entry>() + 1;
+
+/// Rows whose thresholds are loaded together.
+const PREFETCH_ROWS: usize = 256;
 
 #[derive(Clone, Copy, Default)]
 struct Entry {
@@ -39,8 +34,7 @@ pub(super) struct Candidates {
     top: GroupTopN,
     schema: SchemaRef,
     batch_rows: usize,
-    /// `None` if all rows are one group.
-    group_ids: Option<Box<dyn GroupValues>>,
+    group_ids: Groups,
     converter: RowConverter,
     /// For each group: at least `n` of its rows have this prefix or a smaller one.
     thresholds: Vec<Prefix>,
@@ -57,10 +51,7 @@ impl Candidates {
         for (index, key) in top.partition_by.iter().enumerate() {
             group_fields.push(Field::new(index.to_string(), key.data_type(&schema)?, true));
         }
-        let group_ids = match group_fields.is_empty() {
-            true => None,
-            false => Some(new_group_values(Arc::new(Schema::new(group_fields)), &GroupOrdering::None)?),
-        };
+        let group_ids = Groups::try_new(group_fields)?;
         let mut sort_fields = Vec::new();
         for key in &top.order_by {
             sort_fields.push(SortField::new_with_options(key.expr.data_type(&schema)?, key.options));
@@ -93,7 +84,7 @@ impl Candidates {
             + self.keys.size()
             + self.groups.capacity() * size_of::<usize>()
             + self.thresholds.capacity() * (size_of::<Prefix>() + size_of::<usize>())
-            + self.group_ids.as_ref().map_or(0, |ids| ids.size())
+            + self.group_ids.bytes()
             + self.rows() * SCRATCH_BYTES
     }
 
@@ -105,6 +96,11 @@ impl Candidates {
     pub(super) fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let (groups, keys) = (self.groups_of(batch)?, self.keys_of(batch)?);
         let admitted = BooleanBuffer::collect_bool(batch.num_rows(), |row| {
+            if row.is_multiple_of(PREFETCH_ROWS) {
+                // Loads that do not depend on each other, so that their cache misses overlap.
+                let next = groups[row..].iter().take(PREFETCH_ROWS);
+                black_box(next.fold(0, |all: Prefix, group| all ^ self.thresholds[*group]));
+            }
             let (key_prefix, threshold) = (prefix(keys.row(row).data()), &mut self.thresholds[groups[row]]);
             let admit = key_prefix <= *threshold;
             if admit && self.top.n == 1 {
@@ -125,15 +121,8 @@ impl Candidates {
     }
 
     fn groups_of(&mut self, batch: &RecordBatch) -> Result<Vec<usize>> {
-        let (mut groups, mut count) = (Vec::with_capacity(batch.num_rows()), 1);
-        match &mut self.group_ids {
-            Some(ids) => {
-                ids.intern(&evaluated(self.top.partition_by.iter(), batch)?, &mut groups)?;
-                count = ids.len();
-            }
-            None => groups.resize(batch.num_rows(), 0),
-        }
-        self.thresholds.resize(count, Prefix::MAX);
+        let groups = self.group_ids.intern(&evaluated(self.top.partition_by.iter(), batch)?, batch.num_rows())?;
+        self.thresholds.resize(self.group_ids.count(), Prefix::MAX);
         Ok(groups)
     }
 

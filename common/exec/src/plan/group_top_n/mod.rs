@@ -6,6 +6,7 @@
 //! * `stream` – when they are compacted and emitted
 //! * `wire` – the node as bytes
 mod candidates;
+mod groups;
 mod stream;
 #[cfg(test)]
 mod tests;
