@@ -22,7 +22,7 @@ use std::{
     fmt::{self, Formatter},
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
@@ -96,6 +96,8 @@ pub struct PacedExec {
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
     join_input: JoinInput,
+    /// Rows of the first slice, if the consumer has asked for more than [`FIRST_ROWS`].
+    first_rows: OnceLock<usize>,
 }
 
 impl PacedExec {
@@ -104,7 +106,19 @@ impl PacedExec {
     pub fn new(input: Arc<dyn ExecutionPlan>, pace: Pace) -> Self {
         let properties =
             Arc::new(PlanProperties::clone(input.properties()).with_scheduling_type(SchedulingType::Cooperative));
-        Self { input, pace, properties, metrics: ExecutionPlanMetricsSet::new(), join_input: JoinInput::default() }
+        Self {
+            input,
+            pace,
+            properties,
+            metrics: ExecutionPlanMetricsSet::new(),
+            join_input: JoinInput::default(),
+            first_rows: OnceLock::new(),
+        }
+    }
+
+    /// Starts with whole batches. For a consumer that works in bounded steps and returns to the runtime between them.
+    pub(crate) fn start_with_batches(&self) {
+        self.first_rows.get_or_init(|| MOST_ROWS);
     }
 
     /// What it does.
@@ -166,7 +180,10 @@ impl ExecutionPlan for PacedExec {
         Ok(match self.pace {
             Pace::Turns => in_turns(rows, end()),
             Pace::Polled => unread_probe::polled_anyway(rows, end()),
-            Pace::Slices => Box::pin(InSlices { rows, rest: None, size: FIRST_ROWS, sent: None, least: Duration::MAX }),
+            Pace::Slices => {
+                let size = self.first_rows.get().copied().unwrap_or(FIRST_ROWS);
+                Box::pin(InSlices { rows, rest: None, size, sent: None, least: Duration::MAX })
+            }
         })
     }
 

@@ -51,17 +51,17 @@ impl Packing {
         codes.clear();
         if let ([column], [key]) = (self.columns.as_slice(), keys)
             && column.null == NO_CODE
-            && key.null_count() == 0
         {
             let (data, min) = (key.to_data(), column.min);
             codes.extend(widened(&data, scratch).iter().map(|value| value.wrapping_sub(min).cast_unsigned()));
+            exclude_nulls(key, codes);
             return;
         }
         codes.resize(keys.first().map_or(0, |key| key.len()), 0);
         for (column, key) in self.columns.iter().zip(keys) {
             let data = key.to_data();
             let rows = codes.iter_mut().zip(widened(&data, scratch));
-            if let Some(nulls) = key.nulls() {
+            if let Some(nulls) = key.nulls().filter(|_| column.null != NO_CODE) {
                 for ((code, value), valid) in rows.zip(nulls.iter()) {
                     *code = code.saturating_add(if valid { column.share(*value) } else { column.null });
                 }
@@ -69,8 +69,16 @@ impl Packing {
                 for (code, value) in rows {
                     *code = code.saturating_add(column.share(*value));
                 }
+                exclude_nulls(key, codes);
             }
         }
+    }
+}
+
+/// For a key whose NULLs match nothing.
+fn exclude_nulls(key: &ArrayRef, codes: &mut [u64]) {
+    if let Some(nulls) = key.nulls().filter(|nulls| nulls.null_count() > 0) {
+        (!nulls.inner()).set_indices().for_each(|row| codes[row] = NO_CODE);
     }
 }
 

@@ -9,7 +9,7 @@ use arrow::{
 use datafusion::{
     common::{JoinType, NullEquality, utils::normalize_float_zero},
     error::Result,
-    physical_expr::PhysicalExpr,
+    physical_expr::{PhysicalExpr, expressions::Column},
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties,
         joins::{
@@ -77,6 +77,16 @@ impl Spec {
             spills,
             parts: (TOTAL_PARTS / join.right().output_partitioning().partition_count().max(1)).clamp(4, 16),
         })
+    }
+
+    /// Whether a step is short whatever the values are: it computes nothing, hashes no strings and copies no lists.
+    pub(super) fn has_short_steps(&self) -> bool {
+        let is_plain = |key: &Arc<dyn PhysicalExpr>| {
+            key.is::<Column>() && key.data_type(&self.probe_schema).is_ok_and(|key| key.is_primitive())
+        };
+        self.filter.is_none()
+            && self.probe_keys.iter().all(is_plain)
+            && self.schema.fields().iter().all(|field| !field.data_type().is_nested())
     }
 
     pub(super) fn returns_pairs(&self) -> bool {
