@@ -38,7 +38,7 @@ use crate::{
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
     session,
-    shared::{Purpose, Shared, share},
+    shared::{Purpose, Results, Shared, share_with},
     statistics::{self, Estimator},
     subqueries,
 };
@@ -177,21 +177,15 @@ impl Attempt {
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         gather::check(&plan, &self.session)?;
         let started = Instant::now();
-        // Only plans without shared subplans are remembered, and looking for these again would optimize each candidate.
-        let Shared { plan, descriptions } = match memo.has_plan_for(&self.session)? {
-            true => Shared { plan, descriptions: Vec::new() },
-            false => share(self, plan, Purpose::Run).await,
-        };
-        // A plan that holds gathered rows is for this run only.
-        let unkept = Memo::default();
-        let memo = if descriptions.is_empty() { memo } else { &unkept };
+        let (Shared { plan, .. }, memo) = share_with(self, plan, Purpose::Run, memo.clone()).await;
+        let results = Results::of(&plan)?;
         let found = subqueries::find(&plan)?;
-        let values = self.run_subqueries(&found, memo).await?;
+        let values = self.run_subqueries(&found, &memo).await?;
         *self.subqueries.lock() += started.elapsed();
         // Later runs skip both closures, so these must not read rows.
         let (mut plan, costs) = memo.optimized(&self.session, &values, || {
             let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
-            self.session.optimize(&plan)
+            self.session.optimize(&results.detach(plan)?)
         })?;
         let phase = CostPhase::of(&self.session, &plan)?;
         let mut costed = None;
@@ -201,6 +195,7 @@ impl Attempt {
             costed = Some((plan.clone(), estimator));
         }
         let plan = crate::optimizer::distinct::as_grouping(plan, &self.session);
+        let plan = results.attach(plan)?;
         let plan = self.gather_recursive(plan).await?;
         let plan = canonicalize_keys(plan)?;
         let selected = match (&phase, &costed) {
@@ -276,7 +271,7 @@ impl Attempt {
         self.stream_with(reusable.plan().clone(), &reusable.memo).await
     }
 
-    async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
+    pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.planned_with(plan, memo).await?.physical;
         let context = crate::batch_size::task_context(&self.session, &physical);
         let rows = execute_stream(physical, context)?;

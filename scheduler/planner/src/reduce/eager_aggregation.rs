@@ -22,6 +22,8 @@ use crate::{cost::Rule, statistics::Estimator};
 
 /// How many rows a group must have on average.
 const MIN_ROWS_PER_GROUP: f64 = 4.0;
+/// The same if the other input adds several strings to the group keys, which are copied and hashed for each joined row.
+const MIN_ROWS_PER_WIDE_GROUP: f64 = 2.0;
 /// The least rows of the join for each row of the input. A more selective join should come first.
 const MIN_JOINED_SHARE: f64 = 0.5;
 /// The sum of this many 32-bit integers fits 64 bits, with a wide margin for the estimate.
@@ -152,7 +154,8 @@ fn split(node: &LogicalPlan, estimator: &Estimator) -> Result<Option<LogicalPlan
         let calls = calls.map(|(index, call)| unaliased(call).clone().alias(format!("{PARTIAL}_{index}"))).collect();
         let partial = LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(input), keys, calls)?);
         let (rows, groups) = (estimator.rows(input), estimator.rows(&partial));
-        if pays(rows, groups, joined_rows) && best.as_ref().is_none_or(|(saved, ..)| rows - groups > *saved) {
+        let is_wide = has_wide_keys_beside(aggregate, input.schema());
+        if pays(rows, groups, joined_rows, is_wide) && best.as_ref().is_none_or(|(saved, ..)| rows - groups > *saved) {
             let mut inputs = [Arc::clone(&join.left), Arc::clone(&join.right)];
             inputs[side] = Arc::new(partial);
             best = Some((rows - groups, inputs, combines));
@@ -164,8 +167,18 @@ fn split(node: &LogicalPlan, estimator: &Estimator) -> Result<Option<LogicalPlan
     combined(aggregate, LogicalPlan::Join(join), &combines).map(Some)
 }
 
-fn pays(rows: f64, groups: f64, joined_rows: f64) -> bool {
-    groups * MIN_ROWS_PER_GROUP <= rows && joined_rows >= rows * MIN_JOINED_SHARE && rows <= MAX_INPUT_ROWS
+fn pays(rows: f64, groups: f64, joined_rows: f64, is_wide: bool) -> bool {
+    let least = if is_wide { MIN_ROWS_PER_WIDE_GROUP } else { MIN_ROWS_PER_GROUP };
+    groups * least <= rows && joined_rows >= rows * MIN_JOINED_SHARE && rows <= MAX_INPUT_ROWS
+}
+
+/// Whether two or more group keys are strings that do not come from `input`.
+fn has_wide_keys_beside(aggregate: &Aggregate, input: &DFSchema) -> bool {
+    let is_wide = |key: &&Expr| {
+        key.try_as_col().is_some_and(|column| !input.has_column(column))
+            && matches!(key.get_type(aggregate.input.schema()), Ok(DataType::Utf8 | DataType::Utf8View))
+    };
+    aggregate.group_expr.iter().filter(is_wide).count() >= 2
 }
 
 fn has_generated_names(schema: &DFSchema) -> bool {
@@ -211,8 +224,9 @@ mod tests {
 
     #[test]
     fn large_groups_are_formed_early_unless_the_join_is_selective() {
-        assert!(pays(10_000.0, 1_000.0, 10_000.0));
-        assert!(!pays(10_000.0, 5_000.0, 10_000.0));
-        assert!(!pays(10_000.0, 1_000.0, 100.0));
+        assert!(pays(10_000.0, 1_000.0, 10_000.0, false));
+        assert!(!pays(10_000.0, 5_000.0, 10_000.0, false));
+        assert!(pays(10_000.0, 5_000.0, 10_000.0, true));
+        assert!(!pays(10_000.0, 1_000.0, 100.0, true));
     }
 }

@@ -83,8 +83,20 @@ fn safe_value(value: &Expr, schema: &DFSchema, depth: usize) -> bool {
             let is_safe_decimal = |operand: &Expr| safe_value(operand, schema, depth) && is_decimal(operand);
             is_safe_decimal(left) && is_safe_decimal(right) && is_decimal(value)
         }
+        // Such a quotient is no larger than its dividend, and its type has no fewer digits.
+        Expr::ScalarFunction(call) if call.name() == "ancho_decimal_divide" => {
+            matches!(call.args.as_slice(), [dividend, divisor]
+                if is_at_least_one(divisor) && safe_value(dividend, schema, depth) && is_decimal(value))
+        }
         _ => false,
     }
+}
+
+/// Whether it is a decimal constant of magnitude 1 or more.
+fn is_at_least_one(divisor: &Expr) -> bool {
+    let Expr::Literal(ScalarValue::Decimal128(Some(value), _, scale), _) = divisor else { return false };
+    let one = u32::try_from(*scale).ok().and_then(|scale| 10_u128.checked_pow(scale));
+    one.is_some_and(|one| value.unsigned_abs() >= one)
 }
 
 /// The expression with other columns, where `rename` gives one.
@@ -140,6 +152,12 @@ mod tests {
         assert!(!never_fails(&prefix(lit(-2_i64)), &schema()));
         assert!(!never_fails(&prefix(col("i")), &schema()));
         assert!(!never_fails(&cast(prefix(lit(2_i64)), DataType::Int64), &schema()));
+    }
+
+    #[test]
+    fn a_divisor_must_not_enlarge_the_quotient() {
+        let divisor = |value| is_at_least_one(&lit(ScalarValue::Decimal128(value, 5, 2)));
+        assert_eq!([Some(100), Some(-250), Some(99), Some(0), None].map(divisor), [true, true, false, false, false]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Cost-based rules that reduce rows before they are joined or grouped.
 //!
+//! * `outer_joins` makes an outer join an inner one where a join above it drops the padded rows.
 //! * `semi_joins` moves a semi or anti join down to the input that has its key.
 //! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
 //! * `eager_aggregation` groups an input of a join before the join.
@@ -12,6 +13,7 @@ mod eager_aggregation;
 pub(crate) mod exchanges;
 mod expressions;
 mod lineage;
+mod outer_joins;
 pub(crate) mod scan_keys;
 mod semi_joins;
 
@@ -33,7 +35,11 @@ const MAX_SUBPLAN_NODES: usize = 200;
 /// The rules that shrink the inputs of joins, which the join order should know of.
 #[must_use]
 pub fn before_join_order() -> Vec<Arc<dyn Rule>> {
-    vec![Arc::new(semi_joins::PushSemiJoins), Arc::new(aggregate_keys::PushKeysBelowAggregates)]
+    vec![
+        Arc::new(outer_joins::SimplifyOuterJoins),
+        Arc::new(semi_joins::PushSemiJoins),
+        Arc::new(aggregate_keys::PushKeysBelowAggregates),
+    ]
 }
 
 /// The rules that depend on the join order.

@@ -9,7 +9,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, TableScan, Volatility},
 };
 
-use crate::catalog::table::AnchoTable;
+use crate::{catalog::table::AnchoTable, shared::is_placeholder};
 
 /// Larger plans are not kept.
 const MAX_BYTES: usize = 4 << 20;
@@ -63,8 +63,8 @@ fn reads_one_of(scan: &TableScan, tables: &[Arc<Table>]) -> bool {
     let Ok(provider) = source_as_provider(&scan.source) else { return false };
     match provider.downcast_ref::<AnchoTable>() {
         Some(read) => tables.iter().any(|table| Arc::ptr_eq(table, read.table())),
-        // Only a name: each physical plan makes its own work table.
-        None => provider.is::<CteWorkTable>(),
+        // Only names: each run makes its own work table, and gathers its own shared results.
+        None => provider.is::<CteWorkTable>() || is_placeholder(provider.as_ref()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Remembers what the optimizer made of one query and of each of its scalar subqueries, and from which inputs.
+//! Remembers what the optimizer made of one query and of each of its scalar subqueries and shared subplans, and from which inputs.
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::limits::watch::checkpoint;
@@ -9,23 +9,48 @@ use metrics::counter;
 use parking_lot::Mutex;
 
 use super::inspect::inspect;
-use crate::{distribute::topology::Topology, optimizer::hints::DisabledRules, statistics::Estimator};
+use crate::{
+    distribute::topology::Topology,
+    optimizer::hints::DisabledRules,
+    shared::Choice,
+    statistics::{Estimator, WeakEstimator},
+};
 
 /// Most memory for the optimized plans of one statement.
 const MAX_BYTES: usize = 8 << 20;
 
 /// The place of one plan among those of its statement. The default remembers nothing.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Memo {
     shared: Option<Arc<Shared>>,
-    /// The numbers of the scalar subqueries that lead to the plan.
-    path: Vec<usize>,
+    /// From the statement's plan to this one. It determines the plan before optimization.
+    path: Vec<Step>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Step {
+    /// To the scalar subquery with this number.
+    Subquery(usize),
+    /// To the query that computes the shared result with this name.
+    Result(String),
+    /// To the same plan, with scans of that result for the copies of its subplan.
+    Reading(String),
+}
+
+/// What a run shared of a plan.
+#[derive(Debug, Clone)]
+pub(crate) enum Sharing {
+    Nothing,
+    /// Further subplans are found at the place of the plan that reads this one's result.
+    Next(Arc<Choice>),
 }
 
 #[derive(Debug)]
 struct Shared {
     tables: Vec<Arc<Table>>,
-    entries: Mutex<HashMap<Vec<usize>, Arc<Entry>>>,
+    entries: Mutex<HashMap<Vec<Step>, Arc<Entry>>>,
+    /// With the size of each.
+    sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
 }
 
 #[derive(Debug)]
@@ -33,7 +58,7 @@ struct Entry {
     inputs: Inputs,
     optimized: LogicalPlan,
     /// That plan after the cost-based phase, and the estimator that it was made with.
-    costed: Mutex<Option<(LogicalPlan, Estimator)>>,
+    costed: Mutex<Option<(LogicalPlan, WeakEstimator)>>,
     bytes: usize,
 }
 
@@ -67,24 +92,57 @@ impl Inputs {
 impl Memo {
     /// For a statement that reads these tables.
     pub(super) fn over(tables: Vec<Arc<Table>>) -> Self {
-        Self { shared: Some(Arc::new(Shared { tables, entries: Mutex::default() })), path: Vec::new() }
+        Self {
+            shared: Some(Arc::new(Shared { tables, entries: Mutex::default(), sharings: Mutex::default() })),
+            path: Vec::new(),
+        }
     }
 
     /// The place of this plan's scalar subquery with this number.
     pub(crate) fn subquery(&self, number: usize) -> Self {
-        Self { shared: self.shared.clone(), path: self.path.iter().copied().chain([number]).collect() }
+        self.after(Step::Subquery(number))
+    }
+
+    /// The place of the query for the shared result with this name.
+    pub(crate) fn result(&self, name: &str) -> Self {
+        self.after(Step::Result(name.to_owned()))
+    }
+
+    /// The place of this plan once it reads that result.
+    pub(crate) fn reading(&self, name: &str) -> Self {
+        self.after(Step::Reading(name.to_owned()))
+    }
+
+    fn after(&self, step: Step) -> Self {
+        Self { shared: self.shared.clone(), path: self.path.iter().cloned().chain([step]).collect() }
     }
 
     /// The size of all plans of the statement.
     pub(super) fn bytes(&self) -> usize {
-        self.shared.as_ref().map_or(0, |shared| shared.entries.lock().values().map(|entry| entry.bytes).sum())
+        let Some(shared) = &self.shared else { return 0 };
+        let sharings = shared.sharing_bytes();
+        sharings + shared.entries.lock().values().map(|entry| entry.bytes).sum::<usize>()
     }
 
-    /// Whether a run in a session like this one has left a plan here, for whatever values of its subqueries.
-    pub(crate) fn has_plan_for(&self, session: &SessionState) -> Result<bool> {
-        let known = self.shared.as_ref().and_then(|shared| shared.entries.lock().get(&self.path).cloned());
-        let Some(entry) = known else { return Ok(false) };
-        Ok(Inputs::of(session, &entry.inputs.values)? == entry.inputs)
+    /// What the latest run shared of this plan.
+    pub(crate) fn sharing(&self) -> Option<Sharing> {
+        self.shared.as_ref()?.sharings.lock().get(&self.path).map(|(sharing, _)| sharing.clone())
+    }
+
+    /// Remembers that, if there is room.
+    pub(crate) fn keep_sharing(&self, sharing: Sharing) {
+        // Sharing also fails once the statement is cancelled or out of time.
+        let Some(shared) = self.shared.as_ref().filter(|_| checkpoint().is_ok()) else { return };
+        let bytes = match &sharing {
+            Sharing::Nothing => Some(size_of::<Sharing>() + size_of_val(self.path.as_slice())),
+            Sharing::Next(choice) => {
+                inspect(&choice.query, &shared.tables).map(|found| found.bytes + choice.text.len())
+            }
+        };
+        let replaced = shared.sharings.lock().get(&self.path).map_or(0, |(_, bytes)| *bytes);
+        if let Some(bytes) = bytes.filter(|bytes| self.bytes() + bytes <= MAX_BYTES + replaced) {
+            shared.sharings.lock().insert(self.path.clone(), (sharing, bytes));
+        }
     }
 
     /// What `optimize` gives, which is called unless the latest run had the same inputs.
@@ -108,12 +166,17 @@ impl Memo {
 }
 
 impl Shared {
-    fn keep(&self, path: &[usize], inputs: Inputs, plan: &LogicalPlan) -> Option<Arc<Entry>> {
+    fn sharing_bytes(&self) -> usize {
+        self.sharings.lock().values().map(|(_, bytes)| bytes).sum()
+    }
+
+    fn keep(&self, path: &[Step], inputs: Inputs, plan: &LogicalPlan) -> Option<Arc<Entry>> {
         // Twice, for the costed plan.
         let bytes = 2 * inspect(plan, &self.tables)?.bytes + ScalarValue::size_of_vec(&inputs.values);
+        let sharings = self.sharing_bytes();
         let mut entries = self.entries.lock();
         entries.remove(path);
-        if entries.values().map(|entry| entry.bytes).sum::<usize>() + bytes > MAX_BYTES {
+        if entries.values().map(|entry| entry.bytes).sum::<usize>() + sharings + bytes > MAX_BYTES {
             return None;
         }
         let entry = Arc::new(Entry { inputs, optimized: plan.clone(), costed: Mutex::default(), bytes });
@@ -135,15 +198,15 @@ impl CostMemo {
     ) -> LogicalPlan {
         let Some(entry) = &self.0 else { return rewrite(estimator) };
         if let Some((plan, known)) = entry.costed.lock().as_ref()
-            && known.has_statistics_of(estimator)
+            && let Some(known) = known.with_statistics_of(estimator)
         {
-            *estimator = known.clone();
+            *estimator = known;
             return plan.clone();
         }
         let plan = rewrite(estimator);
         // The phase skips its rules once the statement is cancelled or out of time.
         if checkpoint().is_ok() {
-            *entry.costed.lock() = Some((plan.clone(), estimator.clone()));
+            *entry.costed.lock() = Some((plan.clone(), estimator.downgrade()));
         }
         plan
     }
@@ -192,6 +255,19 @@ mod tests {
         hinted.config_mut().set_extension(Arc::new(DisabledRules::of("/*+ disable_rules(all) */").unwrap()));
         assert!(optimizes(&memo, &hinted, 2, "e"));
         assert!(!optimizes(&memo, &hinted, 2, "e"));
+    }
+
+    #[test]
+    fn sharing_renumbers_subqueries_so_their_plans_are_kept_apart() {
+        let (memo, session) = (Memo::over(Vec::new()), session(2));
+        let places = [memo.clone(), memo.reading("r"), memo.reading("s"), memo.result("r")];
+        for is_first_run in [true, false] {
+            for (place, constant) in places.iter().zip(["a", "b", "c", "d"]) {
+                assert_eq!(optimizes(&place.subquery(0), &session, 1, constant), is_first_run);
+            }
+        }
+        memo.reading("r").keep_sharing(Sharing::Nothing);
+        assert!(memo.sharing().is_none() && matches!(memo.reading("r").sharing(), Some(Sharing::Nothing)));
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub(super) struct Demand {
     pub(super) uses: usize,
     /// Ascending, and not empty.
     pub(super) columns: Vec<usize>,
+    /// Each use that would read all rows is joined to a filtered table, whose keys may make its copy cheaper.
+    pub(super) is_joined: bool,
     /// The filters that every use has.
     filters: Vec<Expr>,
 }
@@ -48,7 +50,7 @@ impl Demand {
     }
 }
 
-/// `None` unless one use needs all those rows. Otherwise each has a filter, join or limit of its own, which can make its
+/// `None` unless one use needs all those rows. Otherwise each has a filter or limit of its own, which can make its
 /// copy much cheaper than the whole.
 pub(super) fn of(
     plan: &LogicalPlan,
@@ -64,8 +66,8 @@ pub(super) fn of(
         scan
     })?;
     let is_use = |scan: &TableScan| names.iter().any(|name| name == scan.table_name.table());
-    // Each use, and whether it reads all rows that pass its filters.
-    let (mut scans, mut is_whole) = (Vec::<TableScan>::new(), Vec::new());
+    // Each use, and whether it is joined to a filtered table.
+    let (mut scans, mut joined) = (Vec::<TableScan>::new(), Vec::new());
     let mut queries = vec![probe];
     while let Some(query) = queries.pop() {
         // These run on their own, without the filters and the pruning that they get here as joins.
@@ -76,7 +78,7 @@ pub(super) fn of(
         }
         let reduced = reduced_by_joins(&optimized)?;
         for scan in scans_of(&optimized).into_iter().filter(is_use) {
-            is_whole.push(scan.fetch.is_none() && !reduced.contains(&scan.table_name));
+            joined.push(reduced.contains(&scan.table_name));
             scans.push(scan);
         }
     }
@@ -90,10 +92,12 @@ pub(super) fn of(
     let unqualified = DFSchema::try_from(Arc::clone(schema))?;
     let mut filters = all.first().cloned().unwrap_or_default();
     filters.retain(|filter| all.iter().all(|own| own.contains(filter)) && is_infallible(filter, &unqualified));
-    let mut uses = is_whole.into_iter().zip(&all);
-    if !uses.any(|(is_whole, own)| is_whole && own.iter().all(|filter| filters.contains(filter))) {
+    let is_whole = |n: &usize| scans[*n].fetch.is_none() && all[*n].iter().all(|filter| filters.contains(filter));
+    let whole: Vec<usize> = (0..scans.len()).filter(is_whole).collect();
+    if whole.is_empty() {
         return Ok(None);
     }
+    let is_joined = whole.iter().all(|n| joined[*n]);
 
     let columns_of = |scan: &TableScan| scan.projection.clone().unwrap_or_else(|| (0..schema.fields().len()).collect());
     let mut columns: BTreeSet<usize> = scans.iter().flat_map(columns_of).collect();
@@ -101,7 +105,12 @@ pub(super) fn of(
         columns.insert(0);
     }
     let is_sent = |index: &usize| schema.fields().get(*index).is_some_and(|field| is_flat(field.data_type()));
-    Ok(columns.iter().all(is_sent).then(|| Demand { uses: names.len(), columns: Vec::from_iter(columns), filters }))
+    Ok(columns.iter().all(is_sent).then(|| Demand {
+        uses: names.len(),
+        columns: Vec::from_iter(columns),
+        is_joined,
+        filters,
+    }))
 }
 
 fn scans_of(plan: &LogicalPlan) -> Vec<TableScan> {

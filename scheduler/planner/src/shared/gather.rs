@@ -9,12 +9,13 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryConsumer, logical_expr::LogicalPlan};
 use futures::TryStreamExt;
 
-use crate::{attempt::Attempt, refusal::PlanResult};
+use crate::{attempt::Attempt, refusal::PlanResult, reuse::memo::Memo};
 
 /// The rows of `query`. It fails if they do not fit `schema`, `max_bytes` or the pool.
 pub(super) async fn rows(
     attempt: &Attempt,
     query: LogicalPlan,
+    memo: &Memo,
     schema: SchemaRef,
     max_bytes: usize,
 ) -> PlanResult<Vec<RecordBatch>> {
@@ -22,7 +23,7 @@ pub(super) async fn rows(
     let end = session.config().get_extension::<EndOfTask>();
     let end = end.ok_or_else(|| Error::internal("a subplan is shared outside a statement"))?;
     let memory = MemoryConsumer::new("shared subplan").register(&session.runtime_env().memory_pool);
-    let (mut stream, mut batches) = (attempt.stream(query).await?, Vec::new());
+    let (mut stream, mut batches) = (attempt.stream_with(query, memo).await?, Vec::new());
     while let Some(batch) = stream.try_next().await? {
         let (batch, bytes) = compacted(&batch, &schema)?;
         memory.try_grow(bytes)?;

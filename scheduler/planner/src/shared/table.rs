@@ -61,6 +61,10 @@ impl SharedTable {
         self.rows
     }
 
+    pub(super) fn holds_no_rows(&self) -> bool {
+        self.batches.is_empty()
+    }
+
     /// Projects at once, so that only these columns are sent to a task.
     fn plan_scan(&self, projection: Option<&Vec<usize>>) -> Result<Arc<dyn ExecutionPlan>> {
         let schema = match projection {

@@ -1,5 +1,8 @@
 //! Estimates cardinalities of logical plans.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+};
 
 use ancho_common::ids::TableId;
 use datafusion::logical_expr::{Expr, LogicalPlan, execution_props::ExecutionProps};
@@ -18,16 +21,33 @@ use super::{
 #[derive(Debug, Clone, Default)]
 pub struct Estimator(Arc<Model>);
 
+/// What an estimator has evaluated on samples. It does not keep statistics alive that their cache has evicted.
+#[derive(Debug)]
+pub(crate) struct WeakEstimator {
+    tables: HashMap<TableId, Weak<TableStatistics>>,
+    samples: Arc<SampleFilters>,
+}
+
+impl WeakEstimator {
+    /// The estimator again, if `other` has the same collected statistics, and so gives the same estimates.
+    pub(crate) fn with_statistics_of(&self, other: &Estimator) -> Option<Estimator> {
+        let tables = &other.0.tables;
+        let is_same = self.tables.len() == tables.len()
+            && tables
+                .iter()
+                .all(|(id, statistics)| self.tables.get(id).is_some_and(|own| own.ptr_eq(&Arc::downgrade(statistics))));
+        is_same.then(|| Estimator(Arc::new(Model { tables: tables.clone(), samples: Arc::clone(&self.samples) })))
+    }
+}
+
 impl Estimator {
     pub(super) fn new(tables: HashMap<TableId, Arc<TableStatistics>>, properties: ExecutionProps) -> Self {
-        Self(Arc::new(Model { tables, samples: SampleFilters::new(properties) }))
+        Self(Arc::new(Model { tables, samples: Arc::new(SampleFilters::new(properties)) }))
     }
 
-    /// Whether both have the same collected statistics, and so give the same estimates.
-    pub(crate) fn has_statistics_of(&self, other: &Self) -> bool {
-        let (own, others) = (&self.0.tables, &other.0.tables);
-        own.len() == others.len()
-            && own.iter().all(|(id, statistics)| others.get(id).is_some_and(|other| Arc::ptr_eq(statistics, other)))
+    pub(crate) fn downgrade(&self) -> WeakEstimator {
+        let tables = self.0.tables.iter().map(|(id, statistics)| (*id, Arc::downgrade(statistics))).collect();
+        WeakEstimator { tables, samples: Arc::clone(&self.0.samples) }
     }
 
     /// The rows of a plan: at least 1, and finite.

@@ -27,6 +27,7 @@ mod table;
 mod tests;
 
 pub(crate) use self::cache::Cache;
+pub(crate) use self::estimator::WeakEstimator;
 pub(crate) use self::frequencies::Frequencies;
 pub(crate) use self::scan_keys::SCAN_KEYS;
 pub(crate) use self::table::row_count;

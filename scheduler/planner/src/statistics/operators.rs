@@ -16,6 +16,7 @@ use super::{
     sample_filters::SampleFilters,
     table::{TableStatistics, bounds, column_type, is_discrete, row_count, scanned_column, scanned_table},
 };
+use crate::cost::common_exprs::inlined;
 
 /// The rows of a source that does not tell its size.
 const UNKNOWN_ROWS: f64 = 1000.0;
@@ -28,7 +29,7 @@ const GROUPING_SETS: f64 = 2.0;
 #[derive(Debug, Default)]
 pub(super) struct Model {
     pub(super) tables: HashMap<TableId, Arc<TableStatistics>>,
-    pub(super) samples: SampleFilters,
+    pub(super) samples: Arc<SampleFilters>,
 }
 
 impl Model {
@@ -48,7 +49,7 @@ impl Model {
             (LogicalPlan::TableScan(scan), _) => limited(self.scan(node, scan), 0, scan.fetch),
             (LogicalPlan::Values(values), _) => only_rows(values.values.len() as f64),
             (LogicalPlan::Filter(filter), [input]) => {
-                predicates::filter(&self.samples, filter.input.schema(), input, &filter.predicate)
+                predicates::filter(&self.samples, filter.input.schema(), input, &inlined(filter))
             }
             (LogicalPlan::Projection(projection), [input]) => projected(projection, input),
             (LogicalPlan::Join(join), [left, right]) => joins::join(&self.samples, join, left, right),

@@ -1,0 +1,65 @@
+//! Takes the gathered rows out of a plan and puts them back, so that the plan cache holds no rows.
+use std::{collections::HashMap, sync::Arc};
+
+use datafusion::{
+    common::{
+        TableReference,
+        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+    },
+    datasource::{provider_as_source, source_as_provider},
+    error::Result,
+    logical_expr::{LogicalPlan, TableSource},
+};
+
+use super::table::SharedTable;
+
+/// The shared results that a plan reads, by name.
+pub(crate) struct Results(HashMap<TableReference, Sources>);
+
+struct Sources {
+    filled: Arc<dyn TableSource>,
+    unfilled: Arc<dyn TableSource>,
+}
+
+impl Results {
+    pub(crate) fn of(plan: &LogicalPlan) -> Result<Self> {
+        let mut found = HashMap::new();
+        plan.apply_with_subqueries(|node| {
+            if let LogicalPlan::TableScan(scan) = node
+                && let Ok(provider) = source_as_provider(&scan.source)
+                && let Some(table) = provider.downcast_ref::<SharedTable>()
+            {
+                let unfilled = provider_as_source(Arc::new(SharedTable::unfilled(provider.schema(), table.rows())));
+                found.insert(scan.table_name.clone(), Sources { filled: Arc::clone(&scan.source), unfilled });
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        Ok(Self(found))
+    }
+
+    /// The plan with only the row counts of these results. It can be optimized, but must not run.
+    pub(crate) fn detach(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        self.bind(plan, |sources| &sources.unfilled)
+    }
+
+    /// The plan with their rows.
+    pub(crate) fn attach(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        self.bind(plan, |sources| &sources.filled)
+    }
+
+    fn bind(&self, plan: LogicalPlan, source: fn(&Sources) -> &Arc<dyn TableSource>) -> Result<LogicalPlan> {
+        if self.0.is_empty() {
+            return Ok(plan);
+        }
+        plan.transform_down_with_subqueries(|mut node| {
+            if let LogicalPlan::TableScan(scan) = &mut node
+                && let Some(sources) = self.0.get(&scan.table_name)
+            {
+                scan.source = Arc::clone(source(sources));
+                return Ok(Transformed::yes(node));
+            }
+            Ok(Transformed::no(node))
+        })
+        .data()
+    }
+}
