@@ -48,10 +48,13 @@ pub(super) struct BlockFile {
 
 impl BlockFile {
     /// Fails if the file is missing or has another length, also where its blocks are cached.
-    pub(super) fn new(pinned: PinnedFile, readers: Arc<LocalReaderFactory>) -> Result<Self> {
+    pub(super) async fn new(pinned: PinnedFile, readers: Arc<LocalReaderFactory>) -> Result<Self> {
         let file = &pinned.entry.file;
-        let modified = if file.in_tail { None } else { pinned.pin.inner().check_length(file)? };
-        Ok(Self { pinned, modified, readers, opened: None })
+        match if file.in_tail { Ok(None) } else { pinned.pin.inner().check_length(file) } {
+            Ok(modified) => Ok(Self { pinned, modified, readers, opened: None }),
+            // This also marks the partition as corrupt, which gets it replaced.
+            Err(error) => Err(named(error.into(), pinned).await),
+        }
     }
 
     /// The rows of a zone, by their position in the file.

@@ -94,7 +94,7 @@ impl BlockStream {
             let tightened = self.read_hints()?;
             let Some(cursor) = &mut self.cursor else {
                 let Some(piece) = self.pieces.pop_front() else { return Ok(None) };
-                self.cursor = self.open(piece)?;
+                self.cursor = self.open(piece).await?;
                 continue;
             };
             if tightened {
@@ -151,7 +151,7 @@ impl BlockStream {
     }
 
     /// `None` if the hints exclude the file.
-    fn open(&self, piece: Piece) -> Result<Option<Cursor>> {
+    async fn open(&mut self, piece: Piece) -> Result<Option<Cursor>> {
         let excludes = |condition: &Condition| condition.test.verdict(&piece.file) == Verdict::None;
         if self.hints.conditions.iter().any(excludes) || lacks_join_keys(&self.scan, &piece.file) {
             self.counts.pieces_skipped.add(1);
@@ -159,7 +159,7 @@ impl BlockStream {
         }
         Ok(Some(Cursor {
             scan: Arc::clone(&self.scan),
-            file: BlockFile::new(piece.file, Arc::clone(&self.scan.readers))?,
+            file: BlockFile::new(piece.file, Arc::clone(&self.scan.readers)).await?,
             zones: piece.zones.collect(),
             is_ranked: false,
             block: Block::new(u64::MAX, 0),
