@@ -62,7 +62,7 @@ struct Places {
 }
 
 impl Places {
-    /// `None` if the buffers mostly hold other strings.
+    /// `None` if the buffers mostly hold other strings, or the text occurs more often than there are rows.
     fn of(part: &Finder, strings: &StringViewArray) -> Option<Self> {
         let held: usize = strings.data_buffers().iter().map(|buffer| buffer.len()).sum();
         (held / 4 <= strings.total_buffer_bytes_used()).then_some(())?;
@@ -71,6 +71,7 @@ impl Places {
             let mut from = 0;
             // Occurrences may overlap, and one may span two strings.
             while let Some(found) = part.find(&buffer[from..]) {
+                (starts.len() < strings.len()).then_some(())?;
                 starts.push(((number as u64) << 32) + (from + found) as u64);
                 from += found + 1;
             }

@@ -94,7 +94,11 @@ fn decoded_bytes(file: &PinnedFile, table: &TableSchema, columns: &BTreeSet<usiz
         let is_flat = !data_type.is_nested() && !matches!(data_type, DataType::Dictionary(..) | DataType::Null);
         let packed = file_bounds(file, *column).map(|bounds| u64::from(bounds.max.abs_diff(bounds.min).max(1).ilog2()));
         let plain = data_type.primitive_width().map_or(STRING_BYTES, |width| width as u64);
-        (same && is_flat).then(|| packed.map_or(plain, |bits| (bits / 8 + 1).next_power_of_two()))
+        // Long strings can compress to almost nothing, but they leave no bounds.
+        let known = file.entry.summary().columns.get(*column)?;
+        let is_unbounded = known.null_count < stored.summary.rows && (known.min.is_none() || known.max.is_none());
+        let is_long = is_unbounded && (data_type.is_string() || data_type.is_binary());
+        (same && is_flat && !is_long).then(|| packed.map_or(plain, |bits| (bits / 8 + 1).next_power_of_two()))
     };
     Some(columns.iter().map(width).sum::<Option<u64>>()? * stored.summary.rows)
 }
