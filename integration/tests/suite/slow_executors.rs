@@ -62,7 +62,8 @@ fn a_slow_or_half_reachable_executor_is_flagged_and_avoided() {
         let found = flagged(&client).await?;
         ensure!(found.iter().all(|(_, problem)| problem.starts_with("slow")), "{found:?}");
 
-        // The scheduler still reaches both.
+        // The scheduler still reaches both, and would merge so few groups itself.
+        let shuffle = |table: &str| format!("/*+ disable_rules(ancho_size_stages) */ {}", shuffle(table));
         relays.break_calls(1, 2);
         holds(&client, &shuffle("replicated"), sums).await?;
         let ends = format!("call from {first} to {second} failed");

@@ -5,7 +5,6 @@
 //!   `enumerate` finds the cheapest tree for that
 //! * `join_plan` – the build side and exchange that a finished join gets
 pub(crate) mod buckets;
-pub(crate) mod common_exprs;
 mod enumerate;
 mod graph;
 pub(crate) mod infallible;

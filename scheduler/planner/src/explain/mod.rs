@@ -24,8 +24,8 @@ use futures::TryStreamExt;
 use self::metrics::filled;
 use super::attempt::{Attempt, Planned};
 use crate::{
+    attempt::sharing::{Purpose, Shared, share},
     refusal::PlanResult,
-    shared::{Purpose, Shared, share},
 };
 
 /// Metrics arrive after the last row, of all tasks. An executor may be lost before it has sent its own, so the wait must

@@ -13,7 +13,7 @@ const MANY_KEYS: usize = 4;
 const OVERESTIMATE: f64 = 10.0;
 
 /// Whether the result is expected to be much smaller than the largest table, and within half of `max_bytes`.
-pub(super) fn is_small(plan: &LogicalPlan, size: &Size, max_bytes: usize) -> bool {
+pub(crate) fn is_small(plan: &LogicalPlan, size: &Size, max_bytes: usize) -> bool {
     // A wrong guess costs one run of the subplan, and the plan cache remembers it.
     let likely_rows = if group_keys(plan) >= MANY_KEYS { size.rows / OVERESTIMATE } else { size.rows };
     size.rows * MIN_REDUCTION <= size.unfiltered && likely_rows * size.width <= (max_bytes / 2) as f64
@@ -34,7 +34,7 @@ fn group_keys(mut plan: &LogicalPlan) -> usize {
 }
 
 /// Whether the keys of a join with the result could filter the scan of a large table of the plan.
-pub(super) fn joins_can_prune(plan: &LogicalPlan, size: &Size) -> bool {
+pub(crate) fn joins_can_prune(plan: &LogicalPlan, size: &Size) -> bool {
     let outputs: Vec<usize> = (0..plan.schema().fields().len()).collect();
     largest_source(plan, &outputs) * MIN_REDUCTION > size.unfiltered
 }

@@ -26,20 +26,20 @@ use super::{
 use crate::{cost::infallible::is_infallible, subqueries};
 
 /// The part of a subplan's result that serves all its uses.
-pub(super) struct Demand {
+pub(crate) struct Demand {
     /// At least 2.
-    pub(super) uses: usize,
+    pub(crate) uses: usize,
     /// Ascending, and not empty.
-    pub(super) columns: Vec<usize>,
+    pub(crate) columns: Vec<usize>,
     /// Each use that would read all rows is joined to a filtered table, whose keys may make its copy cheaper.
-    pub(super) is_joined: bool,
+    pub(crate) is_joined: bool,
     /// The filters that every use has.
     filters: Vec<Expr>,
 }
 
 impl Demand {
     /// The query for that part.
-    pub(super) fn query(&self, subplan: &LogicalPlan) -> Result<LogicalPlan> {
+    pub(crate) fn query(&self, subplan: &LogicalPlan) -> Result<LogicalPlan> {
         let columns = subplan.schema().columns().into_iter().enumerate();
         let numbered = columns.map(|(index, column)| Expr::Column(column).alias(table::column_name(index)));
         let mut query = LogicalPlanBuilder::from(subplan.clone()).project(numbered)?;
@@ -52,7 +52,7 @@ impl Demand {
 
 /// `None` unless one use needs all those rows. Otherwise each has a filter or limit of its own, which can make its
 /// copy much cheaper than the whole.
-pub(super) fn of(
+pub(crate) fn of(
     plan: &LogicalPlan,
     subplan: &LogicalPlan,
     schema: &SchemaRef,

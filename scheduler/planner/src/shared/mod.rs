@@ -7,85 +7,53 @@
 //! * `repeats` – finds the copies and replaces them
 //! * `demand` – which columns and rows they are read for
 //! * `benefit` – whether sharing pays
-//! * `gather` – runs the subplan within a memory limit
 //! * `table` – what the copies are replaced by; `results` keeps its rows out of the plan cache
-mod benefit;
-mod demand;
-mod gather;
-mod repeats;
+pub(crate) mod benefit;
+pub(crate) mod demand;
+pub(crate) mod repeats;
 mod results;
-mod table;
+pub(crate) mod table;
 
-use std::{
-    hash::{DefaultHasher, Hash, Hasher},
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use ancho_common::error::Error;
 use arrow::datatypes::SchemaRef;
 use datafusion::{datasource::TableProvider, error::Result, logical_expr::LogicalPlan};
-use futures::future::BoxFuture;
 
 pub(crate) use self::results::Results;
 use self::table::SharedTable;
-use crate::{
-    attempt::Attempt,
-    cost::size::Size,
-    distribute::topology::Topology,
-    optimizer::hints::DisabledRules,
-    refusal::{PlanError, PlanResult},
-    reuse::memo::{Memo, Sharing},
-    statistics, subqueries,
-};
 
 /// The name that `disable_rules` knows it by.
 pub(crate) const NAME: &str = "ancho_share_subplans";
-
-/// Each subplan that is considered costs a run of the optimizer.
-const MAX_CONSIDERED: usize = 6;
-/// Most bytes of a result, and of all its uses together. Its estimate must be within half of these.
-const MAX_BYTES: usize = 32 << 20;
-const MAX_BYTES_OF_ALL_USES: usize = 96 << 20;
-
-/// What the plan is for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Run,
-    /// Nothing is gathered. Scalar subqueries keep their copies, since planning needs their values.
-    Explain,
-}
-
-/// A plan that reads shared results.
-pub(crate) struct Shared {
-    pub(crate) plan: LogicalPlan,
-    /// Each shared subplan, for `EXPLAIN`.
-    pub(crate) descriptions: Vec<String>,
-}
 
 /// The decision to share a subplan. It holds no gathered rows, so it serves later runs too.
 #[derive(Debug)]
 pub(crate) struct Choice {
     /// Of its result. Scans are compared by name, so different results have different ones.
-    name: String,
-    subplan: LogicalPlan,
+    pub(crate) name: String,
+    pub(crate) subplan: LogicalPlan,
     /// Computes what the statement reads of the subplan: these `columns` of `schema`.
     pub(crate) query: LogicalPlan,
-    columns: Vec<usize>,
-    schema: SchemaRef,
-    uses: usize,
-    estimated_rows: f64,
+    pub(crate) columns: Vec<usize>,
+    pub(crate) schema: SchemaRef,
+    pub(crate) uses: usize,
+    pub(crate) estimated_rows: f64,
     /// The optimized query, for `EXPLAIN`.
     pub(crate) text: String,
 }
 
 impl Choice {
     /// `plan` with scans of `table` for the copies, except inside the listed subqueries.
-    fn reading(&self, plan: &LogicalPlan, table: SharedTable, except: &[LogicalPlan]) -> Result<LogicalPlan> {
+    pub(crate) fn reading(
+        &self,
+        plan: &LogicalPlan,
+        table: SharedTable,
+        except: &[LogicalPlan],
+    ) -> Result<LogicalPlan> {
         let scan = table::scan(&self.name, Arc::new(table), &self.subplan)?;
         repeats::replace(plan.clone(), &self.subplan, except, &mut || Ok(scan.clone()))
     }
 
-    fn unfilled(&self) -> SharedTable {
+    pub(crate) fn unfilled(&self) -> SharedTable {
         SharedTable::unfilled(Arc::clone(&self.schema), self.estimated_rows as usize)
     }
 }
@@ -93,116 +61,4 @@ impl Choice {
 /// Whether it stands for a shared result, and holds none of its rows.
 pub(crate) fn is_placeholder(provider: &dyn TableProvider) -> bool {
     provider.downcast_ref::<SharedTable>().is_some_and(SharedTable::holds_no_rows)
-}
-
-/// The plan with its repeated subplans shared where that is estimated to be cheaper. It must not be optimized yet.
-pub(crate) async fn share(attempt: &Attempt, plan: LogicalPlan, purpose: Purpose) -> Shared {
-    share_with(attempt, plan, purpose, Memo::default()).await.0
-}
-
-/// The same, with the choices of earlier runs. `memo` is the place of `plan`, and the one returned is that of the result.
-// Boxed: a shared subplan is planned as a query of its own.
-pub(crate) fn share_with(
-    attempt: &Attempt,
-    plan: LogicalPlan,
-    purpose: Purpose,
-    mut memo: Memo,
-) -> BoxFuture<'_, (Shared, Memo)> {
-    Box::pin(async move {
-        let mut shared = Shared { plan, descriptions: Vec::new() };
-        let config = attempt.session().config();
-        if config.get_extension::<DisabledRules>().is_some_and(|disabled| disabled.contains(NAME))
-            || config.get_extension::<Topology>().is_none_or(|topology| topology.gather)
-        {
-            return (shared, memo);
-        }
-        let mut considered = Vec::new();
-        let mut known = memo.sharing();
-        while considered.len() < MAX_CONSIDERED {
-            let choice = match known.take() {
-                Some(Sharing::Nothing) => return (shared, memo),
-                Some(Sharing::Next(choice)) => choice,
-                None => {
-                    let Some(subplan) = repeats::next(&shared.plan, &considered) else { break };
-                    let chosen = choose(attempt, &shared.plan, &subplan).await;
-                    let Some(choice) = chosen.inspect_err(log_failure).ok().flatten() else {
-                        considered.push(subplan);
-                        continue;
-                    };
-                    Arc::new(choice)
-                }
-            };
-            considered.push(choice.subplan.clone());
-            let applied = apply(attempt, &shared.plan, &choice, purpose, &memo).await;
-            if let Ok((plan, description)) = applied.inspect_err(log_failure) {
-                shared.plan = plan;
-                shared.descriptions.push(description);
-                memo.keep_sharing(Sharing::Next(Arc::clone(&choice)));
-                memo = memo.reading(&choice.name);
-                known = memo.sharing();
-            }
-        }
-        memo.keep_sharing(Sharing::Nothing);
-        (shared, memo)
-    })
-}
-
-fn log_failure(error: &PlanError) {
-    tracing::debug!(%error, "a repeated subplan is not shared");
-}
-
-fn max_bytes(uses: usize) -> usize {
-    MAX_BYTES.min(MAX_BYTES_OF_ALL_USES / uses)
-}
-
-/// `None` if the copies are cheaper.
-async fn choose(attempt: &Attempt, plan: &LogicalPlan, subplan: &LogicalPlan) -> PlanResult<Option<Choice>> {
-    let schema = table::numbered(attempt.announced(subplan)?.as_ref());
-    let Some(demand) = demand::of(plan, subplan, &schema, attempt.session())? else { return Ok(None) };
-    let subplan = Results::of(subplan)?.detach(subplan.clone())?;
-    let query = demand.query(&subplan)?;
-    let optimized = attempt.session().optimize(&query)?;
-    let estimator = statistics::collect(attempt, &optimized).await;
-    let Some(size) = Size::of(&optimized, &estimator) else { return Ok(None) };
-    if !benefit::is_small(&optimized, &size, max_bytes(demand.uses))
-        || (demand.is_joined && benefit::joins_can_prune(&optimized, &size))
-    {
-        return Ok(None);
-    }
-
-    let mut hasher = DefaultHasher::new();
-    query.hash(&mut hasher);
-    let name = format!("shared_{:016x}", hasher.finish());
-    let (columns, uses, text) = (demand.columns, demand.uses, optimized.display_indent().to_string());
-    let choice = Choice { name, subplan, query, columns, schema, uses, estimated_rows: size.rows, text };
-    let unfilled = choice.reading(plan, choice.unfilled(), &[])?;
-    let types = |schema: SchemaRef| schema.fields().iter().map(|field| field.data_type().clone()).collect::<Vec<_>>();
-    if types(attempt.announced(&unfilled)?) != types(attempt.announced(plan)?) {
-        return Err(Error::internal("the types of the result would change").into());
-    }
-    Ok(Some(choice))
-}
-
-/// The plan that reads the result, and its description.
-async fn apply(
-    attempt: &Attempt,
-    plan: &LogicalPlan,
-    choice: &Choice,
-    purpose: Purpose,
-    memo: &Memo,
-) -> PlanResult<(LogicalPlan, String)> {
-    let Choice { name, schema, uses, estimated_rows, text, .. } = choice;
-    let (plan, actual) = match purpose {
-        Purpose::Explain => (choice.reading(plan, choice.unfilled(), &subqueries::find(plan)?)?, String::new()),
-        Purpose::Run => {
-            let stored = Arc::new(schema.project(&choice.columns).map_err(|error| Error::internal(error.to_string()))?);
-            // The query may read results that were shared before it.
-            let query = Results::of(plan)?.attach(choice.query.clone())?;
-            let batches = gather::rows(attempt, query, &memo.result(name), stored, max_bytes(*uses)).await?;
-            let table = SharedTable::filled(Arc::clone(schema), batches);
-            let actual = format!(", actual_rows={}", table.rows());
-            (choice.reading(plan, table, &[])?, actual)
-        }
-    };
-    Ok((plan, format!("{name}: uses={uses}, estimated_rows={estimated_rows:.0}{actual}\n{text}")))
 }

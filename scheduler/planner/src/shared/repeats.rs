@@ -16,7 +16,7 @@ const MAX_NODES: usize = 500;
 
 /// The outermost subplan that is repeated and can run alone. Those already `considered` are left out, as are their
 /// parts unless these also occur elsewhere.
-pub(super) fn next(plan: &LogicalPlan, considered: &[LogicalPlan]) -> Option<LogicalPlan> {
+pub(crate) fn next(plan: &LogicalPlan, considered: &[LogicalPlan]) -> Option<LogicalPlan> {
     if !is_searched(plan) {
         return None;
     }
@@ -114,7 +114,7 @@ fn runs_alone(plan: &LogicalPlan) -> bool {
 }
 
 /// The plan with each copy of `subplan` replaced, except inside the listed subqueries.
-pub(super) fn replace(
+pub(crate) fn replace(
     plan: LogicalPlan,
     subplan: &LogicalPlan,
     except: &[LogicalPlan],

@@ -15,23 +15,23 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-pub(super) fn column_name(index: usize) -> String {
+pub(crate) fn column_name(index: usize) -> String {
     format!("c{index}")
 }
 
-pub(super) fn column(index: usize) -> Expr {
+pub(crate) fn column(index: usize) -> Expr {
     Expr::Column(Column::from_name(column_name(index)))
 }
 
 /// The table's schema for a subplan with these columns.
-pub(super) fn numbered(schema: &Schema) -> SchemaRef {
+pub(crate) fn numbered(schema: &Schema) -> SchemaRef {
     let fields = schema.fields().iter().enumerate();
     let fields: Vec<Field> = fields.map(|(index, field)| Field::clone(field).with_name(column_name(index))).collect();
     Arc::new(Schema::new(fields))
 }
 
 /// A scan of the table with the columns of `subplan`.
-pub(super) fn scan(name: &str, table: Arc<SharedTable>, subplan: &LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn scan(name: &str, table: Arc<SharedTable>, subplan: &LogicalPlan) -> Result<LogicalPlan> {
     let scan = LogicalPlanBuilder::scan(TableReference::bare(name), provider_as_source(table), None)?.build()?;
     let pairs = scan.schema().columns().into_iter().zip(subplan.schema().columns());
     let columns = pairs.map(|(own, shown)| Expr::Column(own).alias_qualified(shown.relation, shown.name)).collect();
@@ -39,7 +39,7 @@ pub(super) fn scan(name: &str, table: Arc<SharedTable>, subplan: &LogicalPlan) -
 }
 
 #[derive(Debug)]
-pub(super) struct SharedTable {
+pub(crate) struct SharedTable {
     /// All columns of the subplan.
     schema: SchemaRef,
     /// Only the columns that the statement's result depends on.
@@ -49,19 +49,19 @@ pub(super) struct SharedTable {
 
 impl SharedTable {
     /// For planning only.
-    pub(super) fn unfilled(schema: SchemaRef, estimated_rows: usize) -> Self {
+    pub(crate) fn unfilled(schema: SchemaRef, estimated_rows: usize) -> Self {
         Self { schema, batches: Vec::new(), rows: estimated_rows }
     }
 
-    pub(super) fn filled(schema: SchemaRef, batches: Vec<RecordBatch>) -> Self {
+    pub(crate) fn filled(schema: SchemaRef, batches: Vec<RecordBatch>) -> Self {
         Self { schema, rows: batches.iter().map(RecordBatch::num_rows).sum(), batches }
     }
 
-    pub(super) fn rows(&self) -> usize {
+    pub(crate) fn rows(&self) -> usize {
         self.rows
     }
 
-    pub(super) fn holds_no_rows(&self) -> bool {
+    pub(crate) fn holds_no_rows(&self) -> bool {
         self.batches.is_empty()
     }
 

@@ -10,6 +10,7 @@
 //! * `sample_filters` – evaluates predicates on samples
 mod cache;
 mod collection;
+mod common_exprs;
 mod estimator;
 mod frequencies;
 mod joins;

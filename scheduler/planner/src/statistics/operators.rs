@@ -10,13 +10,13 @@ use datafusion::{
     },
 };
 
+use super::common_exprs::inlined;
 use super::{
     joins, predicates,
     profile::{ColumnProfile, Profile, Relation, Scope, Source, bounded, combinations},
     sample_filters::SampleFilters,
     table::{TableStatistics, bounds, column_type, is_discrete, row_count, scanned_column, scanned_table},
 };
-use crate::cost::common_exprs::inlined;
 
 /// The rows of a source that does not tell its size.
 const UNKNOWN_ROWS: f64 = 1000.0;

@@ -1,4 +1,7 @@
 //! One try at planning and running a query, on one view of the cluster.
+mod shared_rows;
+pub(crate) mod sharing;
+
 use std::{
     collections::HashMap,
     sync::Arc,
@@ -30,6 +33,7 @@ use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use parking_lot::Mutex;
 use url::Url;
 
+use self::sharing::{Purpose, Shared, share_with};
 use crate::{
     catalog::{files, loads::LoadProgress},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
@@ -38,7 +42,7 @@ use crate::{
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
     session,
-    shared::{Purpose, Results, Shared, share_with},
+    shared::Results,
     statistics::{self, Estimator},
     subqueries,
 };

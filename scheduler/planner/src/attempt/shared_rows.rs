@@ -9,7 +9,8 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryConsumer, logical_expr::LogicalPlan};
 use futures::TryStreamExt;
 
-use crate::{attempt::Attempt, refusal::PlanResult, reuse::memo::Memo};
+use super::Attempt;
+use crate::{refusal::PlanResult, reuse::memo::Memo};
 
 /// The rows of `query`. It fails if they do not fit `schema`, `max_bytes` or the pool.
 pub(super) async fn rows(
