@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use ancho_common::release::{ClusterVersion, Release, VersionRange};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: ancho_cli::Allocator = ancho_cli::Allocator;
 
 fn main() -> ExitCode {
     let Release { cluster_versions: VersionRange { max, .. }, plan_version } = Release::BUILT;

@@ -52,6 +52,8 @@ pub struct Cli {
     command: Command,
 }
 
+pub use allocator::Allocator;
+
 /// Reads the command line, does what it says, and gives the exit code.
 pub fn main() -> ExitCode {
     allocator::configure();

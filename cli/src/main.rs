@@ -4,7 +4,7 @@ use std::process::ExitCode;
 // Batches are allocated by one thread and freed by another, and plans are many small allocations: the system's
 // allocator is slow at both (docs/decisions/0033-allocator.md).
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: ancho_cli::Allocator = ancho_cli::Allocator;
 
 fn main() -> ExitCode {
     ancho_cli::main()
