@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
+use datafusion::common::ScalarValue;
 use datafusion::physical_expr::conjunction;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use datafusion::physical_plan::ExecutionPlan;
@@ -35,8 +36,8 @@ use crate::error::Result;
 use crate::partition::pin::PinnedVersion;
 use crate::schema::TableSchema;
 
-/// What a string is taken to need before it is decoded.
-const STRING_BYTES: u64 = 24;
+/// What a string takes beside its text.
+const VIEW_BYTES: u64 = 16;
 /// Files with larger rows are streamed: a block of them would be too large.
 const MAX_ROW_BYTES: u64 = 1024;
 
@@ -93,12 +94,20 @@ fn decoded_bytes(file: &PinnedFile, table: &TableSchema, columns: &BTreeSet<usiz
         let same = stored.schema.stored.field_with_name(field.name()).ok()?.data_type() == data_type;
         let is_flat = !data_type.is_nested() && !matches!(data_type, DataType::Dictionary(..) | DataType::Null);
         let packed = file_bounds(file, *column).map(|bounds| u64::from(bounds.max.abs_diff(bounds.min).max(1).ilog2()));
-        let plain = data_type.primitive_width().map_or(STRING_BYTES, |width| width as u64);
-        // Long strings can compress to almost nothing, but they leave no bounds.
         let known = file.entry.summary().columns.get(*column)?;
-        let is_unbounded = known.null_count < stored.summary.rows && (known.min.is_none() || known.max.is_none());
-        let is_long = is_unbounded && (data_type.is_string() || data_type.is_binary());
-        (same && is_flat && !is_long).then(|| packed.map_or(plain, |bits| (bits / 8 + 1).next_power_of_two()))
+        let plain = match data_type.primitive_width() {
+            Some(width) => width as u64,
+            None if known.null_count == stored.summary.rows || *data_type == DataType::Boolean => 1,
+            // Long strings can compress to almost nothing, but they leave no bounds.
+            None => VIEW_BYTES + length(known.min.as_ref()?).max(length(known.max.as_ref()?)),
+        };
+        (same && is_flat).then(|| packed.map_or(plain, |bits| (bits / 8 + 1).next_power_of_two()))
     };
     Some(columns.iter().map(width).sum::<Option<u64>>()? * stored.summary.rows)
+}
+
+/// The length of a string, as a guess at those of its column.
+fn length(value: &ScalarValue) -> u64 {
+    let text = value.try_as_str().flatten().map(str::len);
+    text.unwrap_or_else(|| value.size() - size_of::<ScalarValue>()) as u64
 }
