@@ -34,7 +34,7 @@ const PARTITION_OVERHEAD_BYTES: u64 = 64 << 10;
 pub(crate) fn task_context(session: &SessionState, plan: &Arc<dyn ExecutionPlan>) -> Arc<TaskContext> {
     let topology = session.config().get_extension::<Topology>();
     let rows = topology.and_then(|topology| largest_scan_if_narrow(plan, &topology.state));
-    if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) && std::env::var("ANCHO_X_SMALL").is_err() {
+    if rows.is_some_and(|rows| rows >= MIN_SCANNED_ROWS) {
         // Despite its name, this sets the batch size of every operator in every task.
         let mut config = session.config().clone();
         if config.set_distributed_shuffle_batch_size(LARGE_BATCH_ROWS).is_ok() {

@@ -105,9 +105,6 @@ impl Compute {
 /// More threads than cores: some operators work for seconds between two awaits (sorting a large batch, building a hash
 /// table), and the system shares the cores fairly between those and the statements beside them.
 fn threads() -> usize {
-    if let Some(n) = std::env::var("ANCHO_X_THREADS").ok().and_then(|n| n.parse().ok()) {
-        return n;
-    }
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get).saturating_mul(4).max(8)
 }
 

@@ -32,7 +32,15 @@ trait Operator: Debug + Send + Sync {
 
     /// What `EXPLAIN ANALYZE` shows at the node.
     fn metrics(&self) -> MetricsSet;
+
+    /// An input whose batches it processes in bounded steps, returning to the runtime between them.
+    fn input_read_in_steps(&self) -> Option<&Arc<dyn ExecutionPlan>> {
+        None
+    }
 }
+
+/// Tells a node that its consumer does not need small batches to stay responsive.
+pub type AllowWholeBatches = fn(&Arc<dyn ExecutionPlan>);
 
 /// The implementation for a node, if there is one of ours.
 fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
@@ -46,13 +54,18 @@ fn operator_for(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Ar
 ///
 /// # Errors
 /// Only what rebuilding a node can raise.
-pub fn replace(plan: Arc<dyn ExecutionPlan>, config: &SessionConfig) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn replace(
+    plan: Arc<dyn ExecutionPlan>,
+    config: &SessionConfig,
+    allow: AllowWholeBatches,
+) -> Result<Arc<dyn ExecutionPlan>> {
     let switches = config.get_extension::<Switches>().unwrap_or_default();
     // Other stages are replaced where they run.
     let stop_at_stages = |node: Arc<dyn ExecutionPlan>| {
         let next = if node.is_network_boundary() { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue };
         Ok(Transformed::new(node, false, next))
     };
-    let replace = |node| Ok(ReplacedExec::of(&node, &switches).map_or_else(|| Transformed::no(node), Transformed::yes));
+    let replace =
+        |node| Ok(ReplacedExec::of(&node, &switches, allow).map_or_else(|| Transformed::no(node), Transformed::yes));
     plan.transform_down_up(stop_at_stages, replace).data()
 }

@@ -13,28 +13,33 @@ use datafusion::{
     },
 };
 
-use super::{Operator, Switches, operator_for};
+use super::{AllowWholeBatches, Operator, Switches, operator_for};
 
 #[derive(Debug)]
 pub(super) struct ReplacedExec {
     node: Arc<dyn ExecutionPlan>,
     operator: Arc<dyn Operator>,
     switches: Arc<Switches>,
+    allow: AllowWholeBatches,
 }
 
 impl ReplacedExec {
     /// `None` if the node keeps its implementation, or has ours already.
-    pub(super) fn of(node: &Arc<dyn ExecutionPlan>, switches: &Arc<Switches>) -> Option<Arc<dyn ExecutionPlan>> {
+    pub(super) fn of(
+        node: &Arc<dyn ExecutionPlan>,
+        switches: &Arc<Switches>,
+        allow: AllowWholeBatches,
+    ) -> Option<Arc<dyn ExecutionPlan>> {
         if (node.as_ref() as &dyn Any).is::<Self>() {
             return None;
         }
         let operator = operator_for(node, switches)?;
-        Some(Arc::new(Self { node: Arc::clone(node), operator, switches: Arc::clone(switches) }))
+        Some(Arc::new(Self { node: Arc::clone(node), operator, switches: Arc::clone(switches), allow }))
     }
 
     /// A changed node gets an operator with fresh state.
     fn around(&self, node: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
-        Self::of(&node, &self.switches).unwrap_or(node)
+        Self::of(&node, &self.switches, self.allow).unwrap_or(node)
     }
 }
 
@@ -93,6 +98,9 @@ impl ExecutionPlan for ReplacedExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        if let Some(input) = self.operator.input_read_in_steps() {
+            (self.allow)(input);
+        }
         self.operator.execute(stream, context)
     }
 

@@ -116,9 +116,11 @@ impl PacedExec {
         }
     }
 
-    /// Starts with whole batches. For a consumer that works in bounded steps and returns to the runtime between them.
-    pub(crate) fn start_with_batches(&self) {
-        self.first_rows.get_or_init(|| MOST_ROWS);
+    /// Has `node`, if it is paced, start with whole batches. For a consumer that works in bounded steps.
+    pub fn allow_whole_batches(node: &Arc<dyn ExecutionPlan>) {
+        if let Some(paced) = node.downcast_ref::<Self>() {
+            paced.first_rows.get_or_init(|| MOST_ROWS);
+        }
     }
 
     /// What it does.

@@ -209,7 +209,7 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
 }
 
 fn with_own_operators(event: WorkerPlanRewriteEvent<'_>) -> datafusion::error::Result<WorkerPlanRewriteEventResponse> {
-    let plan = operators::replace(event.plan, event.session_config)?;
+    let plan = operators::replace(event.plan, event.session_config, super::pace::PacedExec::allow_whole_batches)?;
     Ok(WorkerPlanRewriteEventResponse::new(task_root::wrap(plan, event.session_config)))
 }
 

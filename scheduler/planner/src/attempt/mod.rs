@@ -12,7 +12,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::PartitionId,
     operators,
-    plan::{pacing::pace, running::RunningQuery, scan::PlacedPartition},
+    plan::{pace::PacedExec, pacing::pace, running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
     workarounds::{floats::canonicalize_keys, logical::simplify_expressions},
 };
@@ -231,7 +231,7 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
-        let physical = operators::replace(physical, self.session.config())?;
+        let physical = operators::replace(physical, self.session.config(), PacedExec::allow_whole_batches)?;
         Ok(Planned { physical, costed })
     }
 

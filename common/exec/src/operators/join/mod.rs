@@ -44,7 +44,6 @@ use self::{
     spec::Spec,
 };
 use super::{Operator, Switches};
-use crate::plan::pace::PacedExec;
 
 /// Without it DataFusion's join runs, which does not spill.
 const HASH_JOIN: &str = "ancho_hash_join";
@@ -132,15 +131,14 @@ impl HashJoin {
 }
 
 impl Operator for HashJoin {
+    fn input_read_in_steps(&self) -> Option<&Arc<dyn ExecutionPlan>> {
+        self.spec.has_short_steps().then_some(&self.probe)
+    }
+
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let metrics = Arc::new(Metrics::new(&self.metrics, stream));
         let join = Join { spec: Arc::clone(&self.spec), context: Arc::clone(&context), metrics: Arc::clone(&metrics) };
         let build = if self.broadcast { self.shared_build(&join)? } else { self.start_build(&join, stream, 1)? };
-        if let Some(paced) = self.probe.downcast_ref::<PacedExec>()
-            && self.spec.has_short_steps()
-        {
-            paced.start_with_batches();
-        }
         let probe = self.probe.execute(stream, context)?;
         let (mut output, outlet) = join.output(self.fetch);
         let mut rows = outlet.stream(Box::pin(async move {
