@@ -299,6 +299,11 @@ impl Separate<'_> {
 
     /// The same, each with its table.
     fn qualified(&self, from: &TableWithJoins) -> Option<Vec<(Option<String>, String)>> {
+        // Under RECURSIVE the engine takes every union for a recursion, and loses a WITH inside it.
+        self.planned(from, false).or_else(|| self.planned(from, true))
+    }
+
+    fn planned(&self, from: &TableWithJoins, recursive: bool) -> Option<Vec<(Option<String>, String)>> {
         let mut query = parse_query("SELECT * FROM t").ok()?;
         if let SetExpr::Select(select) = query.body.as_mut() {
             select.from = vec![from.clone()];
@@ -312,6 +317,7 @@ impl Separate<'_> {
             }
             let mut with = parse_query("WITH RECURSIVE t AS (SELECT 1) SELECT 1").ok()?.with?;
             with.cte_tables = scope;
+            with.recursive = recursive;
             query.with = Some(with);
         }
         let statement = DfStatement::Statement(Box::new(Sql::Query(query)));
