@@ -1,0 +1,114 @@
+//! Change streams: the committed transactions of a source table, in order, from a stored position on.
+use std::fmt::Debug;
+
+use ancho_common::error::Result;
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use async_trait::async_trait;
+
+use crate::table::SourceTableRef;
+
+/// A place in a change stream. It commits with the rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Position {
+    /// What the connector needs to resume after it. It is short and contains no secrets.
+    pub token: String,
+    /// Orders the positions of all streams of one [`ChangeSource::group`].
+    pub order: Option<u64>,
+}
+
+/// What a change does to the row with its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Operation {
+    /// Inserts or replaces it.
+    Upsert,
+    /// Deletes it. Only the key columns have values.
+    Delete,
+}
+
+/// Columns that an update did not send, because they did not change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unchanged {
+    /// The upsert, in whose row these columns are NULL.
+    pub row: usize,
+    pub columns: Vec<usize>,
+    /// If the update changed the key: the delete of the old key, earlier in the batch. The values are those that this
+    /// row had before it was deleted.
+    pub old_key_row: Option<usize>,
+}
+
+/// Consecutive changes. An update of the key is a delete and an upsert.
+#[derive(Debug, Clone)]
+pub struct Changes {
+    /// The followed columns, all nullable.
+    pub rows: RecordBatch,
+    /// One for each row.
+    pub operations: Vec<Operation>,
+    /// In the order of their rows.
+    pub unchanged: Vec<Unchanged>,
+}
+
+/// An item of a change stream. `Changes` and `Truncate` belong to the next `Commit`.
+#[derive(Debug, Clone)]
+pub enum Event {
+    /// At most a few MiB; a large transaction has many.
+    Changes(Changes),
+    /// All rows are deleted.
+    Truncate,
+    /// Ends one or more whole source transactions. Without changes, it reports that the stream has come this far.
+    Commit {
+        position: Position,
+        /// When the source committed the last of them, in milliseconds since the epoch.
+        source_time_ms: Option<i64>,
+    },
+    /// The source's columns or key are no longer the followed ones, or its rows changed without changes in the stream.
+    /// The stream ends, and the table needs a new initial copy.
+    SchemaChanged {
+        /// What differs, for the log and the status.
+        detail: String,
+    },
+}
+
+/// The state from which a new change stream starts.
+#[derive(Debug)]
+pub struct InitialCopy {
+    /// The rows at `position`. It has no splits if the stream itself delivers them.
+    pub table: SourceTableRef,
+    pub position: Position,
+}
+
+/// The columns to follow.
+#[derive(Debug, Clone)]
+pub struct Followed {
+    /// Columns of the source, by name, with the types of [`InitialCopy::table`].
+    pub schema: SchemaRef,
+    pub primary_key: Vec<String>,
+    /// The dataset takes all columns, so a new one is a change of the schema.
+    pub all_columns: bool,
+}
+
+/// The change log of one source table. Errors of kind `Unavailable` are transient.
+#[async_trait]
+pub trait ChangeSource: Debug + Send + Sync {
+    /// Equal for tables whose transactions can span each other.
+    fn group(&self) -> Option<String>;
+
+    /// Has the source keep its changes from now on for `subscriber`, and discards an earlier subscription of that name.
+    /// A subscriber is a name of at most 48 lower-case letters, digits and underscores.
+    async fn subscribe(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy>;
+
+    /// The changes after `position`. It is `Corrupt` if the source no longer has all of them.
+    async fn follow(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Box<dyn ChangeStream>>;
+
+    /// Frees what the source keeps for `subscriber`, if anything.
+    async fn unsubscribe(&self, subscriber: &str) -> Result<()>;
+}
+
+/// An open change stream. It buffers a bounded amount, and stays connected while it is not polled.
+#[async_trait]
+pub trait ChangeStream: Send {
+    /// Waits for the next event. Dropping the future loses nothing.
+    async fn next(&mut self) -> Result<Event>;
+
+    /// Lets the source discard the changes up to `position`, which are durable.
+    fn confirm(&mut self, position: &Position);
+}

@@ -1,0 +1,60 @@
+//! A table outside of the cluster: a scheduler cuts its scan into splits, and executors read them.
+use std::{fmt::Debug, sync::Arc};
+
+use ancho_common::error::Result;
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+
+/// A column that has no exact Arrow type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnsupportedColumn {
+    pub name: String,
+    /// The source's name of its type.
+    pub source_type: String,
+}
+
+/// What a scan needs.
+#[derive(Debug, Clone, Copy)]
+pub struct ScanRequest<'a> {
+    /// The columns to return, in this order. Without any, batches still have their row counts.
+    pub projection: &'a [usize],
+    /// Conditions for which [`SourceTable::pushdown`] was not `Unsupported`.
+    pub filters: &'a [Expr],
+    /// No split needs to return more rows.
+    pub limit: Option<usize>,
+    /// How many splits the cluster can read at once.
+    pub parallelism: usize,
+}
+
+/// One state of a source table. The state stays readable for as long as this value exists.
+#[async_trait]
+pub trait SourceTable: Debug + Send + Sync {
+    /// The columns that can be read.
+    fn schema(&self) -> SchemaRef;
+
+    /// The columns that [`Self::schema`] leaves out.
+    fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        Vec::new()
+    }
+
+    /// The source's primary key; empty without one.
+    fn primary_key(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// An estimate, for progress and planning.
+    fn estimated_rows(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether a scan can use `filter`. It is `Exact` only if the source evaluates it just as Ancho does.
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown;
+
+    /// Disjoint parts of the scan, as the connector's `read` takes them. They contain no secrets.
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>>;
+}
+
+/// A shared [`SourceTable`].
+pub type SourceTableRef = Arc<dyn SourceTable>;
