@@ -55,6 +55,7 @@ pub enum Event {
     /// All rows are deleted.
     Truncate,
     /// Ends one or more whole source transactions. Without changes, it reports that the stream has come this far.
+    /// In a [`ChangeSource::group`] it ends at most one with changes, so that all streams can stop at the same place.
     Commit {
         position: Position,
         /// When the source committed the last of them, in milliseconds since the epoch.
@@ -98,6 +99,11 @@ pub trait ChangeSource: Debug + Send + Sync {
 
     /// The changes after `position`. It is `Corrupt` if the source no longer has all of them.
     async fn follow(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<Box<dyn ChangeStream>>;
+
+    /// The [`Position::order`] that a stream has reached once it has delivered all that is committed now.
+    async fn end_order(&self) -> Result<Option<u64>> {
+        Ok(None)
+    }
 
     /// Frees what the source keeps for `subscriber`, if anything.
     async fn unsubscribe(&self, subscriber: &str) -> Result<()>;
