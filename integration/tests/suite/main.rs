@@ -8,6 +8,7 @@
 //! * `engine` – what the storage engine can do, as a cluster's user sees it
 //! * `optimizer` – the rows that the optimizer's rules save
 //! * `loading` – datasets from files and from S3
+//! * `refresh` – datasets that stay fresh: schedules, remote sources and change streams
 //! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
 //! * `snapshots` – tables in object stores
 //! * `transactions` – several statements that commit as one
@@ -68,6 +69,7 @@ mod mixed_releases;
 mod optimizer;
 mod python;
 mod reference_pages;
+mod refresh;
 mod released;
 mod replacing;
 mod rolling;

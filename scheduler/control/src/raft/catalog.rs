@@ -79,7 +79,9 @@ impl Need {
         let journaled = |id: &TableId| state.tables.get(id).is_none_or(|table| has_journal(table));
         let loading = |id: &TableId| state.tables.get(id).is_some_and(|table| table.load.is_some());
         match command {
-            Command::Named { command, .. } => Self::of(state, command),
+            Command::Named { command, .. }
+            | Command::WithPositions { command, .. }
+            | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
             Command::CommitWrite { table, .. } if loading(table) => Self::BestEffort,
@@ -91,6 +93,7 @@ impl Need {
             | Command::AlterColumns { .. }
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
+            | Command::Subscribe { .. }
             | Command::AcceptLoss { .. }
             | Command::TakeSnapshotLease { .. }
             | Command::RecordSnapshot { .. } => Self::BestEffort,

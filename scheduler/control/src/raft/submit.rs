@@ -3,11 +3,32 @@ use ancho_core::{
     error::{Error, Result},
     ids::RequestId,
 };
+use uuid::Uuid;
 
 use crate::{
     raft::{RaftNode, catalog::Need},
     state::{Command, Outcome, Request},
 };
+
+tokio::task_local! {
+    /// The dataset and the attempt of the refresh that this task runs.
+    static REFRESH: (String, Uuid);
+}
+
+/// Runs the work of a refresh. What it proposes to change tables is refused once the attempt is no longer current, so a
+/// cancelled refresh cannot commit, however late its scheduler learns of that. Tasks that it spawns are not covered.
+pub async fn in_refresh<T>(dataset: String, id: Uuid, work: impl Future<Output = T>) -> T {
+    REFRESH.scope((dataset, id), work).await
+}
+
+fn fenced(command: Command) -> Command {
+    let changes_table =
+        matches!(command, Command::CreateTable(_) | Command::SetParams { .. } | Command::CommitWrite { .. });
+    match REFRESH.try_with(Clone::clone) {
+        Ok((dataset, id)) if changes_table => Command::InRefresh { dataset, id, command: Box::new(command) },
+        _ => command,
+    }
+}
 
 /// Applies a command once and returns what it did.
 ///
@@ -17,7 +38,7 @@ use crate::{
 pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
     let need = Need::of(&node.state(), &command);
     Box::pin(node.before_proposal(need)).await?;
-    let request = Request { id: RequestId::new(), now_ms: 0, command };
+    let request = Request { id: RequestId::new(), now_ms: 0, command: fenced(command) };
     let id = request.id;
     let response = node.propose(request).await.map_err(|e| e.context(&format!("request {id}")))?;
     let outcome = response.outcome.map_err(Error::from)?;

@@ -4,6 +4,7 @@ use ancho_core::error::Error;
 use super::{
     cluster::{ClusterState, Dataset, Executor, Liveness},
     command::{Command, Outcome, Refusal, Request, Response, WriteRequest},
+    positions::Subscription,
     writes::MadeBy,
     written::WrittenRecord,
 };
@@ -26,7 +27,7 @@ impl ClusterState {
     }
 
     /// Every command is checked as a whole before the first change: nothing may fail after it.
-    fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
+    pub(super) fn execute(&mut self, command: Command, now_ms: u64) -> Applied {
         match command {
             Command::InitCluster { cluster_id } => self.init_cluster(cluster_id),
             Command::RaiseClusterVersion { to } => self.raise_cluster_version(to),
@@ -133,6 +134,21 @@ impl ClusterState {
             Command::AwaitDataset { name, dataset } => self.await_dataset(name, dataset),
             Command::Named { request, command } => self.define_once(request, *command, now_ms),
             Command::CommitTransaction { parts, request } => self.end_transaction(parts, request, now_ms),
+            Command::WithPositions { command, positions } => self.commit_with_positions(*command, positions, now_ms),
+            Command::SetPositions { positions } => self.set_positions(positions),
+            Command::Subscribe { subscriber, dataset, source } => {
+                self.subscriptions.insert(subscriber, Subscription { dataset, source });
+                Ok(Outcome::Done)
+            }
+            Command::Unsubscribe { subscriber } => {
+                self.subscriptions.remove(&subscriber);
+                Ok(Outcome::Done)
+            }
+            Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
+            Command::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),
+            Command::SchedulerStarted { node, uptime_ms, voters, refresh } => {
+                self.scheduler_started((node, uptime_ms), voters, &refresh, now_ms)
+            }
         }
     }
 

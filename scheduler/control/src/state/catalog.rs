@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     cluster::{Awaited, ClusterState, Executor, Liveness, Table},
+    positions::Subscription,
     snapshots::Snapshots,
 };
 
@@ -24,6 +25,8 @@ pub struct Catalog {
     pub(super) revision: u64,
     pub(super) cluster: Cluster,
     pub(super) tables: BTreeMap<TableId, Arc<Table>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) positions: BTreeMap<TableId, String>,
 }
 
 /// Everything but the tables. Writes do not change it.
@@ -39,6 +42,8 @@ pub(super) struct Cluster {
     pub(super) executors: BTreeMap<ExecutorId, Executor>,
     pub(super) snapshots: Snapshots,
     pub(super) awaited: BTreeMap<String, Awaited>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) subscriptions: BTreeMap<String, Subscription>,
 }
 
 /// What leads from one catalog to a later one.
@@ -50,13 +55,16 @@ pub struct CatalogChange {
     tables: Vec<Table>,
     dropped_tables: Vec<TableId>,
     dropped_partitions: Vec<(TableId, PartitionId)>,
+    /// All source positions, if any changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    positions: Option<BTreeMap<TableId, String>>,
 }
 
 impl CatalogChange {
     /// Whether only the revision differs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.cluster.is_none() && self.tables.is_empty() && self.dropped_tables.is_empty()
+        self.cluster.is_none() && self.tables.is_empty() && self.dropped_tables.is_empty() && self.positions.is_none()
     }
 }
 
@@ -81,8 +89,9 @@ impl Catalog {
             executors: state.executors.iter().map(|(id, executor)| (id.clone(), down(executor))).collect(),
             snapshots: state.snapshots.clone(),
             awaited: state.awaited.clone(),
+            subscriptions: state.subscriptions.clone(),
         };
-        Self { revision: state.revision, cluster, tables: state.tables.clone() }
+        Self { revision: state.revision, cluster, tables: state.tables.clone(), positions: state.positions.clone() }
     }
 
     /// The revision of the state that it was taken from.
@@ -105,6 +114,7 @@ impl Catalog {
             tables: Vec::new(),
             dropped_tables: former.tables.keys().filter(|id| !self.tables.contains_key(id)).copied().collect(),
             dropped_partitions: Vec::new(),
+            positions: (self.positions != former.positions).then(|| self.positions.clone()),
         };
         for (id, table) in &self.tables {
             let old = former.tables.get(id);
@@ -125,6 +135,9 @@ impl Catalog {
         self.revision = change.revision;
         if let Some(cluster) = change.cluster {
             self.cluster = cluster;
+        }
+        if let Some(positions) = change.positions {
+            self.positions = positions;
         }
         self.tables.retain(|id, _| !change.dropped_tables.contains(id));
         for mut table in change.tables {

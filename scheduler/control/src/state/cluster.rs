@@ -51,6 +51,12 @@ pub struct ClusterState {
     pub troubles: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "super::recovery::Recovery::is_empty")]
     pub(crate) recovery: super::recovery::Recovery,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) positions: BTreeMap<TableId, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) subscriptions: BTreeMap<String, super::positions::Subscription>,
+    #[serde(default, skip_serializing_if = "super::refreshes::Refreshes::is_empty")]
+    pub(crate) refreshes: super::refreshes::Refreshes,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

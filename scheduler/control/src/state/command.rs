@@ -17,7 +17,9 @@ use super::{
     cluster::{Awaited, ColumnSummary, Dataset, Schema, TableName},
     journal::Uploaded,
     moves::{MoveStep, NewMove},
+    positions::PositionUpdate,
     recovery::Waiting,
+    refreshes::RefreshStep,
     replicas::ReplicaChange,
     restore::Restore,
     snapshots::PublishedSnapshot,
@@ -310,6 +312,59 @@ pub enum Command {
     },
     /// Rebuilds the state from a stored catalog and the executors' disks.
     Restore(Box<Restore>),
+    /// Applies a commit and moves the source positions of its tables, both or neither.
+    WithPositions {
+        /// A `CommitWrite` or a `CommitTransaction`.
+        command: Box<Command>,
+        /// `Conflict` unless each expects the stored position.
+        positions: Vec<PositionUpdate>,
+    },
+    /// Moves source positions past changes that concern no row.
+    SetPositions {
+        /// `Conflict` unless each expects the stored position.
+        positions: Vec<PositionUpdate>,
+    },
+    /// Records a subscription at a source, before it is made there.
+    Subscribe {
+        /// Its name at the source.
+        subscriber: String,
+        /// The dataset that it is for.
+        dataset: String,
+        /// The remote source as JSON.
+        source: String,
+    },
+    /// Forgets a subscription that was released at its source.
+    Unsubscribe {
+        /// Which.
+        subscriber: String,
+    },
+    /// Changes what is known of the refreshes of a dataset.
+    Refresh {
+        /// Its name.
+        dataset: String,
+        /// The change.
+        step: RefreshStep,
+    },
+    /// A command of a refresh: refused as `Cancelled` unless that refresh still runs.
+    InRefresh {
+        /// Name of the dataset.
+        dataset: String,
+        /// The attempt.
+        id: Uuid,
+        /// What to do.
+        command: Box<Command>,
+    },
+    /// A scheduler process has reached a majority for the first time.
+    SchedulerStarted {
+        /// Which.
+        node: u64,
+        /// How long it has been running.
+        uptime_ms: u64,
+        /// Voting members of the group.
+        voters: usize,
+        /// The datasets to refresh if this completes a start-up of the cluster.
+        refresh: Vec<String>,
+    },
 }
 
 /// Who asks for a write.

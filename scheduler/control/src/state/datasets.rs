@@ -102,6 +102,7 @@ impl ClusterState {
     pub(super) fn forget_dataset(&mut self, name: &TableName) {
         self.troubles.remove(&name.to_string());
         self.troubles.remove(&name.pinned().to_string());
+        self.refreshes.forget(&name.table);
         for name in [name.pinned(), name.recovered()] {
             if let Some(copy) = self.table(&name) {
                 self.remove_table(copy.id);

@@ -14,9 +14,15 @@ pub fn still_loading(table: &Table) -> Error {
     ))
 }
 
-/// A dataset that waits for what it mirrors.
+/// A dataset that waits for what it mirrors, or for its source.
 #[must_use]
 pub fn awaited(name: &TableName, dataset: &Awaited) -> Error {
+    if dataset.is_remote() {
+        return Error::not_found(format!(
+            "table {name} not found: its source {} has not answered yet; `ancho datasets` shows the cause",
+            dataset.from
+        ));
+    }
     Error::unavailable(format!(
         "table {name} waits for the first snapshot to be published in {}; it is served as soon as there is one",
         dataset.from

@@ -19,7 +19,9 @@ mod loads;
 pub mod locations;
 pub mod lookup;
 mod moves;
+mod positions;
 mod recovery;
+mod refreshes;
 mod replicas;
 mod restore;
 mod snapshots;
@@ -53,7 +55,11 @@ pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
+pub use positions::{PositionUpdate, Subscription};
 pub use recovery::Waiting;
+pub use refreshes::{
+    KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,
+};
 pub use replicas::ReplicaChange;
 pub use restore::{Restore, RestoreReport};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};

@@ -202,6 +202,10 @@ impl ClusterState {
     fn check_not_awaited(&self, name: &TableName) -> Result<(), Error> {
         match self.awaited(name) {
             None => Ok(()),
+            Some(dataset) if dataset.is_remote() => Err(Error::already_exists(format!(
+                "dataset {name} is declared, and waits for its source {}; DROP TABLE {name} ends that",
+                dataset.from
+            ))),
             Some(dataset) => Err(Error::already_exists(format!(
                 "dataset {name} is declared, and waits for the first snapshot in {}; DROP TABLE {name} ends that",
                 dataset.from
@@ -211,7 +215,8 @@ impl ClusterState {
 
     pub(super) fn create_table(&mut self, new: NewTable) -> Applied {
         new.check()?;
-        if new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
+        let connects = new.dataset.is_some() && self.awaited(&new.name).is_some_and(Awaited::is_remote);
+        if !connects && new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
             self.check_not_awaited(&new.name)?;
         }
         self.journal_location(&new.params).map_err(|e| e.context(&format!("table {}", new.name)))?;
@@ -232,6 +237,12 @@ impl ClusterState {
             } else {
                 self.remove_table(id);
             }
+        }
+        if connects && !new.loading {
+            self.awaited.remove(&new.name.table);
+        }
+        if new.dataset.is_none() && !new.loading && new.name.schema == "public" {
+            self.refreshes.forget(&new.name.table);
         }
         self.next_table += 1;
         let id = TableId(self.next_table);
@@ -426,6 +437,7 @@ impl ClusterState {
         });
         // What a snapshot has of it is of another past than the new one's.
         self.snapshots.distrust(id);
+        self.positions.remove(&table.id);
         self.tables.insert(table.id, table);
         self.moves.remove(&id);
         self.forget_loaded(&[id]);
@@ -459,6 +471,7 @@ impl ClusterState {
                 self.moves.remove(&partition);
             }
             self.snapshots.forget(&table);
+            self.positions.remove(&id);
         }
     }
 }

@@ -4,6 +4,7 @@ mod history;
 mod loads;
 mod mirrors;
 mod moves;
+mod positions;
 mod properties;
 mod snapshots;
 mod transactions;

@@ -38,6 +38,14 @@ impl Command {
             // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
+            Self::WithPositions { command, .. } | Self::InRefresh { command, .. } => {
+                command.since().max(ClusterVersion::V2)
+            }
+            Self::SetPositions { .. }
+            | Self::Subscribe { .. }
+            | Self::Unsubscribe { .. }
+            | Self::Refresh { .. }
+            | Self::SchedulerStarted { .. } => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }
@@ -72,7 +80,7 @@ impl Command {
 /// A definition that cannot be read is only stored and compared, which every release does alike.
 fn definition_since(definition: Option<&String>) -> ClusterVersion {
     let spec = definition.and_then(|text| DatasetSpec::from_definition(text).ok());
-    spec.map_or(ClusterVersion::V1, |spec| spec.source.since())
+    spec.map_or(ClusterVersion::V1, |spec| spec.since())
 }
 
 impl Executor {

@@ -94,8 +94,21 @@ impl ClusterState {
             // Nothing was found to change: there is a request to remember, and no new version.
             return Ok(Outcome::Committed { parts: Vec::new() });
         }
+        let is_first_load = table.load.is_some_and(|load| load.replaces.is_none());
+        let bootstraps = refreshed.as_ref().is_some_and(|new| new.served.is_some() && new.refresh_mode == "append");
+        let name = table.name.clone();
+        let ends_dataset = table.is_hidden() && table.dataset.is_none() && name.schema == "public";
         if let Some(replaced) = self.replaced_by(table)? {
             self.remove_table(replaced);
+        }
+        if ends_dataset {
+            self.refreshes.forget(&name.table);
+        }
+        if is_first_load && bootstraps {
+            self.note_bootstrap(&name);
+        }
+        if overwrite {
+            self.positions.remove(&id);
         }
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished during its commit")));

@@ -94,6 +94,8 @@ pub(super) fn reconcile<'a>(
         state.tables.insert(table.id, table);
     }
     for id in adopted {
+        // Its rows are newer than its position.
+        state.positions.remove(&id);
         let Some(table) = state.tables.get_mut(&id).map(Arc::make_mut) else { continue };
         if all.in_doubt {
             all.report.losses.push(format!(

@@ -19,6 +19,7 @@ use uuid::Uuid;
 use super::{
     catalog::Catalog,
     cluster::{ClusterState, Executor, Liveness},
+    refreshes::Refreshes,
     written::Written,
 };
 
@@ -127,7 +128,7 @@ impl ClusterState {
             .collect()
     }
 
-    fn take_catalog(&mut self, Catalog { revision, cluster, tables }: Catalog) {
+    fn take_catalog(&mut self, Catalog { revision, cluster, tables, positions }: Catalog) {
         if cluster.id != self.cluster_id {
             let own = std::mem::replace(&mut self.cluster_id, cluster.id);
             self.recovery.aliases.insert(own.clone());
@@ -146,6 +147,10 @@ impl ClusterState {
         self.snapshots.leases.values_mut().for_each(|lease| lease.holder = None);
         self.moves.clear();
         self.troubles.clear();
+        self.positions = positions;
+        // Those of the discarded state still have to be released.
+        self.subscriptions.extend(cluster.subscriptions);
+        self.refreshes = Refreshes::default();
         self.written = Written::default();
         for (id, executor) in cluster.executors {
             self.executors.entry(id).or_insert(executor);

@@ -1,0 +1,3 @@
+//! Datasets that stay fresh: schedules, remote sources and change streams.
+//!
+//! The tests in submodules named `full` run only in `make test-full`.
