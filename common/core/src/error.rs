@@ -26,7 +26,7 @@ pub use panics::panic_text;
 pub use stores::store_kind;
 pub use texts::{
     library_phrases,
-    questions::{is_join_out_of_memory, is_not_grpc, unknown_explain_format},
+    questions::{is_corrupt_parquet, is_file_changed, is_join_out_of_memory, is_not_grpc, unknown_explain_format},
     store::StoreResponse,
 };
 

@@ -2,6 +2,7 @@
 //! [`connector_for`].
 mod connector;
 pub mod file;
+pub mod filters;
 
 use ancho_common::spec::SourceSpec;
 

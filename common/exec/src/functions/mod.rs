@@ -12,6 +12,7 @@ pub mod chain;
 pub mod compile;
 pub mod compiled;
 pub mod marker;
+pub mod parse_time;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -47,6 +48,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         sign::function(),
         assertion::assert(),
         version::function(),
+        parse_time::function(),
     ];
     let all = operators::Operation::ALL
         .into_iter()

@@ -12,7 +12,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
     ("scheduler/frontend", &["ancho-core"]),
     ("scheduler/sql", &["ancho-common"]),
-    ("scheduler/connectors", &["ancho-common"]),
+    ("scheduler/connectors", &["ancho-common", "ancho-sources", "ancho-sql"]),
     ("scheduler/planner", &["ancho-common", "ancho-proto", "ancho-control", "ancho-sql"]),
     ("executor", &["ancho-common", "ancho-proto", "cayenne"]),
     ("simulation", &["ancho-common", "ancho-proto", "ancho-control", "ancho-executor"]),

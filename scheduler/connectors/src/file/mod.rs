@@ -1,6 +1,7 @@
 //! Files as a source: they are listed, inspected, merged into one schema and scanned as a table.
 pub mod csv_format;
 mod hive;
+mod listed;
 mod listing;
 mod merge;
 mod misfit;
@@ -15,7 +16,7 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Error, Result, panic_text},
+    error::{Error, Result, is_corrupt_parquet, is_file_changed, panic_text},
     files::{self, Inspect, Inspection},
     object_stores::{SourceFile, open_store},
     plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
@@ -41,6 +42,7 @@ use self::{
     provider::FileTable,
 };
 pub use self::{
+    listed::{LAST_MODIFIED, Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits},
 };
@@ -142,6 +144,16 @@ pub fn in_file_order(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(ordered.data()?)
 }
 
+/// The label of a failed load in metrics, if a file is at fault. One that was overwritten is read by a retry, which lists
+/// the files again.
+#[must_use]
+pub fn failure_reason(error: &Error) -> Option<&'static str> {
+    if is_file_changed(error) {
+        return Some("object_generation_changed");
+    }
+    is_corrupt_parquet(error).then_some("parquet_decode")
+}
+
 fn is_text(options: &ReadOptions) -> bool {
     matches!(options.format, Format::Csv | Format::Jsonl)
 }
@@ -163,21 +175,35 @@ async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
 
 /// The files of several locations in the store of `source`, each once.
 async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns) -> Result<FileTable> {
-    let from = &source.from;
-    let options = source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))?;
-    let s3 = source.s3.clone().unwrap_or_default();
-    let origin = FileOrigin { from: from.clone(), s3, options };
-    let store = open_store(source)?;
-    let options = Arc::new(origin.options.clone());
-
-    let inferred = matches!(columns, Columns::Inferred { .. });
-    let must_share = inferred && options.format == Format::Csv;
-    let mut merger = Merger::new(columns, lacks_header(&options));
+    let (options, store) = (read_options(source)?, open_store(source)?);
     let (mut found, mut seen) = (Vec::new(), HashSet::new());
     for location in locations {
         let files = listing::list(store.as_ref(), location, &options).await?;
         found.extend(files.into_iter().filter(|meta| seen.insert(meta.location.clone())));
     }
+    inspect_files(source, store, found, locations.len() == 1, columns).await
+}
+
+fn read_options(source: &SourceSpec) -> Result<ReadOptions> {
+    source.read_options().ok_or_else(|| Error::internal("a snapshot was to be read as files"))
+}
+
+/// The files that were `found` as one table.
+async fn inspect_files(
+    source: &SourceSpec,
+    store: Arc<dyn ObjectStore>,
+    found: Vec<ObjectMeta>,
+    one_location: bool,
+    columns: Columns,
+) -> Result<FileTable> {
+    let from = &source.from;
+    let s3 = source.s3.clone().unwrap_or_default();
+    let origin = FileOrigin { from: from.clone(), s3, options: read_options(source)? };
+    let options = Arc::new(origin.options.clone());
+
+    let inferred = matches!(columns, Columns::Inferred { .. });
+    let must_share = inferred && options.format == Format::Csv;
+    let mut merger = Merger::new(columns, lacks_header(&options));
     let mut listed = Vec::new();
     for meta in found {
         // A text file without a byte has no rows and no columns; in a binary format it is corrupt.
@@ -185,7 +211,7 @@ async fn open_all(source: &SourceSpec, locations: &[Location], columns: Columns)
             continue;
         }
         let path = meta.location.to_string();
-        let named_alone = locations.len() == 1 && path == from.path().trim_start_matches('/');
+        let named_alone = one_location && path == from.path().trim_start_matches('/');
         let has_directories = options.hive_partitioning && !(named_alone && inferred);
         let directories = if has_directories { hive::directories(&path) } else { Vec::new() };
         // Without a header, a file that is named alone is first expected to have all columns.

@@ -1,0 +1,78 @@
+//! Files that are listed but not read yet, so that a refresh can tell first whether any has changed.
+use std::sync::Arc;
+
+use ancho_common::{error::Result, object_stores::open_store, source::SourceSpec};
+use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use chrono::{DateTime, SecondsFormat, Utc};
+use datafusion::catalog::TableProvider;
+use object_store::{ObjectMeta, ObjectStore};
+
+use super::{FileTable, inspect_files, list};
+use crate::connector::Columns;
+
+/// The name by which a dataset refers to the modification time of a file, unless the files have such a column.
+pub const LAST_MODIFIED: &str = "last_modified";
+
+/// The files of a source at one moment.
+#[derive(Debug, Clone)]
+pub struct Listing {
+    source: SourceSpec,
+    store: Arc<dyn ObjectStore>,
+    files: Vec<ObjectMeta>,
+}
+
+impl Listing {
+    /// Lists the files.
+    ///
+    /// # Errors
+    /// As [`list`].
+    pub async fn of(source: &SourceSpec) -> Result<Self> {
+        let store = open_store(source)?;
+        let files = list(store.as_ref(), source).await?;
+        Ok(Self { source: source.clone(), store, files })
+    }
+
+    /// Sorted by path.
+    #[must_use]
+    pub fn files(&self) -> &[ObjectMeta] {
+        &self.files
+    }
+
+    /// Without the files that were last modified before `time`.
+    #[must_use]
+    pub fn modified_since(&self, time: DateTime<Utc>) -> Self {
+        let files = self.files.iter().filter(|file| file.last_modified >= time).cloned().collect();
+        Self { source: self.source.clone(), store: Arc::clone(&self.store), files }
+    }
+
+    /// Inspects the files.
+    ///
+    /// # Errors
+    /// As [`Connector::open`](crate::Connector::open).
+    pub async fn open(&self, columns: Columns) -> Result<Arc<dyn TableProvider>> {
+        let table = inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, columns).await?;
+        Ok(Arc::new(table))
+    }
+}
+
+/// The files with their modification times as a last column. Other tables, and files that have a column of that name, are
+/// returned as they are. A filter on the column leaves out whole files.
+///
+/// # Errors
+/// A file's path is not valid, which that of a listed file always is.
+pub fn with_last_modified(files: Arc<dyn TableProvider>) -> Result<Arc<dyn TableProvider>> {
+    let Some(table) = files.downcast_ref::<FileTable>().filter(|table| table.schema.index_of(LAST_MODIFIED).is_err())
+    else {
+        return Ok(files);
+    };
+    let own = table.schema.fields();
+    let time = Field::new(LAST_MODIFIED, DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into())), true);
+    let schema = Schema::new(own.iter().cloned().chain([Arc::new(time)]).collect::<Vec<_>>());
+    let columns: Vec<Option<usize>> = (0..own.len()).map(Some).chain([None]).collect();
+    let mut timed = table.select(Arc::new(schema), &columns);
+    for file in &mut timed.files {
+        let modified = file.file.meta()?.last_modified;
+        file.constants.push((own.len(), modified.to_rfc3339_opts(SecondsFormat::Micros, true)));
+    }
+    Ok(Arc::new(timed))
+}

@@ -1,0 +1,78 @@
+//! A predicate from a spec, planned with the rewrites that a `WHERE` clause gets.
+use std::sync::Arc;
+
+use ancho_common::{
+    convert::type_name,
+    error::{Error, Result},
+};
+use ancho_sql::{parse::parse_query, passes};
+use arrow::datatypes::{DataType, Schema};
+use chrono::{DateTime, Utc};
+use datafusion::{
+    common::{
+        DFSchema,
+        tree_node::{Transformed, TreeNode},
+    },
+    execution::SessionState,
+    logical_expr::{
+        EmptyRelation, Expr, ExprSchemable, Filter, LogicalPlan, Volatility,
+        simplify::{ExprSimplifyResult, SimplifyContext},
+        sqlparser::ast::{ExprWithAlias, SetExpr},
+    },
+};
+
+/// A condition on rows.
+#[derive(Debug, Clone)]
+pub struct Predicate {
+    /// With literals in place of `now()` and the like.
+    pub expr: Expr,
+    /// Whether it accepts the same rows whenever it is planned.
+    pub is_immutable: bool,
+}
+
+impl Predicate {
+    /// Plans `sql`, which the spec has checked to be one expression without subqueries.
+    ///
+    /// # Errors
+    /// `Invalid`: it names an unknown column or function, or is not well typed.
+    pub fn plan(session: &SessionState, sql: &str, schema: &Schema, now: DateTime<Utc>) -> Result<Self> {
+        let no_condition = || Error::invalid(format!("`{sql}` is not a condition on rows"));
+        let mut query = parse_query(&format!("SELECT 1 WHERE {sql}")).map_err(|error| Error::invalid(error.message))?;
+        passes::run_on_query(&mut query)?;
+        let SetExpr::Select(select) = *query.body else { return Err(no_condition()) };
+        let written = ExprWithAlias { expr: select.selection.ok_or_else(no_condition)?, alias: None };
+        let schema = Arc::new(DFSchema::try_from(schema.clone())?);
+        let expr = session.create_logical_expr_from_sql_expr(written, &schema)?;
+        let data_type = expr.get_type(schema.as_ref())?;
+        if !matches!(data_type, DataType::Boolean | DataType::Null) {
+            return Err(Error::invalid(format!("`{sql}` is {}, and must be BOOLEAN", type_name(&data_type))));
+        }
+
+        let rows = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema: Arc::clone(&schema) });
+        let plan = passes::run_on_plan(LogicalPlan::Filter(Filter::try_new(expr, Arc::new(rows))?))?;
+        // Coercion and constant folding find the remaining type errors.
+        session.optimize(&plan)?;
+        let LogicalPlan::Filter(filter) = plan else { return Err(no_condition()) };
+
+        let context = SimplifyContext::builder()
+            .with_schema(schema)
+            .with_config_options(Arc::clone(session.config_options()))
+            .with_query_execution_start_time(Some(now))
+            .build();
+        let mut is_immutable = true;
+        let folded = filter.predicate.transform_up(|expr| {
+            if let Expr::ScalarFunction(call) = &expr
+                && call.func.signature().volatility != Volatility::Immutable
+            {
+                is_immutable = false;
+                if call.args.is_empty()
+                    && let ExprSimplifyResult::Simplified(value) = call.func.simplify(Vec::new(), &context)?
+                {
+                    return Ok(Transformed::yes(value));
+                }
+            }
+            Ok(Transformed::no(expr))
+        })?;
+        Ok(Self { expr: folded.data, is_immutable })
+    }
+}
