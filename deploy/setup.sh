@@ -106,6 +106,8 @@ missing=""
 reasons=""
 exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
     need libfaketime "lets the clocks of single processes jump in the tests"
+exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source of the tests of PostgreSQL datasets"
+have openssl || need openssl "makes the certificates of the tests with TLS"
 have curl || need curl "runs the examples of the manual"
 have tc || exists /usr/sbin/tc /sbin/tc || need iproute2 "cuts and slows down links between nodes in the tests"
 install_missing || echo "setup: going on without them; the tests that need them are skipped" >&2

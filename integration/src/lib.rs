@@ -6,6 +6,7 @@
 //! * [`corpus`], [`reference`](mod@reference), [`judge`](mod@judge) – comparison with DataFusion, kept for compatibility
 //! * [`object_store`](mod@object_store) – a real S3 server on the loopback address
 //! * [`store_proxy`] – the same server, failing in chosen ways
+//! * [`postgres`] – a real PostgreSQL server on the loopback address
 //! * [`gate`], [`wait`], [`ports`], [`turns`], [`runtime`], [`sources`] – the small things
 //!
 //! The tests themselves are one binary, `tests/suite`, with a module for each subject.
@@ -17,6 +18,7 @@ pub mod history;
 pub mod judge;
 pub mod object_store;
 pub mod ports;
+pub mod postgres;
 pub mod reference;
 pub mod runtime;
 pub mod slt;

@@ -1,0 +1,196 @@
+//! What the server's catalog says about a table.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, postgres::table_name},
+};
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use postgres_protocol::escape::escape_identifier;
+use tokio_postgres::{
+    Client, Row,
+    types::{FromSql, Type},
+};
+
+use super::{connection::timed, error::of_client, types::PgType};
+use crate::table::UnsupportedColumn;
+
+/// The oldest supported server, as `server_version_num`.
+const OLDEST_VERSION: i32 = 120_000;
+
+const RELATION: &str = "SELECT c.oid, n.nspname::text, c.relname::text, c.relkind::text, \
+    current_setting('server_version_num')::int4, current_setting('server_encoding') = 'UTF8', \
+    scale(0::money::numeric)::int2 \
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)";
+
+const COLUMNS: &str = "SELECT a.attname::text, a.atttypid, a.atttypmod, format_type(a.atttypid, a.atttypmod), \
+    a.attgenerated <> '', coalesce(l.collisdeterministic, true), \
+    (SELECT array_position(k.conkey, a.attnum) FROM pg_constraint k WHERE k.conrelid = a.attrelid AND k.contype = 'p') \
+    FROM pg_attribute a LEFT JOIN pg_collation l ON l.oid = a.attcollation \
+    WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum";
+
+/// The types of the columns, and those that their domains and arrays are made of.
+const TYPES: &str = "WITH RECURSIVE used (oid) AS (SELECT atttypid FROM pg_attribute WHERE attrelid = $1 \
+    UNION SELECT CASE t.typtype WHEN 'd' THEN t.typbasetype ELSE t.typelem END FROM used JOIN pg_type t USING (oid)) \
+    SELECT t.oid, t.typname::text, t.typtype::text, t.typnamespace = 'pg_catalog'::regnamespace, \
+    coalesce(p.prosrc, ''), t.typbasetype, t.typtypmod, t.typelem \
+    FROM used JOIN pg_type t USING (oid) LEFT JOIN pg_proc p ON p.oid = t.typsend";
+
+/// A table, view, materialized view, partitioned table or foreign table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Description {
+    pub(super) oid: u32,
+    pub(super) namespace: String,
+    pub(super) name: String,
+    /// `pg_class.relkind`: `r`, `v`, `m`, `p` or `f`.
+    pub(super) kind: char,
+    /// All columns in their order, including the unsupported ones.
+    pub(super) columns: Vec<Column>,
+    pub(super) primary_key: Vec<String>,
+    /// `server_version_num`.
+    pub(super) server_version: i32,
+    /// The database's encoding is UTF-8.
+    pub(super) utf8: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) type_oid: u32,
+    pub(super) type_modifier: i32,
+    /// As in SQL.
+    pub(super) type_name: String,
+    /// `None` if the type is not supported.
+    pub(super) pg_type: Option<PgType>,
+    pub(super) generated: bool,
+    /// Under its collation, only identical texts are equal.
+    pub(super) deterministic: bool,
+}
+
+impl Description {
+    /// Schema and name, quoted for SQL.
+    pub(super) fn qualified_name(&self) -> String {
+        format!("{}.{}", escape_identifier(&self.namespace), escape_identifier(&self.name))
+    }
+
+    /// The supported columns.
+    pub(super) fn readable(&self) -> impl Iterator<Item = (&str, &PgType)> {
+        self.columns.iter().filter_map(|column| Some((column.name.as_str(), column.pg_type.as_ref()?)))
+    }
+
+    /// The supported columns. All are nullable, since `NOT NULL` need not hold for child and foreign tables.
+    pub(super) fn schema(&self) -> SchemaRef {
+        let fields = self.readable().map(|(name, pg_type)| Field::new(name, pg_type.data_type(), true));
+        Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+    }
+
+    pub(super) fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        let columns = self.columns.iter().filter(|column| column.pg_type.is_none());
+        columns
+            .map(|column| UnsupportedColumn { name: column.name.clone(), source_type: column.type_name.clone() })
+            .collect()
+    }
+}
+
+/// Describes the table that `remote` names.
+///
+/// # Errors
+/// `NotFound` if there is none.
+pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Description> {
+    let wanted = table_name(remote)?.iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".");
+    let found = timed(client.query_typed(RELATION, &[(&wanted, Type::TEXT)])).await?;
+    let Some(relation) = found.first() else {
+        return Err(Error::not_found(format!("PostgreSQL has no table or view {wanted}")));
+    };
+    let (oid, server_version): (u32, i32) = (get(relation, 0)?, get(relation, 4)?);
+    if server_version < OLDEST_VERSION {
+        return Err(Error::unsupported("PostgreSQL before version 12 is not supported"));
+    }
+    let Some(kind) = get::<&str>(relation, 3)?.chars().find(|kind| "rvmpf".contains(*kind)) else {
+        return Err(Error::invalid(format!("{wanted} is not a table or a view")));
+    };
+    let types = Types {
+        by_oid: rows_of(client, TYPES, oid).await?.iter().map(TypeEntry::read).collect::<Result<_>>()?,
+        money_scale: i8::try_from(get::<i16>(relation, 6)?).unwrap_or(2),
+    };
+    let (mut columns, mut key) = (Vec::new(), Vec::new());
+    for row in rows_of(client, COLUMNS, oid).await? {
+        let (name, type_oid, type_modifier): (String, u32, i32) = (get(&row, 0)?, get(&row, 1)?, get(&row, 2)?);
+        key.extend(get::<Option<i32>>(&row, 6)?.map(|position| (position, name.clone())));
+        columns.push(Column {
+            name,
+            type_oid,
+            type_modifier,
+            type_name: get(&row, 3)?,
+            pg_type: types.resolve(type_oid, type_modifier),
+            generated: get(&row, 4)?,
+            deterministic: get(&row, 5)?,
+        });
+    }
+    key.sort();
+    Ok(Description {
+        oid,
+        namespace: get(relation, 1)?,
+        name: get(relation, 2)?,
+        kind,
+        columns,
+        primary_key: key.into_iter().map(|(_, name)| name).collect(),
+        server_version,
+        utf8: get(relation, 5)?,
+    })
+}
+
+/// Runs a query whose parameter is an OID.
+pub(super) async fn rows_of(client: &Client, sql: &str, oid: u32) -> Result<Vec<Row>> {
+    timed(client.query_typed(sql, &[(&oid, Type::OID)])).await
+}
+
+pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T> {
+    row.try_get(index).map_err(of_client)
+}
+
+struct Types {
+    by_oid: HashMap<u32, TypeEntry>,
+    money_scale: i8,
+}
+
+/// A row of `pg_type`.
+struct TypeEntry {
+    name: String,
+    kind: String,
+    built_in: bool,
+    /// The C function that writes its binary format.
+    send: String,
+    base: u32,
+    base_modifier: i32,
+    element: u32,
+}
+
+impl TypeEntry {
+    fn read(row: &Row) -> Result<(u32, Self)> {
+        let entry = Self {
+            name: get(row, 1)?,
+            kind: get(row, 2)?,
+            built_in: get(row, 3)?,
+            send: get(row, 4)?,
+            base: get(row, 5)?,
+            base_modifier: get(row, 6)?,
+            element: get(row, 7)?,
+        };
+        Ok((get(row, 0)?, entry))
+    }
+}
+
+impl Types {
+    fn resolve(&self, oid: u32, modifier: i32) -> Option<PgType> {
+        let entry = self.by_oid.get(&oid)?;
+        match (entry.kind.as_str(), entry.send.as_str()) {
+            ("d", _) => self.resolve(entry.base, entry.base_modifier),
+            ("e", _) => Some(PgType::Label),
+            (_, "array_send") => Some(PgType::Array(Box::new(self.resolve(entry.element, modifier)?))),
+            _ if entry.built_in && entry.name != "citext" => PgType::built_in(&entry.name, modifier, self.money_scale),
+            (_, "textsend") if entry.name == "citext" => Some(PgType::Label),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! One state of a table: a transaction that exports its snapshot and keeps the table locked against DDL.
+use std::{any::Any, fmt};
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, postgres::ConnectOptions},
+};
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use postgres_protocol::escape::escape_identifier;
+use tokio_postgres::SimpleQueryMessage;
+
+use super::{
+    catalog::{Description, describe, get, rows_of},
+    connection::{Connection, connect, timed},
+    copy::Split,
+    ranges,
+};
+use crate::{
+    sql::Translator,
+    table::{ScanRequest, SourceTable, UnsupportedColumn},
+};
+
+/// A split is worth a connection from this many pages on: 8 MiB.
+const PAGES_PER_SPLIT: u64 = 1024;
+/// The first version that scans a range of pages without reading the others.
+const TID_RANGE_SCANS: i32 = 140_000;
+
+/// Exports the snapshot, and tells whether a locked relation was created or rewritten after it was taken. `TRUNCATE`
+/// and rewrites ignore snapshots, so the relation would appear empty.
+const EXPORT: &str = "SELECT pg_export_snapshot(), EXISTS (SELECT FROM pg_locks l LEFT JOIN pg_class c ON c.oid = l.relation \
+    WHERE l.pid = pg_backend_pid() AND l.locktype = 'relation' AND l.relation >= 16384 \
+    AND (c.oid IS NULL OR c.relkind IN ('r', 'm') AND c.relfilenode <> pg_relation_filenode(c.oid)))";
+
+/// For the table and each descendant: its pages, its estimated rows, and whether it can be read by ranges of pages.
+const STORAGE: &str = "WITH RECURSIVE tree (oid) AS (SELECT $1 UNION SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = tree.oid) \
+    SELECT coalesce(pg_relation_size(c.oid), 0) / current_setting('block_size')::int8, c.reltuples::int8, \
+    coalesce(m.amname = 'heap' AND has_table_privilege($1, 'SELECT'), false) \
+    FROM tree JOIN pg_class c USING (oid) LEFT JOIN pg_am m ON m.oid = c.relam WHERE c.relkind <> 'p'";
+
+pub(super) struct PostgresTable {
+    connection: Connection,
+    snapshot: String,
+    description: Description,
+    schema: SchemaRef,
+    /// The pages of each heap that holds rows; empty if the scan cannot be split.
+    pages: Vec<u64>,
+    estimated_rows: Option<u64>,
+    max_connections: usize,
+    _keep_alive: Option<Box<dyn Any + Send + Sync>>,
+}
+
+impl PostgresTable {
+    /// The table as it is now.
+    pub(super) async fn open(remote: &Remote) -> Result<Self> {
+        // Waiting for the lock of a `TRUNCATE` outdates the first snapshot.
+        for _ in 0..3 {
+            if let Some(table) = Box::pin(Self::pin(remote, None)).await? {
+                return Ok(table);
+            }
+        }
+        Err(rewritten(remote))
+    }
+
+    /// The table at an exported snapshot, which must stay valid until this returns. `keep_alive` is dropped with the table.
+    pub(super) async fn at_snapshot(
+        remote: &Remote,
+        snapshot: &str,
+        keep_alive: Box<dyn Any + Send + Sync>,
+    ) -> Result<Self> {
+        let table = Box::pin(Self::pin(remote, Some(snapshot))).await?.ok_or_else(|| rewritten(remote))?;
+        Ok(Self { _keep_alive: Some(keep_alive), ..table })
+    }
+
+    pub(super) fn description(&self) -> &Description {
+        &self.description
+    }
+
+    /// `None` if the snapshot cannot see the table's rows.
+    async fn pin(remote: &Remote, snapshot: Option<&str>) -> Result<Option<Self>> {
+        let options = ConnectOptions::resolve(remote)?;
+        let connection = connect(&options).await?;
+        connection.begin(snapshot).await?;
+        let description = describe(&connection, remote).await?;
+        // Unlike `LOCK TABLE`, this works for materialized views and with privileges on single columns.
+        timed(connection.batch_execute(&format!("SELECT FROM {} LIMIT 0", description.qualified_name()))).await?;
+        let exported = timed(connection.query_typed_one(EXPORT, &[])).await?;
+        if get::<bool>(&exported, 1)? {
+            return Ok(None);
+        }
+        let (mut pages, mut estimated_rows, mut splittable) =
+            (Vec::new(), Some(0), description.server_version >= TID_RANGE_SCANS);
+        for heap in rows_of(&connection, STORAGE, description.oid).await? {
+            pages.push(u64::try_from(get::<i64>(&heap, 0)?).unwrap_or(0));
+            // It is negative before the first `ANALYZE`.
+            let rows = u64::try_from(get::<i64>(&heap, 1)?).ok();
+            estimated_rows = estimated_rows.zip(rows).map(|(sum, rows): (u64, u64)| sum.saturating_add(rows));
+            splittable &= get::<bool>(&heap, 2)?;
+        }
+        Ok(Some(Self {
+            connection,
+            snapshot: get(&exported, 0)?,
+            schema: description.schema(),
+            description,
+            pages: if splittable { pages } else { Vec::new() },
+            estimated_rows: estimated_rows.filter(|rows| *rows > 0),
+            max_connections: options.max_connections,
+            _keep_alive: None,
+        }))
+    }
+
+    fn translator(&self) -> Translator<'_> {
+        Translator { dialect: self.description(), schema: &self.schema }
+    }
+
+    async fn split_count(&self, request: &ScanRequest<'_>, condition: Option<&str>) -> Result<u64> {
+        let most = request.parallelism.min(self.max_connections) as u64;
+        let count = most.min(self.pages.iter().sum::<u64>() / PAGES_PER_SPLIT);
+        if count <= 1 || request.limit.is_some() {
+            return Ok(1);
+        }
+        let Some(condition) = condition else { return Ok(count) };
+        // Each split would repeat a cheap index scan. The planner's unit of cost is one page read.
+        let explain =
+            format!("EXPLAIN (FORMAT JSON) SELECT FROM {} WHERE {condition}", self.description.qualified_name());
+        let cost = timed(self.connection.simple_query(&explain)).await?.iter().find_map(|message| {
+            let SimpleQueryMessage::Row(row) = message else { return None };
+            let plan: serde_json::Value = serde_json::from_str(row.get(0)?).ok()?;
+            plan.pointer("/0/Plan/Total Cost")?.as_f64()
+        });
+        Ok(cost.map_or(count, |cost| (cost as u64 / PAGES_PER_SPLIT).clamp(1, count)))
+    }
+}
+
+#[async_trait]
+impl SourceTable for PostgresTable {
+    fn schema(&self) -> SchemaRef {
+        self.schema.clone()
+    }
+
+    fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        self.description.unsupported_columns()
+    }
+
+    fn primary_key(&self) -> Vec<String> {
+        self.description.primary_key.clone()
+    }
+
+    fn estimated_rows(&self) -> Option<u64> {
+        self.estimated_rows
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        self.translator().pushdown(filter)
+    }
+
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+        let readable: Vec<_> = self.description.readable().collect();
+        let columns: Option<Vec<_>> = request.projection.iter().map(|index| readable.get(*index).copied()).collect();
+        let columns = columns.ok_or_else(|| Error::internal("a scan names a column that the source lacks"))?;
+        let names: Vec<_> = columns.iter().map(|(name, _)| escape_identifier(name)).collect();
+        let select = format!("SELECT {} FROM {}", names.join(", "), self.description.qualified_name());
+        let filter = self.translator().conjunction(request.filters);
+        // A limit would count the rows that an inexact filter lets through.
+        let exact = request.filters.iter().all(|filter| self.pushdown(filter) == TableProviderFilterPushDown::Exact);
+        let limit = request.limit.filter(|limit| exact && i64::try_from(*limit).is_ok());
+        let count = self.split_count(&ScanRequest { limit, ..request }, filter.as_deref()).await?;
+
+        let split = |range: Option<String>| {
+            let conditions: Vec<String> = range.into_iter().chain(filter.clone()).collect();
+            let mut query = select.clone();
+            if !conditions.is_empty() {
+                query = format!("{query} WHERE {}", conditions.join(" AND "));
+            }
+            if let Some(limit) = limit {
+                query = format!("{query} LIMIT {limit}");
+            }
+            let types = columns.iter().map(|(_, pg_type)| (*pg_type).clone()).collect();
+            Split { snapshot: self.snapshot.clone(), query, types }.encode()
+        };
+        ranges::conditions(&self.pages, count).into_iter().map(split).collect()
+    }
+}
+
+impl fmt::Debug for PostgresTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PostgresTable({} at {})", self.description.qualified_name(), self.snapshot)
+    }
+}
+
+fn rewritten(remote: &Remote) -> Error {
+    Error::unavailable(format!("{} was truncated or rewritten while it was being opened", remote.from))
+}
