@@ -22,14 +22,14 @@ use ancho_control::{
 use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle};
 use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
-use tokio::{net::TcpListener, task::JoinHandle};
+use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpIncoming;
 use url::Url;
 
 use crate::{
     context::{Patience, QueryEngine},
-    datasets::{mirroring, reloading},
+    datasets::{mirroring, refresher, reloading, streams},
     service::computed::Computed,
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
@@ -116,6 +116,23 @@ impl SchedulerOptions {
     }
 }
 
+/// Settings that came after [`SchedulerOptions`], where a new field would break callers that list them all.
+#[derive(Debug, Clone)]
+pub struct StartOptions {
+    /// Longest time for planning one statement.
+    pub planning_timeout: Duration,
+    /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
+    pub join: Option<String>,
+    /// Refreshes that run at a time while this scheduler leads.
+    pub refresh_concurrency: usize,
+}
+
+impl Default for StartOptions {
+    fn default() -> Self {
+        Self { planning_timeout: DEFAULT_PLANNING_TIME, join: None, refresh_concurrency: 4 }
+    }
+}
+
 /// Starts schedulers.
 #[derive(Debug)]
 pub struct Scheduler;
@@ -153,19 +170,16 @@ impl Scheduler {
         options: SchedulerOptions,
         planning_timeout: Duration,
     ) -> Result<SchedulerHandle> {
-        Self::start_or_join(options, planning_timeout, None).await
+        Self::start_with(options, StartOptions { planning_timeout, ..StartOptions::default() }).await
     }
 
-    /// As [`Self::start_with_planning_timeout`]. With `join`, a scheduler that is no member forms no group: it waits
-    /// until the cluster of the scheduler at that URL adds it.
+    /// As [`Self::start`], with all settings.
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub async fn start_or_join(
-        options: SchedulerOptions,
-        planning_timeout: Duration,
-        join: Option<String>,
-    ) -> Result<SchedulerHandle> {
+    pub async fn start_with(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
+        let StartOptions { planning_timeout, join, refresh_concurrency } = more;
+        let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
         let node = RaftNode::start_or_join(raft_options(&options, &internal_url), join).await?;
@@ -243,10 +257,21 @@ impl Scheduler {
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(duties).await;
         }));
+        let refreshing = futures::future::join4(
+            refresher::announce(node.clone(), started),
+            refresher::run(Arc::clone(&engine), compute.clone(), refresh_concurrency),
+            refresher::metrics::run(Arc::clone(&engine)),
+            streams::run(Arc::clone(&engine), compute.clone()),
+        );
+        let refreshing = stop.clone().run_until_cancelled_owned(refreshing);
+        tasks.push(tokio::spawn(async move {
+            refreshing.await;
+        }));
 
         if options.metrics.is_some() {
             ancho_common::recorder::install()?;
             snapshot::metrics::describe();
+            refresher::metrics::describe();
         }
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),

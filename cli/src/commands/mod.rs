@@ -3,6 +3,7 @@ pub mod apply;
 pub mod bench;
 pub mod cluster;
 pub mod completions;
+pub mod datasets;
 pub mod demo;
 pub mod down;
 pub mod executor;
@@ -42,6 +43,8 @@ pub enum Command {
     Import(import::Args),
     /// Bring the datasets of a cluster spec into the cluster
     Apply(apply::Args),
+    /// Show the status, last and next refresh, and lag of each dataset
+    Datasets(datasets::Args),
     /// Load a dataset from its source now, or have it look for a newer snapshot
     Refresh(refresh::Args),
     /// Look at a cluster
@@ -87,6 +90,7 @@ impl Command {
             Self::Sql(args) => sql::run(args).await,
             Self::Import(args) => import::run(args).await,
             Self::Apply(args) => apply::run(args).await,
+            Self::Datasets(args) => datasets::run(args).await,
             Self::Refresh(args) => refresh::run(args).await,
             Self::Cluster(command) => cluster::run(command).await,
             Self::Partition(command) => partition::run(command).await,

@@ -1,4 +1,4 @@
-//! `ancho refresh`: loads a dataset from its source now.
+//! `ancho refresh`: loads a dataset from its source now, or cancels its refresh.
 use std::io::{self, Write};
 
 use anyhow::Context;
@@ -17,6 +17,9 @@ pub struct Args {
     /// Name of the dataset, as in its spec
     #[arg(value_name = "DATASET")]
     dataset: String,
+    /// Cancel the running refresh and any pending retry instead; the dataset keeps its rows and its schedule
+    #[arg(long)]
+    cancel: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -31,6 +34,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     // The action takes the exact name of a table in the default schema.
     let name = if names::in_default_schema(&table) { table.table().to_owned() } else { args.dataset };
     let body = serde_json::json!({ "table": name }).to_string();
+    if args.cancel {
+        let reply = connection.act("ancho.cancel_refresh", body).await?;
+        let reply: serde_json::Value = serde_json::from_slice(&reply).context("read the cluster's answer")?;
+        return Ok(writeln!(io::stdout().lock(), "{}", reply["message"].as_str().unwrap_or_default())?);
+    }
     let reply = progress::of_datasets(connection.clone(), &[name], connection.act("ancho.refresh", body)).await?;
     let done: Change = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     Ok(writeln!(

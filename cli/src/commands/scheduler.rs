@@ -7,7 +7,7 @@ use std::{
 };
 
 use ancho_common::machine::DefaultMemory;
-use ancho_scheduler::{Scheduler, SchedulerOptions, placement::PlacementPolicy};
+use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions, placement::PlacementPolicy};
 
 use super::server;
 use crate::values::{bytes, duration, peer};
@@ -72,6 +72,9 @@ pub struct Args {
     /// Partitions that an executor copies from others at a time
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
     copies_per_executor: u16,
+    /// Scheduled refreshes of datasets that run at a time; the leader's value counts
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
+    refresh_concurrency: u16,
     /// Executors whose bytes differ by no more than this share of the average count as even
     #[arg(long, value_name = "PERCENT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(..=100))]
     balance_tolerance: u8,
@@ -96,9 +99,12 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
     let ready_file = args.ready_file.clone();
-    let planning_timeout = args.planning_timeout;
-    let join = args.join.clone().filter(|url| !url.is_empty());
-    let handle = Scheduler::start_or_join(options(args)?, planning_timeout, join).await?;
+    let more = StartOptions {
+        planning_timeout: args.planning_timeout,
+        join: args.join.clone().filter(|url| !url.is_empty()),
+        refresh_concurrency: args.refresh_concurrency.into(),
+    };
+    let handle = Scheduler::start_with(options(args)?, more).await?;
     let optional =
         |name: &str, address: Option<SocketAddr>| address.map_or(String::new(), |a| format!(", {name} http://{a}"));
     let line = format!(

@@ -629,7 +629,8 @@ impl Processes {
         let (address, port, name) = (node.node.address, node.ports.http, node.node.name.clone());
         let what = format!("{name} ready");
         let waited = wait_until(&what, READY_LIMIT, || async move {
-            let (status, body) = tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready")).await??;
+            let (status, body) =
+                tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready?scope=node")).await??;
             ensure!(status == 200, "it says {status} {body}");
             Ok(Some(()))
         });

@@ -2,10 +2,12 @@
 //!
 //! * [`state`] – the replicated state and its pure transition function
 //! * [`placement`] – which executor should hold which partition, as a pure function of the state
+//! * [`refresh`] – when each dataset is refreshed next, likewise
 //! * [`raft`] – the replicated log
 //! * [`sessions`] – executors' leases, heartbeats and assignments
 pub mod archive;
 pub mod placement;
 pub mod raft;
+pub mod refresh;
 pub mod sessions;
 pub mod state;

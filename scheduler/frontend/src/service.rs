@@ -98,6 +98,9 @@ pub struct Readiness {
     pub reasons: Vec<String>,
 }
 
+/// How a reason in [`Readiness`] begins that concerns one dataset and not the node.
+pub const DATASET_REASON: &str = "dataset ";
+
 /// What becomes of sent rows whose table is not there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhereMissing {

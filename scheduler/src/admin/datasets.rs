@@ -1,19 +1,16 @@
-//! The state of datasets, and refreshes on request.
-use ancho_common::{
-    error::{Error, Result},
-    spec::DatasetSpec,
-};
-use ancho_control::state::{
-    ClusterState, TableName,
-    lookup::{awaited, existing},
-};
+//! The status of datasets, and requests about their refreshes.
+use ancho_common::error::Result;
+use ancho_control::state::{TableName, lookup::awaited};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::read;
 use crate::{
     context::QueryEngine,
-    datasets::{apply::Applier, note, standing},
+    datasets::{
+        refresher::{requests, status},
+        standing,
+    },
 };
 
 #[derive(Debug, Deserialize)]
@@ -22,8 +19,16 @@ struct Refresh {
     table: String,
 }
 
-/// Every table, and every dataset that is none yet: whether it is `ready` for queries, and what is wrong with it.
-pub(super) fn list(state: &ClusterState) -> Value {
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SetRefreshSql {
+    table: String,
+    refresh_sql: String,
+}
+
+/// Every table, and every dataset that is none yet: whether it is `ready` for queries, how fresh it is, and what is wrong.
+pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
+    let state = engine.node().linearizable().await?;
     let waiting = state.awaited.keys().map(TableName::public).filter_map(|name| {
         let dataset = state.awaited(&name)?;
         let why = state.troubles.get(&name.table).cloned().unwrap_or_else(|| awaited(&name, dataset).message);
@@ -32,34 +37,42 @@ pub(super) fn list(state: &ClusterState) -> Value {
             "error_message": format!("Not served: {why}"),
         }))
     });
-    state
-        .listed()
-        .filter(|table| !table.name.is_pinned_copy())
-        .map(|table| standing(state, table))
-        .chain(waiting)
-        .collect()
+    let tables = state.listed().filter(|table| !table.name.is_pinned_copy()).map(|table| standing(&state, table));
+    let mut all: Vec<Value> = tables.chain(waiting).collect();
+    let mut fields = status::fields(engine, &state);
+    for entry in &mut all {
+        let more = entry["name"].as_str().and_then(|name| fields.remove(name));
+        if let (Value::Object(entry), Some(Value::Object(more))) = (entry, more) {
+            entry.extend(more);
+        }
+    }
+    Ok(all.into())
 }
 
-/// Loads a dataset from its source now, as it was applied; one that shows what is published looks for a newer snapshot.
-///
-/// # Errors
-/// `NotFound`; `Invalid` for a table that is no dataset; those of the load, after which it has the rows that it had.
+/// Refreshes a dataset, and answers when that is done.
 pub(super) async fn refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
-    let name = TableName::public(read::<Refresh>("refresh", body)?.table);
-    let state = engine.node().linearizable().await?;
-    let spec = match state.awaited(&name) {
-        Some(dataset) => {
-            DatasetSpec::from_definition(&dataset.definition).map_err(|e| Error::internal(e.to_string()))?
-        }
-        None => {
-            let sourceless = || {
-                Error::invalid(format!("table {name} was made by CREATE TABLE, and has no source to be refreshed from"))
-            };
-            existing(&state, &name)?.dataset.as_ref().ok_or_else(sourceless)?.spec()?
-        }
+    let Refresh { table } = read("refresh", body)?;
+    let mut done = requests::refresh(engine, &table).await?;
+    done["message"] = format!("dataset {table} is refreshed").into();
+    Ok(done)
+}
+
+/// Cancels the running refresh of a dataset.
+pub(super) async fn cancel_refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+    let Refresh { table } = read("cancel refresh", body)?;
+    let cancelled = requests::cancel(engine, &table).await?;
+    let message = match cancelled {
+        true => format!("cancelled the refresh of dataset {table}"),
+        false => format!("no refresh of dataset {table} is running"),
     };
-    // Other columns are for whoever applies the spec to decide on.
-    let done = Applier::new(engine).dataset(&DatasetSpec { keeps_columns: true, ..spec }, true).await;
-    note(engine.node(), &name.table, done.as_ref().err()).await;
-    done
+    Ok(json!({ "table": table, "cancelled": cancelled, "message": message }))
+}
+
+/// Overrides the `refresh_sql` of a dataset.
+pub(super) async fn set_refresh_sql(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
+    let SetRefreshSql { table, refresh_sql } = read("set refresh_sql", body)?;
+    requests::override_sql(engine, &table, refresh_sql).await?;
+    Ok(
+        json!({ "table": table, "message": format!("refresh_sql of dataset {table} is changed, and a refresh is queued") }),
+    )
 }

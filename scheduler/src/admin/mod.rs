@@ -28,8 +28,10 @@ impl QueryEngine {
                 Box::pin(Applier::new(self).apply(text)).await?
             }
             "ancho.cluster_status" => status::with_problems(self).await,
-            "ancho.datasets" => datasets::list(&*self.node().linearizable().await?),
+            "ancho.datasets" => datasets::list(self).await?,
             "ancho.refresh" => Box::pin(datasets::refresh(self, &body)).await?,
+            "ancho.cancel_refresh" => Box::pin(datasets::cancel_refresh(self, &body)).await?,
+            "ancho.set_refresh_sql" => Box::pin(datasets::set_refresh_sql(self, &body)).await?,
             "ancho.verify" => Box::pin(verify::verify(self, &body)).await?,
             "ancho.snapshots" => Box::pin(snapshots::snapshots(self, &body)).await?,
             "ancho.upgrade_status" => Box::pin(upgrade::status(self.node())).await?,

@@ -13,7 +13,7 @@ use ancho_proto::v1::{ProbeRequest, scheduler_client::SchedulerClient};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use crate::context::QueryEngine;
+use crate::{context::QueryEngine, datasets::refresher};
 
 /// Longest time to wait for another scheduler's answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -126,7 +126,8 @@ fn table(state: &ClusterState, table: &Table) -> Value {
     })
 }
 
-/// A node is ready when it knows a leader, an executor is up, and every partition with rows is served.
+/// A node is ready when it knows a leader, an executor is up, every partition with rows is served, and every dataset
+/// can be queried.
 #[must_use]
 pub fn readiness(node: &RaftNode) -> Readiness {
     let mut reasons = Vec::new();
@@ -143,5 +144,6 @@ pub fn readiness(node: &RaftNode) -> Readiness {
             reasons.push(format!("table {}: {waiting} partitions are not served", table.name));
         }
     }
+    reasons.extend(refresher::status::not_ready(&state));
     Readiness { ready: reasons.is_empty(), reasons }
 }

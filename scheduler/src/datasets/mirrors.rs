@@ -53,6 +53,10 @@ impl Mirrors {
             if !self.watches.contains_key(name) {
                 // One of a newer release is looked at by that.
                 let Ok(spec) = DatasetSpec::from_definition(definition) else { continue };
+                // The refresh scheduler retries the other awaited datasets.
+                if spec.source.remote().is_some() {
+                    continue;
+                }
                 let watch = Watch { definition: definition.clone(), spec, known: None, next: now, failures: 0 };
                 self.watches.insert(name.clone(), watch);
             }

@@ -5,6 +5,7 @@
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
 //! * `pinning` – datasets that show an older snapshot
+//! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
 //! * [`reloading`] – datasets that lost a partition
 mod append;
 pub mod apply;
@@ -14,6 +15,7 @@ pub mod mirror;
 pub mod mirroring;
 mod mirrors;
 pub mod pinning;
+pub(crate) mod refresher;
 pub mod reloading;
 pub mod retention;
 mod source;

@@ -268,6 +268,8 @@ impl RefreshState {
                 (self.succeeded_ms, self.unfinished, self.bootstrapped) = (Some(record.ended_ms), None, false);
             }
             RefreshEnd::Superseded => {}
+            // The spec was refused, so the schedule of the stored one goes on.
+            RefreshEnd::Failed { transient: false, .. } if record.attempt.trigger == Trigger::Apply => {}
             _ => self.unfinished = Some(record.clone()),
         }
         if self.history.len() >= KEEP_REFRESHES {

@@ -36,6 +36,8 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
         ("ancho.cluster_status", "schedulers, executors and tables; nothing in, JSON out"),
         ("ancho.datasets", "whether each table is ready, and what is wrong with it; nothing in, JSON out"),
         ("ancho.refresh", "a dataset is loaded from its source now; {\"table\": name} in, JSON out"),
+        ("ancho.cancel_refresh", "cancels the running refresh of a dataset; {\"table\": name} in, JSON out"),
+        ("ancho.set_refresh_sql", "overrides refresh_sql; {\"table\": name, \"refresh_sql\": text} in, JSON out"),
         ("ancho.drain", "an executor gives all its partitions to others; {\"executor\": id or url} in, JSON out"),
         ("ancho.undrain", "an executor takes partitions again; {\"executor\": id or url} in, JSON out"),
         (

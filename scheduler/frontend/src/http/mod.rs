@@ -1,13 +1,16 @@
 //! HTTP: health, readiness, the state of the cluster, and SQL for scripts.
 //!
 //! * `GET /health` – 200 `ok` while the process serves.
-//! * `GET /v1/ready` – 200 or 503 with `{"ready", "reasons"}`.
+//! * `GET /v1/ready` – 200 or 503 with `{"ready", "reasons"}`. With `?scope=node`, datasets that are not loaded yet do
+//!   not count.
 //! * `GET /v1/cluster` – the state of the cluster as JSON.
 //! * `POST /v1/cluster/drain`, `undrain`, `remove` with `{"executor": id or url}`, `POST /v1/cluster/rebalance` with
 //!   `{"dry_run": true}` or nothing, `POST /v1/partitions/recover` with `{"partition": id, "accept_loss": true}` – what
 //!   the commands of the same names do.
-//! * `GET /v1/datasets` – whether each table is ready, and what is wrong with it.
-//! * `POST /v1/datasets/NAME/acceleration/refresh` – loads a dataset from its source; 201 once that is done.
+//! * `GET /v1/datasets` – whether each table is ready, how fresh it is, and what is wrong with it.
+//! * `POST /v1/datasets/NAME/acceleration/refresh` – loads a dataset from its source; 201 once that is done. `DELETE`
+//!   cancels the running refresh.
+//! * `PATCH /v1/datasets/NAME/acceleration` with `{"refresh_sql": …}` – overrides it, and queues a refresh.
 //! * `GET /v1/datasets/NAME/acceleration/snapshots` – the snapshots of a table as JSON; `POST` makes one. Below it, with
 //!   `{"snapshot_id": id}`: `PUT …/pin` and `POST …/current` choose the one that readers are given, `DELETE …/pin` gives them the
 //!   newest again, `POST …/restore` puts the rows of one in the place of the table's.
@@ -31,7 +34,7 @@ use axum::{
     body::{Body, Bytes},
     extract::{DefaultBodyLimit, FromRequest, Path, Request, State},
     response::{IntoResponse, Response},
-    routing::{MethodRouter, get, post, put},
+    routing::{MethodRouter, get, patch, post, put},
 };
 use futures::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
@@ -44,7 +47,7 @@ use super::{
     metrics::{Measured, StatementMeter},
     request::RequestContext,
     script::Script,
-    service::{SharedService, StatementKind},
+    service::{DATASET_REASON, SharedService, StatementKind},
     statements::{EdgeRows, Prepared, ScriptResult, Statements},
 };
 
@@ -64,7 +67,8 @@ pub fn router(service: SharedService) -> Router {
         .route("/v1/ready", get(ready))
         .route("/v1/cluster", show("ancho.cluster_status"))
         .route("/v1/datasets", show("ancho.datasets"))
-        .route("/v1/datasets/{name}/acceleration/refresh", post(refresh))
+        .route("/v1/datasets/{name}/acceleration", patch(set_refresh_sql))
+        .route("/v1/datasets/{name}/acceleration/refresh", post(refresh).delete(cancel_refresh))
         .route("/v1/cluster/drain", act("ancho.drain"))
         .route("/v1/cluster/undrain", act("ancho.undrain"))
         .route("/v1/cluster/remove", act("ancho.remove_executor"))
@@ -149,8 +153,12 @@ impl<S: Send + Sync> FromRequest<S> for WholeBody {
     }
 }
 
-async fn ready(State(statements): State<Arc<Statements>>) -> Response {
-    let readiness = statements.service().ready();
+async fn ready(State(statements): State<Arc<Statements>>, uri: Uri) -> Response {
+    let mut readiness = statements.service().ready();
+    if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
+        readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
+        readiness.ready = readiness.reasons.is_empty();
+    }
     let status = if readiness.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, Json(readiness)).into_response()
 }
@@ -175,6 +183,30 @@ async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Res
 async fn refresh(State(statements): State<Arc<Statements>>, Path(name): Path<String>) -> Result<Response, HttpError> {
     let done = acted(&statements, "ancho.refresh", json!({ "table": name }).to_string().into()).await?;
     Ok((StatusCode::CREATED, done).into_response())
+}
+
+async fn cancel_refresh(
+    State(statements): State<Arc<Statements>>,
+    Path(name): Path<String>,
+) -> Result<Response, HttpError> {
+    acted(&statements, "ancho.cancel_refresh", json!({ "table": name }).to_string().into()).await
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AccelerationPatch {
+    refresh_sql: String,
+}
+
+async fn set_refresh_sql(
+    State(statements): State<Arc<Statements>>,
+    Path(name): Path<String>,
+    WholeBody(body): WholeBody,
+) -> Result<Response, HttpError> {
+    let AccelerationPatch { refresh_sql } = serde_json::from_slice(&body)
+        .map_err(|e| Error::invalid(format!("send {{\"refresh_sql\": a SELECT statement}}: {e}")))?;
+    let wanted = json!({ "table": name, "refresh_sql": refresh_sql });
+    acted(&statements, "ancho.set_refresh_sql", wanted.to_string().into()).await
 }
 
 async fn list_snapshots(

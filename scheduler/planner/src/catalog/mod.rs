@@ -3,6 +3,7 @@ pub mod definition;
 pub mod files;
 pub mod loads;
 pub mod published;
+mod refreshes;
 pub mod system;
 pub mod table;
 pub mod time_travel;

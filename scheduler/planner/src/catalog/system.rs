@@ -20,8 +20,8 @@ use super::loads::{LoadStatus, RunningLoads};
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 9] =
-    ["executors", "leases", LOADS, "moves", "partitions", "snapshots", "tables", "versions", "writes"];
+pub const NAMES: [&str; 10] =
+    ["executors", "leases", LOADS, "moves", "partitions", "refreshes", "snapshots", "tables", "versions", "writes"];
 
 /// A `system` table as of a revision of the state.
 ///
@@ -55,6 +55,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         LOADS => loads(&running.list())?,
         "moves" => moves(state)?,
         "partitions" => partitions(state)?,
+        "refreshes" => batch(super::refreshes::columns(state))?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,
         "versions" => versions(state)?,

@@ -1,0 +1,88 @@
+//! `system.refreshes`: the latest refreshes of each dataset, the one that runs, and the next one.
+use std::sync::Arc;
+
+use ancho_common::{clock::now_ms, spec::DatasetSpec};
+use ancho_control::{
+    refresh::{self, Declared, Policy},
+    state::{ClusterState, RefreshEnd, Trigger},
+};
+use arrow::array::{ArrayRef, StringArray, TimestampMillisecondArray, UInt64Array};
+
+struct Row<'a> {
+    dataset: &'a str,
+    status: &'static str,
+    trigger: Trigger,
+    attempt: u32,
+    start_ms: u64,
+    end_ms: Option<u64>,
+    end: Option<&'a RefreshEnd>,
+}
+
+/// The columns of the table, with their names.
+pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+    let all: Vec<Row<'_>> = refresh::datasets(state).into_iter().flat_map(rows).collect();
+    let loaded = all.iter().map(|row| match row.end {
+        Some(RefreshEnd::Succeeded { rows, .. }) => *rows,
+        _ => None,
+    });
+    let failures = || {
+        all.iter().map(|row| match row.end {
+            Some(RefreshEnd::Failed { kind, message, .. }) => Some((kind.code(), message.as_str())),
+            _ => None,
+        })
+    };
+    vec![
+        ("table_name", texts(all.iter().map(|row| Some(row.dataset)))),
+        ("status", texts(all.iter().map(|row| Some(row.status)))),
+        ("triggered_by", texts(all.iter().map(|row| Some(row.trigger.as_str())))),
+        ("attempt", numbers(all.iter().map(|row| Some(row.attempt.into())))),
+        ("start_time", times(all.iter().map(|row| Some(row.start_ms)))),
+        ("end_time", times(all.iter().map(|row| row.end_ms))),
+        ("rows", numbers(loaded)),
+        ("error_code", texts(failures().map(|failure| failure.map(|(code, _)| code)))),
+        ("error_message", texts(failures().map(|failure| failure.map(|(_, message)| message)))),
+    ]
+}
+
+fn rows(declared: Declared<'_>) -> Vec<Row<'_>> {
+    let dataset = declared.name;
+    let open = |status, trigger, attempt, start_ms| Row {
+        dataset,
+        status,
+        trigger,
+        attempt,
+        start_ms,
+        end_ms: None,
+        end: None,
+    };
+    let history = declared.refreshes.into_iter().flat_map(|known| &known.history);
+    let mut rows: Vec<Row<'_>> = history
+        .map(|record| Row {
+            end_ms: Some(record.ended_ms),
+            end: Some(&record.end),
+            ..open(record.end.as_str(), record.attempt.trigger, record.attempt.number, record.started_ms)
+        })
+        .collect();
+    if let Some(run) = declared.refreshes.and_then(|known| known.run.as_ref()) {
+        rows.push(open("running", run.attempt.trigger, run.attempt.number, run.started_ms));
+    } else if !declared.is_loading
+        && let Ok(spec) = DatasetSpec::from_definition(declared.definition)
+        && let Some(next) = declared.next(&Policy::of(&spec), now_ms())
+    {
+        rows.push(open("scheduled", next.trigger, next.number, next.start_ms));
+    }
+    rows
+}
+
+fn texts<'a>(values: impl Iterator<Item = Option<&'a str>>) -> ArrayRef {
+    Arc::new(values.collect::<StringArray>())
+}
+
+fn numbers(values: impl Iterator<Item = Option<u64>>) -> ArrayRef {
+    Arc::new(values.collect::<UInt64Array>())
+}
+
+fn times(values: impl Iterator<Item = Option<u64>>) -> ArrayRef {
+    let values = values.map(|at| at.and_then(|at| i64::try_from(at).ok()));
+    Arc::new(values.collect::<TimestampMillisecondArray>().with_timezone("UTC"))
+}

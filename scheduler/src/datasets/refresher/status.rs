@@ -1,0 +1,83 @@
+//! How fresh each dataset is, and which datasets keep the cluster from being ready.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    clock::now_ms,
+    spec::{DatasetSpec, refresh::ReadyState},
+};
+use ancho_control::{
+    refresh::{self, Declared, Policy},
+    state::ClusterState,
+};
+use ancho_frontend::service::DATASET_REASON;
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use serde_json::{Value, json};
+
+use super::{Specs, millis};
+use crate::{context::QueryEngine, datasets::streams};
+
+/// Times are milliseconds since the epoch.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Freshness {
+    pub(super) last_refresh_ms: Option<u64>,
+    /// Only with a schedule.
+    pub(super) next_refresh_ms: Option<u64>,
+    /// How far the rows may be behind the source.
+    pub(super) lag_ms: Option<u64>,
+}
+
+impl Freshness {
+    pub(super) fn of(engine: &QueryEngine, dataset: &Declared<'_>, spec: &DatasetSpec, policy: &Policy) -> Self {
+        let now = now_ms();
+        let mut last_refresh_ms = dataset.last_refresh_ms();
+        let mut measured = None;
+        if let Some(table) = dataset.table.filter(|_| spec.is_streamed()) {
+            let commits = table.partitions.values().filter_map(|partition| partition.commits.last());
+            last_refresh_ms = last_refresh_ms.max(commits.map(|commit| commit.at_ms).max());
+            measured = streams::lag(engine, table.id).map(millis);
+        }
+        let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
+        let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
+        let next = dataset.next(policy, now).filter(|_| policy.is_scheduled());
+        Self { last_refresh_ms, next_refresh_ms: next.map(|next| next.due_ms), lag_ms: measured.or(age) }
+    }
+}
+
+/// The fields that `/v1/datasets` adds for each dataset, by name.
+pub(crate) fn fields(engine: &QueryEngine, state: &ClusterState) -> BTreeMap<String, Value> {
+    let (mut specs, all) = (Specs::default(), refresh::datasets(state));
+    let described = specs.of(&all).into_iter().map(|(dataset, spec, policy)| {
+        let freshness = Freshness::of(engine, &dataset, spec, policy);
+        let options = spec.refresh();
+        let fields = json!({
+            "acceleration_enabled": options.accelerated,
+            "refresh_mode": options.accelerated.then_some(&spec.acceleration.refresh_mode),
+            "refreshing": dataset.is_running() || dataset.is_loading,
+            "last_refresh": freshness.last_refresh_ms.and_then(rfc3339),
+            "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
+            "lag_ms": freshness.lag_ms,
+            "refresh_sql_override": state.refresh_sql_override(dataset.name),
+        });
+        (dataset.name.to_owned(), fields)
+    });
+    described.collect()
+}
+
+/// Why datasets are not ready. A failed refresh is no reason, since the stored rows are still served.
+pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
+    let reason = |dataset: &Declared<'_>| {
+        if dataset.table.is_none() {
+            return Some(if dataset.is_loading { "is being loaded" } else { "waits for its source" });
+        }
+        dataset.refreshes.filter(|known| known.bootstrapped)?;
+        let spec = DatasetSpec::from_definition(dataset.definition).ok()?;
+        let waits = spec.time_column.is_some() && spec.refresh().ready_state == ReadyState::OnLoad;
+        waits.then_some("has not been refreshed since it was restored from a snapshot")
+    };
+    let all = refresh::datasets(state);
+    all.iter().filter_map(|dataset| Some(format!("{DATASET_REASON}{} {}", dataset.name, reason(dataset)?))).collect()
+}
+
+fn rfc3339(at_ms: u64) -> Option<String> {
+    Some(timestamp_ms_to_datetime(at_ms.try_into().ok()?)?.and_utc().to_rfc3339())
+}
