@@ -52,15 +52,27 @@ impl fmt::Display for KeyPath {
 
 /// What has been found wrong so far.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Vec<SpecError>);
+pub(crate) struct Problems {
+    errors: Vec<SpecError>,
+    warnings: Vec<String>,
+}
 
 impl Problems {
     pub(crate) fn add(&mut self, path: &KeyPath, message: impl Into<String>) {
-        self.0.push(SpecError { path: path.to_string(), message: message.into() });
+        self.errors.push(SpecError { path: path.to_string(), message: message.into() });
+    }
+
+    /// Of a key that is accepted, but does not do what it says.
+    pub(crate) fn warn(&mut self, path: &KeyPath, message: impl Into<String>) {
+        self.warnings.push(format!("{path}: {}", message.into()));
+    }
+
+    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
     }
 
     pub(crate) fn into_errors(self) -> Vec<SpecError> {
-        self.0
+        self.errors
     }
 }
 
@@ -98,6 +110,12 @@ impl<'a> Fields<'a> {
             None | Some(Value::Null) => None,
             Some(value) => Some((self.path.key(key), value)),
         }
+    }
+
+    /// The map under a key.
+    pub(crate) fn section(&mut self, key: &'static str, problems: &mut Problems) -> Option<Self> {
+        let (path, value) = self.get(key)?;
+        Self::open(path.clone(), value, &format!("`{path}`"), problems)
     }
 
     /// A text that is not blank.
@@ -155,6 +173,16 @@ impl<'a> Fields<'a> {
             problems.add(&path, format!("`{text}` is not possible here: write {}", alternatives(allowed)));
         }
         found
+    }
+
+    /// Warns of the keys that nobody asked for, and refuses those that look like misspellings.
+    pub(crate) fn finish_with_warnings(self, problems: &mut Problems) {
+        for key in self.map.keys().filter_map(scalar).filter(|key| !self.known.contains(key.as_str())) {
+            match nearest(&key, self.known.iter().copied()) {
+                Some(near) => problems.add(&self.path.key(&key), format!("unknown key; did you mean `{near}`?")),
+                None => problems.warn(&self.path.key(&key), "it has no effect in Ancho"),
+            }
+        }
     }
 
     /// Reports the keys that nobody asked for. `not_yet` are known to the format, but not offered.

@@ -93,6 +93,7 @@ fn shows_changes(from: &Location, file: &ObjectMeta, now: SystemTime) -> bool {
     match from {
         Location::File(_) => now.duration_since(file.last_modified.into()).is_ok_and(|age| age > TIMESTAMP_STEP),
         Location::S3 { .. } | Location::Cloud(_) => file.e_tag.is_some(),
+        Location::Remote(_) => false,
     }
 }
 

@@ -48,6 +48,7 @@ pub fn open_location(location: &Location, options: &S3Options) -> Result<Arc<dyn
         Location::File(_) => Ok(Arc::new(LocalFileSystem::new())),
         Location::S3 { bucket, .. } => s3::build(bucket, bucket_builder(bucket, options)?),
         Location::Cloud(cloud) => cloud.client(RetryConfig::default(), NetworkConnector::new()),
+        Location::Remote(_) => Err(Error::invalid(format!("{location} is not in a file system or object store"))),
     }
 }
 

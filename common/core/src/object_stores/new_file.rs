@@ -72,7 +72,7 @@ impl NewFile {
                 }
                 s3::build(bucket, builder)?
             }
-            Location::File(_) | Location::Cloud(_) => open_store(target)?,
+            Location::File(_) | Location::Cloud(_) | Location::Remote(_) => open_store(target)?,
         };
         let location = target.from.clone();
         let path = location.path().trim_start_matches('/');

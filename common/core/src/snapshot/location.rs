@@ -51,7 +51,7 @@ impl SnapshotLocation {
         let place = snapshot_prefix(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
-            Location::File(_) | Location::Cloud(_) => match params.keys().next() {
+            Location::File(_) | Location::Cloud(_) | Location::Remote(_) => match params.keys().next() {
                 Some(name) => return Err(format!("`{name}` is a setting for s3:// locations: remove it")),
                 None => S3Options::default(),
             },
@@ -82,6 +82,7 @@ impl SnapshotLocation {
             Location::File(path) => Location::File(below(path)),
             Location::S3 { bucket, key } => Location::S3 { bucket: bucket.clone(), key: below(key) },
             Location::Cloud(cloud) => Location::Cloud(cloud.below(folder)),
+            Location::Remote(_) => self.place.clone(),
         };
         Self { place, s3: self.s3.clone() }
     }
@@ -96,6 +97,7 @@ impl SnapshotLocation {
                 let (client, prefix) = cloud.open(retry_config(DEFAULT_TIMEOUT))?;
                 Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
             }
+            Location::Remote(_) => Err(Error::invalid(format!("{self} cannot hold snapshots"))),
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
             Location::S3 { bucket, key } => {
                 let builder = bucket_builder(bucket, &self.s3)?;

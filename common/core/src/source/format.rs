@@ -15,6 +15,8 @@ pub enum FileFormat {
     Snapshot,
     /// What the other variants cannot express. They are preferred, so that stored definitions stay equal to their specs.
     Files(Box<ReadOptions>),
+    /// The connector of a [`Location::Remote`](super::Location::Remote) decides.
+    Remote,
 }
 
 /// How CSV files are read.
@@ -71,10 +73,10 @@ impl FileFormat {
         if simple.options().as_ref() == Some(&options) { simple } else { Self::Files(Box::new(options)) }
     }
 
-    /// `None` for snapshots.
+    /// `None` for snapshots and remote sources.
     pub(super) fn options(&self) -> Option<ReadOptions> {
         match self {
-            Self::Snapshot => None,
+            Self::Snapshot | Self::Remote => None,
             Self::Parquet => Some(ReadOptions::new(Format::Parquet)),
             Self::Files(options) => Some(ReadOptions::clone(options)),
             Self::Csv(csv) => {

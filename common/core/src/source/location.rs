@@ -3,7 +3,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::cloud::Cloud;
+use super::{cloud::Cloud, remote::Remote};
 
 /// A place that holds files. Not a parsed URL, since globs are none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +18,8 @@ pub enum Location {
         /// What follows the bucket, without the leading slash.
         key: String,
     },
+    /// A source that is not files. Only datasets have one: [`Location::parse`] never returns it.
+    Remote(Remote),
     /// A key, prefix or glob in Google Cloud Storage or Azure.
     #[serde(untagged)]
     Cloud(Cloud),
@@ -28,6 +30,7 @@ impl fmt::Display for Location {
         match self {
             Self::File(path) => write!(f, "file://{path}"),
             Self::Cloud(cloud) => cloud.url.fmt(f),
+            Self::Remote(remote) => remote.from.fmt(f),
             Self::S3 { bucket, key } => write!(f, "s3://{bucket}/{key}"),
         }
     }
@@ -64,6 +67,7 @@ impl Location {
             Self::File(_) => "file:///".to_owned(),
             Self::S3 { bucket, .. } => format!("s3://{bucket}/"),
             Self::Cloud(cloud) => format!("{}/", cloud.split().0),
+            Self::Remote(remote) => remote.from.clone(),
         }
     }
 
@@ -74,6 +78,7 @@ impl Location {
             Self::Cloud(cloud) => cloud.split().1,
             Self::File(path) => path,
             Self::S3 { key, .. } => key,
+            Self::Remote(remote) => remote.target(),
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Where the rows of a dataset come from, and how to read them.
 pub(crate) mod cloud;
 mod columns;
+mod connector;
 mod format;
 mod format_params;
 mod location;
 mod options;
 pub(crate) mod prefix;
+pub mod remote;
 mod s3;
 pub mod secret;
 #[cfg(test)]
@@ -31,7 +33,7 @@ use crate::{
 /// A checked source.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SourceSpec {
-    /// A file, a folder (ends with `/`) or a glob.
+    /// A file, a folder (ends with `/`), a glob or a remote source.
     pub from: Location,
     /// How the files are read.
     pub format: FileFormat,
@@ -75,7 +77,7 @@ impl SourceSpec {
         self.format == FileFormat::Snapshot
     }
 
-    /// How its files are read; `None` for snapshots.
+    /// How its files are read; `None` for snapshots and remote sources.
     #[must_use]
     pub fn read_options(&self) -> Option<ReadOptions> {
         self.format.options()
@@ -97,8 +99,8 @@ impl SourceSpec {
             && (self.format == other.format || states_comma(self, other) || states_comma(other, self))
     }
 
-    /// Reads `from`, `params` and `columns` of a dataset.
-    pub(crate) fn read(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
+    /// Reads `from`, `params` and `columns` of files or snapshots.
+    fn read(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
         if let Some(url) = dataset.get("from").and_then(|(_, from)| from.as_str()).filter(|url| Cloud::takes(url))
             && dataset.get("params").is_some_and(|(_, params)| params["file_format"] == "snapshot")
         {
@@ -128,6 +130,10 @@ impl SourceSpec {
         let mut params = Fields::open(path, &value, "`params`", problems)?;
         let format = read_format(&mut params, from.as_ref(), columns, problems);
         let s3 = read_s3(&mut params, from.as_ref(), problems);
+        if format == Some(FileFormat::Snapshot) {
+            // The dataset reads it.
+            let _ = params.get("s3_queue_url");
+        }
         params.finish(NOT_YET, problems);
         let source = Self { from: from?, format: format?, s3 };
         if source.is_published()

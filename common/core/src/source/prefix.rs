@@ -8,6 +8,7 @@ pub(crate) fn snapshot_prefix(location: Location) -> Result<Location, String> {
     let url = location.to_string();
     Ok(match location {
         cloud @ Location::Cloud(_) => cloud,
+        Location::Remote(_) => return Err(format!("`{url}` cannot hold snapshots: name a folder or a bucket")),
         Location::File(path) if path.contains(['*', '?', '[']) => return Err(no_pattern(&url)),
         Location::File(path) => {
             let trimmed = path.trim_end_matches('/');

@@ -8,7 +8,9 @@ impl SourceSpec {
     pub fn since(&self) -> ClusterVersion {
         match (&self.format, &self.from) {
             (FileFormat::Snapshot, _) => ClusterVersion::V1,
-            (FileFormat::Files(_), _) | (_, Location::Cloud(_)) => ClusterVersion::V2,
+            (FileFormat::Files(_) | FileFormat::Remote, _) | (_, Location::Cloud(_) | Location::Remote(_)) => {
+                ClusterVersion::V2
+            }
             (FileFormat::Parquet | FileFormat::Csv(_), Location::File(_) | Location::S3 { .. }) => ClusterVersion::V1,
         }
     }

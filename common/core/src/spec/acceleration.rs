@@ -1,22 +1,20 @@
 //! How the rows of a dataset are stored and spread over executors.
 use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
-use datafusion::sql::sqlparser::{
-    ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Visitor},
-    parser::Parser,
-    tokenizer::Token,
-};
+use datafusion::sql::sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
 use serde::{Deserialize, Serialize};
 use serde_norway::Value;
 
-use super::{retention::Retention, settings, snapshots};
+pub use super::modes::{APPEND_MODE, CACHING_MODE, CHANGES_MODE, DISABLED_MODE, FULL_MODE, SNAPSHOT_MODE};
+use super::{
+    engine, expression, modes::Declared, refresh_keys::Keys, retention::Retention, settings, snapshots, stored,
+};
 use crate::{
-    dialect::with_dialect,
     duration,
     fields::{Fields, KeyPath, Problems, kind, scalar},
     partition::{PartitionSpec, hash::MAX_BUCKETS},
     table_options::{TableOptions, durability},
-    walk::{Walk, walk_expressions},
+    walk::walk_expressions,
 };
 
 /// A checked `acceleration` section. The engine is always Cayenne.
@@ -28,6 +26,7 @@ pub struct AccelerationSpec {
     pub primary_key: Vec<String>,
     /// `full`: each refresh replaces all rows. `append`: it adds those from the newest stored time on. `snapshot`: the rows are always
     /// those of a snapshot that another cluster published. `changes`: it applies the changes that are new in the source.
+    /// `caching`: responses are kept for a while. `disabled`: there are no refreshes.
     pub refresh_mode: String,
     /// How far before the newest stored time an `append` refresh looks for late rows, as `1h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,48 +34,27 @@ pub struct AccelerationSpec {
     /// `mode: file_create`: what is stored is thrown away each time that this is applied. An order, and so no part of the definition.
     #[serde(skip)]
     pub recreate: bool,
-    /// How often it is looked for a newer snapshot, as `30s`; the default is [`CHECK_INTERVAL`].
+    /// The time between refreshes, as `30s`. For a mirror, between polls; the default is then [`CHECK_INTERVAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh_check_interval: Option<String>,
     /// For how long rows are kept; for ever without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Engine parameters as written; their values are checked.
+    /// Engine parameters as written; their values are checked. Reserved names hold the settings of
+    /// [`DatasetSpec::refresh`](super::DatasetSpec::refresh).
     pub params: BTreeMap<String, String>,
     /// What is to be done about snapshots, as options of the table.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, String>,
 }
 
-/// The refresh mode of datasets that mirror what another cluster publishes.
-pub const SNAPSHOT_MODE: &str = "snapshot";
-/// The refresh mode of datasets whose source is a log of changes.
-pub const CHANGES_MODE: &str = "changes";
-/// The refresh mode of datasets that grow.
-pub const APPEND_MODE: &str = "append";
-
-/// How often those look for a newer snapshot by default.
+/// How often mirrors look for a newer snapshot by default.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often they may look at most: each look asks the store.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &[
-    "maintained_aggregates",
-    "on_conflict",
-    "on_zero_results",
-    "refresh_check_interval",
-    "refresh_cron",
-    "refresh_data_window",
-    "refresh_jitter_enabled",
-    "refresh_jitter_max",
-    "refresh_on_startup",
-    "refresh_retry_enabled",
-    "refresh_retry_max_attempts",
-    "refresh_sql",
-    "retention_sql",
-    "snapshots_reset_expiry_on_load",
-];
+const NOT_YET: &[&str] = &["maintained_aggregates"];
 
 impl AccelerationSpec {
     /// The partitioning with the newest hash.
@@ -107,34 +85,54 @@ impl AccelerationSpec {
         }
     }
 
-    /// `published`: the source is what another cluster publishes.
-    pub(super) fn read(path: &KeyPath, value: &Value, published: bool, problems: &mut Problems) -> Option<Self> {
+    /// Of a dataset that stores no rows.
+    pub(super) fn disabled() -> Self {
+        let mut disabled = Self { refresh_mode: DISABLED_MODE.to_owned(), ..Self::published() };
+        stored::set(&mut disabled.params, stored::ENABLED, Some("false"));
+        disabled
+    }
+
+    pub(super) fn read(
+        path: &KeyPath,
+        value: &Value,
+        declared: &Declared<'_>,
+        problems: &mut Problems,
+    ) -> Option<Self> {
         let mut fields = Fields::open(path.clone(), value, "`acceleration`", problems)?;
-        if let Some((path, false)) = fields.boolean("enabled", problems) {
-            problems.add(&path, "Ancho serves the rows it holds: write true, or remove the dataset");
+        let published = declared.published;
+        match fields.boolean("enabled", problems) {
+            Some((path, false)) if published => {
+                problems.add(&path, "a snapshot is served from stored rows: write true")
+            }
+            Some((path, false)) => {
+                if value.as_mapping().is_some_and(|keys| keys.len() > 1) {
+                    problems
+                        .warn(&path, "queries read the source, and the other keys of `acceleration` have no effect");
+                }
+                return Some(Self::disabled());
+            }
+            _ => {}
         }
-        check_engine(&mut fields, problems);
+        let other_engine = engine::is_other(&mut fields, problems);
         let partition_by = read_partition_by(&mut fields, problems);
         let primary_key = read_primary_key(&mut fields, problems);
-        check_mode(&mut fields, !partition_by.is_empty(), problems);
-        check_refresh_mode(&mut fields, published, problems);
-        check_write_mode(&mut fields, problems);
+        check_mode(&mut fields, !partition_by.is_empty() && !other_engine, problems);
+        let mode = declared.read_mode(&mut fields, problems);
         let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
-        let (recreate, appends) = (says("mode", "file_create"), says("refresh_mode", APPEND_MODE));
-        let follows = says("refresh_mode", CHANGES_MODE) && !published;
-        let in_memory = says("mode", "memory");
+        // Other engines have none of the limits of Cayenne's memory mode.
+        let (recreate, in_memory) = (says("mode", "file_create"), says("mode", "memory") && !other_engine);
         if (recreate || in_memory) && published {
             problems.add(&fields.path("mode"), "a snapshot is served as it is: write `file`");
         }
-        let refresh_append_overlap = read_overlap(&mut fields, appends, problems);
-        let refresh_check_interval = if published { read_check_interval(&mut fields, problems) } else { None };
+        let refresh_append_overlap = read_overlap(&mut fields, mode == APPEND_MODE, problems);
+        let poll_interval = if published { read_check_interval(&mut fields, problems) } else { None };
         if published && fields.get("primary_key").is_some() {
             problems.add(&fields.path("primary_key"), "the key is that of the snapshot: remove it");
         }
         check_key_covers_partitions(&fields, &partition_by, &primary_key, problems);
         let of_mode = in_memory.then(|| (settings::IN_MEMORY.to_owned(), true.to_string())).into_iter().collect();
         let mut params = match fields.get("params") {
-            Some((path, value)) => settings::read(&path, value, of_mode, problems),
+            Some((path, value)) => engine::read_params(&path, value, other_engine, mode, of_mode, problems),
             None => of_mode,
         };
         let indexes = read_indexes(&mut fields, problems);
@@ -142,33 +140,30 @@ impl AccelerationSpec {
             params.insert(settings::INDEXES.to_owned(), settings::index_list(&indexes));
         }
         params.extend(read_durability(&mut fields, problems));
-        let snapshots = snapshots::read_options(&mut fields, problems);
+        check_write_mode(&mut fields, &params, problems);
+        engine::check_on_conflict(&mut fields, problems);
+        let snapshots = snapshots::read_options(&mut fields, declared, mode, &mut params, problems);
         if in_memory {
             check_needs_no_disk(&fields, &params, &snapshots, problems);
         }
-        if follows && (primary_key.is_empty() || settings::keeps_repeats(&params)) {
+        // A remote source may know its own key.
+        let lacks_key = primary_key.is_empty() && declared.remote.is_none();
+        if mode == CHANGES_MODE && (lacks_key || settings::keeps_repeats(&params)) {
             problems.add(
                 &fields.path("refresh_mode"),
                 "changes are applied by key: declare a `primary_key`, and leave conflict detection on",
             );
         }
-        let retention = Retention::read(&mut fields, problems);
+        let mut keys = Keys { fields: &mut fields, params: &mut params, problems };
+        let refresh_check_interval = keys.schedule(declared, mode).or(poll_interval);
+        keys.filters(declared, mode);
+        keys.ready_state(declared, mode);
+        let retention = Retention::read(&mut keys, declared, mode);
         fields.finish(NOT_YET, problems);
-        let partition_by = partition_by.into_iter().map(|e| e.sql).collect();
-        let refresh_mode = if published {
-            SNAPSHOT_MODE
-        } else if follows {
-            CHANGES_MODE
-        } else if appends {
-            APPEND_MODE
-        } else {
-            "full"
-        }
-        .to_owned();
         Some(Self {
-            partition_by,
+            partition_by: partition_by.into_iter().map(|e| e.sql).collect(),
             primary_key,
-            refresh_mode,
+            refresh_mode: mode.to_owned(),
             refresh_append_overlap,
             recreate,
             retention,
@@ -187,16 +182,6 @@ fn read_durability(fields: &mut Fields<'_>, problems: &mut Problems) -> BTreeMap
         problems.add(&fields.path(key), problem);
     }
     options
-}
-
-fn check_engine(fields: &mut Fields<'_>, problems: &mut Problems) {
-    match fields.text("engine", problems) {
-        None | Some((_, "cayenne")) => {}
-        Some((path, engine)) => {
-            problems
-                .add(&path, format!("the engine `{engine}` is not part of Ancho: write `cayenne`, or remove the key"));
-        }
-    }
 }
 
 fn check_mode(fields: &mut Fields<'_>, partitioned: bool, problems: &mut Problems) {
@@ -234,33 +219,13 @@ fn check_needs_no_disk(
     }
 }
 
-fn check_refresh_mode(fields: &mut Fields<'_>, published: bool, problems: &mut Problems) {
-    let Some((path, mode)) = fields.text("refresh_mode", problems) else { return };
-    match mode {
-        SNAPSHOT_MODE if published => {}
-        "full" | APPEND_MODE | CHANGES_MODE if !published => {}
-        "full" | "append" | "changes" | "caching" | "disabled" if published => {
-            problems
-                .add(&path, "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key");
-        }
-        "caching" | "disabled" => {
-            problems.add(
-                &path,
-                format!("the refresh mode `{mode}` is known but not offered by this version: write `full`"),
-            );
-        }
-        other => problems.add(&path, format!("`{other}` is not a refresh mode: write `full`")),
-    }
-}
-
-fn check_write_mode(fields: &mut Fields<'_>, problems: &mut Problems) {
-    if let Some((path, mode)) = fields.text("write_mode", problems)
-        && mode != "acceleration"
-    {
-        problems.add(
-            &path,
-            format!("`{mode}` is not possible: statements never write to the files of a source; write `acceleration`"),
-        );
+fn check_write_mode(fields: &mut Fields<'_>, params: &BTreeMap<String, String>, problems: &mut Problems) {
+    let Some((path, mode)) = fields.text("write_mode", problems) else { return };
+    if mode != "acceleration" {
+        problems
+            .add(&path, format!("`{mode}` is not possible: statements never write to a source; write `acceleration`"));
+    } else if settings::keeps_repeats(params) {
+        problems.warn(&path, "with `pk_conflict_detection: none`, an INSERT of a stored key adds a second row");
     }
 }
 
@@ -338,44 +303,9 @@ fn partition_text(path: &KeyPath, item: &Value, problems: &mut Problems) -> Opti
     }
 }
 
-/// Longest partition expression. The parser builds chains of operators in a loop, but they are dropped recursively.
-const MAX_EXPRESSION_BYTES: usize = 4096;
-/// Most levels of a partition expression. Planning takes more than linear time in them.
-const MAX_EXPRESSION_DEPTH: usize = 128;
-
-/// Stops at the first expression below [`MAX_EXPRESSION_DEPTH`] levels.
-struct Depth(usize);
-
-impl Visitor for Depth {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
-        self.0 += 1;
-        if self.0 > MAX_EXPRESSION_DEPTH { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    fn post_visit_expr(&mut self, _: &Expr) -> ControlFlow<()> {
-        self.0 -= 1;
-        ControlFlow::Continue(())
-    }
-}
-
 /// Checks what can be checked without the schema, and gives the names of the columns.
 fn parse_expression(sql: &str) -> Result<Vec<String>, String> {
-    if sql.len() > MAX_EXPRESSION_BYTES {
-        return Err(format!("the expression has {} bytes, and the limit is {MAX_EXPRESSION_BYTES}", sql.len()));
-    }
-    let parsed = with_dialect(sql.len(), |dialect| {
-        let parser = Parser::new(dialect).try_with_sql(sql);
-        Ok(parser.and_then(|mut parser| Ok((parser.parse_expr()?, parser.peek_token()))))
-    });
-    let (expr, rest) = parsed.map_err(|e| e.message)?.map_err(|e| format!("`{sql}` is not an expression: {e}"))?;
-    if rest.token != Token::EOF {
-        return Err(format!("`{sql}` is not one expression: `{}` is left over", rest.token));
-    }
-    if expr.walk(&mut Depth(0)).is_break() {
-        return Err(format!("the expression is nested too deep: the limit is {MAX_EXPRESSION_DEPTH} operators"));
-    }
+    let expr = expression::parse(sql)?;
     check_bucket(&expr)?;
     let mut columns: Vec<String> = Vec::new();
     let _ = walk_expressions(&expr, |inner| {
@@ -461,8 +391,9 @@ fn read_indexes(fields: &mut Fields<'_>, problems: &mut Problems) -> Vec<Vec<Str
         let path = path.key(&key);
         match value.as_str() {
             Some("enabled") => {}
-            Some("unique") => tracing::warn!(
-                "{path}: a unique index rejects no row that repeats a value; declare a primary_key if one is to replace the other"
+            Some("unique") => problems.warn(
+                &path,
+                "a unique index rejects no row that repeats a value; declare a primary_key if one is to replace the other",
             ),
             _ => {
                 problems.add(&path, "write `enabled` or `unique`");

@@ -20,10 +20,12 @@
 //! ```
 //!
 //! [`ClusterSpec::parse`] checks everything that can be checked without the source, and reports all problems at once,
-//! each with the path of its key. Nothing is ignored: a key that is unknown, or known but not offered yet, is refused.
+//! each with the path of its key. Nothing is ignored silently: a key is refused, has its effect, or gets a warning.
 //!
 //! * [`dataset`] – one dataset and its name
 //! * [`acceleration`] – how its rows are stored and spread
+//! * [`refresh`] – when it is refreshed; `modes`, `refresh_keys`, `statements`: reading that; `stored`: storing it
+//! * `engine`, `runtime` – keys of other engines, and keys for all datasets
 //! * [`settings`] – `acceleration.params`, and table options that are checked together
 //! * `snapshots` – where snapshots of tables go
 //! * [`source`] – where its rows come from, in which format
@@ -31,9 +33,17 @@
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
 pub mod dataset;
+mod engine;
+mod expression;
+mod modes;
+pub mod refresh;
+mod refresh_keys;
 pub mod retention;
+mod runtime;
 pub mod settings;
 mod snapshots;
+mod statements;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod yaml;
@@ -42,9 +52,14 @@ use std::collections::BTreeMap;
 
 use serde_norway::Value;
 
+use self::runtime::Runtime;
 pub use self::{
-    acceleration::{APPEND_MODE, AccelerationSpec, CHECK_INTERVAL, SNAPSHOT_MODE},
+    acceleration::{
+        APPEND_MODE, AccelerationSpec, CACHING_MODE, CHANGES_MODE, CHECK_INTERVAL, DISABLED_MODE, FULL_MODE,
+        SNAPSHOT_MODE,
+    },
     dataset::DatasetSpec,
+    refresh::{Caching, LAST_MODIFIED, ReadyState, RefreshOptions, RefreshSql, Schedule, TimeFormat},
 };
 pub use crate::{
     fields::SpecError,
@@ -72,10 +87,16 @@ pub struct ClusterSpec {
 const KINDS: [&str; 2] = ["Cluster", "Spicepod"];
 
 /// The versions of the format.
-const VERSIONS: [&str; 2] = ["v1", "1"];
+const VERSIONS: [&str; 5] = ["v1", "1", "v1beta1", "v2", "2"];
 
 /// Top-level keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &["catalogs", "views", "secrets", "dependencies", "metadata"];
+const NOT_YET: &[&str] = &["catalogs", "views", "dependencies"];
+
+/// Top-level keys that are accepted with a warning.
+const WITHOUT_EFFECT: [(&str, &str); 2] = [
+    ("secrets", "it has no effect: ${secrets:NAME} is the environment variable NAME of each node"),
+    ("metadata", "it has no effect in Ancho"),
+];
 
 /// Said of a spec with the section `snapshots`.
 const LEGACY_SECTION: &str = "the section `snapshots` is the older form: write `runtime.state.location` and \
@@ -87,11 +108,23 @@ impl ClusterSpec {
     /// # Errors
     /// Every problem found, in the order of the document; at least one.
     pub fn parse(text: &str) -> Result<Self, Vec<SpecError>> {
+        Self::parse_with_warnings(text).map(|(spec, _)| spec)
+    }
+
+    /// As [`parse`](Self::parse), with all warnings: those of the spec, and one for each key without its usual effect.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<String>), Vec<SpecError>> {
         let document = yaml::parse(text).map_err(|message| vec![SpecError { path: String::new(), message }])?;
         let mut problems = Problems::default();
         let spec = Self::read(&document, &mut problems);
+        let of_keys = problems.take_warnings();
         match (spec, problems.into_errors()) {
-            (Some(spec), errors) if errors.is_empty() => Ok(spec),
+            (Some(spec), errors) if errors.is_empty() => {
+                let warnings = spec.warnings.iter().map(|warning| (*warning).to_owned()).chain(of_keys).collect();
+                Ok((spec, warnings))
+            }
             (_, errors) => Err(errors),
         }
     }
@@ -101,33 +134,38 @@ impl ClusterSpec {
         top.one_of("version", &VERSIONS, problems);
         top.one_of("kind", &KINDS, problems);
         let name = top.text("name", problems).map(|(_, text)| text.to_owned());
-        let defaults = snapshots::Defaults::read(&mut top, problems);
+        let runtime = Runtime::read(&mut top, problems);
         let datasets = match top.get("datasets") {
-            Some((path, Value::Sequence(items))) => read_datasets(&path, items, &defaults, problems),
+            Some((path, Value::Sequence(items))) => read_datasets(&path, items, &runtime, problems),
             Some((path, _)) => {
                 problems.add(&path, "a list is needed here: one entry per dataset, each starting with `- from:`");
                 Vec::new()
             }
             // A spec may only say where snapshots go.
-            None if defaults.location.is_some() => Vec::new(),
+            None if runtime.snapshots.location.is_some() => Vec::new(),
             None => {
                 problems.add(&KeyPath::root().key("datasets"), "missing: list the datasets of the cluster");
                 Vec::new()
             }
         };
-
+        let defaults = runtime.snapshots;
+        if let Some((path, queue)) = &defaults.queue
+            && !datasets.iter().any(|dataset| dataset.refresh().s3_queue_url.as_ref() == Some(queue))
+        {
+            problems.warn(path, snapshots::UNUSED_QUEUE);
+        }
+        for (key, warning) in WITHOUT_EFFECT {
+            if let Some((path, _)) = top.get(key) {
+                problems.warn(&path, warning);
+            }
+        }
         top.finish(NOT_YET, problems);
         let warnings = Vec::from_iter(defaults.legacy.then_some(LEGACY_SECTION));
         Some(Self { name, snapshots: defaults.location, datasets, warnings })
     }
 }
 
-fn read_datasets(
-    path: &KeyPath,
-    items: &[Value],
-    defaults: &snapshots::Defaults,
-    problems: &mut Problems,
-) -> Vec<DatasetSpec> {
+fn read_datasets(path: &KeyPath, items: &[Value], runtime: &Runtime, problems: &mut Problems) -> Vec<DatasetSpec> {
     let mut first_with: BTreeMap<&str, usize> = BTreeMap::new();
     let mut datasets = Vec::new();
     for (position, item) in items.iter().enumerate() {
@@ -141,7 +179,7 @@ fn read_datasets(
                 );
             }
         }
-        datasets.extend(DatasetSpec::read(&path, item, defaults, problems));
+        datasets.extend(DatasetSpec::read(&path, item, runtime, problems));
     }
     datasets
 }

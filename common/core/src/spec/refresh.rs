@@ -1,6 +1,18 @@
 //! When a dataset is refreshed, which part of its source it takes, and when queries go to the source.
 use std::time::Duration;
 
+use super::{
+    dataset::DatasetSpec,
+    modes::{CACHING_MODE, SNAPSHOT_MODE},
+    statements::{split_delete, split_select},
+    stored::{self, parse_duration},
+};
+
+/// As a time column, the modification time of a row's file, unless the files have a column of this name.
+pub const LAST_MODIFIED: &str = "last_modified";
+
+const DEFAULT_CACHING_TTL: Duration = Duration::from_secs(30);
+
 /// When refreshes start by themselves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Schedule {
@@ -20,6 +32,22 @@ pub enum TimeFormat {
     UnixNanos,
     Iso8601,
     Date,
+}
+
+impl TimeFormat {
+    /// By a value of `time_format`, in any case.
+    pub(super) fn named(name: &str) -> Option<Self> {
+        Some(match name.to_ascii_lowercase().as_str() {
+            "timestamp" => Self::Timestamp,
+            "timestamptz" => Self::Timestamptz,
+            "unix_seconds" => Self::UnixSeconds,
+            "unix_millis" => Self::UnixMillis,
+            "unix_nanos" => Self::UnixNanos,
+            "iso8601" => Self::Iso8601,
+            "date" => Self::Date,
+            _ => return None,
+        })
+    }
 }
 
 /// `ready_state`: from when a dataset counts as ready.
@@ -47,7 +75,7 @@ pub struct Caching {
     pub stale_while_revalidate: Duration,
 }
 
-/// The checked settings, with their defaults. [`DatasetSpec::refresh`](super::DatasetSpec::refresh) gives them.
+/// The checked settings, with their defaults. [`DatasetSpec::refresh`] gives them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RefreshOptions {
@@ -79,4 +107,64 @@ pub struct RefreshOptions {
     pub caching: Option<Caching>,
     /// `runtime.params.dedicated_thread_pool` is not `disabled`.
     pub dedicated_thread_pool: bool,
+    /// `on_schema_change: sync_all_columns` is stated, so a scheduled refresh may change the table's columns.
+    pub sync_columns: bool,
+    /// The SQS queue that receives the S3 events of a mirror's location.
+    pub s3_queue_url: Option<String>,
+}
+
+impl DatasetSpec {
+    /// When and how it is refreshed.
+    #[must_use]
+    pub fn refresh(&self) -> RefreshOptions {
+        let acceleration = &self.acceleration;
+        let text = |key: &str| stored::get(&acceleration.params, key);
+        let time = |key: &str| text(key).and_then(parse_duration);
+        let interval = acceleration.refresh_check_interval.as_deref().and_then(parse_duration);
+        let interval = interval.filter(|_| acceleration.refresh_mode != SNAPSHOT_MODE);
+        let jitter = time(stored::JITTER_MAX).or_else(|| Some(interval? / 10));
+        let jitter = jitter.filter(|_| text(stored::JITTER_ENABLED).is_some()).unwrap_or_default();
+        let retention = acceleration.retention;
+        RefreshOptions {
+            accelerated: text(stored::ENABLED).is_none(),
+            schedule: interval.map(Schedule::Interval).or_else(|| Some(Schedule::Cron(text(stored::CRON)?.to_owned()))),
+            jitter: jitter.min(interval.unwrap_or(jitter)),
+            max_retries: text(stored::MAX_RETRIES).and_then(|count| count.parse().ok()),
+            always_on_startup: text(stored::ON_STARTUP) == Some("always"),
+            sql: text(stored::REFRESH_SQL).and_then(|sql| split_select(sql, self.sql_name()).ok()),
+            data_window: time(stored::DATA_WINDOW),
+            time_format: text(stored::TIME_FORMAT).and_then(TimeFormat::named),
+            time_partition_column: text(stored::PARTITION_COLUMN).map(str::to_owned),
+            time_partition_format: text(stored::PARTITION_FORMAT).and_then(TimeFormat::named),
+            ready_state: match text(stored::READY_STATE) {
+                Some("on_registration") => ReadyState::OnRegistration,
+                Some("on_schema_resolved") => ReadyState::OnSchemaResolved,
+                _ => ReadyState::OnLoad,
+            },
+            use_source_on_zero_results: text(stored::ON_ZERO_RESULTS) == Some("use_source"),
+            retention_period: retention.map(|policy| policy.period).or_else(|| time(stored::RETENTION_PERIOD)),
+            retention_filter: text(stored::RETENTION_SQL).and_then(|sql| split_delete(sql, self.sql_name()).ok()),
+            retention_interval: retention
+                .map(|policy| policy.check_interval)
+                .or_else(|| time(stored::RETENTION_INTERVAL)),
+            caching: (acceleration.refresh_mode == CACHING_MODE).then(|| Caching {
+                ttl: time(stored::CACHING_TTL).unwrap_or(DEFAULT_CACHING_TTL),
+                stale_while_revalidate: time(stored::CACHING_STALE).unwrap_or_default(),
+            }),
+            dedicated_thread_pool: text(stored::THREAD_POOL).is_none(),
+            sync_columns: text(stored::ON_SCHEMA_CHANGE) == Some("sync_all_columns"),
+            s3_queue_url: text(stored::QUEUE_URL).map(str::to_owned),
+        }
+    }
+
+    /// `refresh_sql` as written.
+    #[must_use]
+    pub fn refresh_sql(&self) -> Option<&str> {
+        stored::get(&self.acceleration.params, stored::REFRESH_SQL)
+    }
+
+    /// The name that its statements use. The copy of a pinned snapshot has a schema before it.
+    fn sql_name(&self) -> &str {
+        self.name.rsplit('.').next().unwrap_or_default()
+    }
 }

@@ -1,15 +1,16 @@
-//! For how long a dataset keeps rows, by its time column.
+//! For how long a dataset keeps rows: by its time column, and by a predicate.
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    duration,
-    fields::{Fields, Problems},
+use super::{
+    modes::{Declared, loads},
+    refresh_keys::{Keys, in_mode},
+    statements::{check_predicate, split_delete},
+    stored::{RETENTION_INTERVAL, RETENTION_PERIOD, RETENTION_SQL, check_duration, parse_duration},
 };
 
-/// A time that far back fits every type of timestamps.
-const LONGEST: Duration = Duration::from_secs(36_500 * 86_400);
+const ENABLED: &str = "retention_check_enabled";
 
 /// Rows older than `period` are deleted every `check_interval`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,29 +22,47 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Of an `acceleration` section. Half a policy is refused: it would keep rows that somebody takes for gone.
-    pub(super) fn read(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
-        let keys = ["retention_period", "retention_check_interval"];
-        if !fields.boolean("retention_check_enabled", problems).is_some_and(|(_, enabled)| enabled) {
-            for (path, _) in keys.into_iter().filter_map(|key| fields.get(key)) {
-                problems.add(
-                    &path,
-                    "rows go only when they are checked: write `retention_check_enabled: true`, or remove this",
-                );
+    /// Of an `acceleration` section with a period that is checked. Any other policy goes to the reserved keys.
+    pub(super) fn read(keys: &mut Keys<'_, '_>, declared: &Declared<'_>, mode: &str) -> Option<Self> {
+        let enabled = keys.fields.boolean(ENABLED, keys.problems).map(|(_, enabled)| enabled);
+        let unused = (!loads(mode)).then(|| in_mode(mode));
+        let [period, interval] = [RETENTION_PERIOD, RETENTION_INTERVAL]
+            .map(|key| keys.checked(key, unused.as_deref(), |text| check_duration(text, Duration::from_secs(1))));
+        let sql =
+            keys.checked(RETENTION_SQL, unused.as_deref(), |sql| check_predicate(&split_delete(sql, declared.name)?));
+        let lacks_column = period.is_some() && declared.time_column.is_none();
+        let missing = match (&period, &sql, &interval) {
+            (None, None, _) => Some("`retention_period` or `retention_sql`"),
+            _ if lacks_column => Some("the dataset's `time_column`"),
+            (_, _, None) => Some("`retention_check_interval`"),
+            _ => None,
+        };
+        let warning = match (enabled, missing) {
+            (Some(true), Some(setting)) => {
+                Some((ENABLED, format!("[retention] dataset {} is not checked without {setting}", declared.name)))
             }
-            return None;
+            _ if lacks_column => {
+                Some((RETENTION_PERIOD, "it has no effect without the dataset's `time_column`".to_owned()))
+            }
+            (None, _) if period.is_some() => {
+                Some((RETENTION_PERIOD, format!("expired rows are hidden, but not deleted without `{ENABLED}: true`")))
+            }
+            (None, _) if interval.is_some() => {
+                Some((RETENTION_INTERVAL, format!("it has no effect without `{ENABLED}: true`")))
+            }
+            _ => None,
+        };
+        if let Some((key, warning)) = warning {
+            keys.problems.warn(&keys.fields.path(key), warning);
         }
-        let [period, check_interval] = keys.map(|key| {
-            let time = fields.scalar(key, problems).and_then(|(_, text)| duration::parse(&text));
-            let time = time.filter(|time| (Duration::from_secs(1)..=LONGEST).contains(time));
-            if time.is_none() {
-                problems.add(
-                    &fields.path(key),
-                    "retention needs a time from 1s to 36500d here: write for example 10m or 30d",
-                );
-            }
-            time
-        });
-        Some(Self { period: period?, check_interval: check_interval? })
+        keys.store(RETENTION_SQL, sql);
+        let period = period.filter(|_| !lacks_column);
+        let interval = interval.filter(|_| enabled == Some(true) && missing.is_none());
+        if let (Some(period), Some(interval)) = (&period, &interval) {
+            return Some(Self { period: parse_duration(period)?, check_interval: parse_duration(interval)? });
+        }
+        keys.store(RETENTION_PERIOD, period);
+        keys.store(RETENTION_INTERVAL, interval);
+        None
     }
 }

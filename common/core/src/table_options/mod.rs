@@ -253,7 +253,7 @@ table_options! {
         ("disabled", SnapshotMode::Disabled),
     ]);
 
-    /// each refresh (datasets only), a period, or a number of commits (not for datasets)
+    /// each refresh (datasets only), a period, or a number of commits (for datasets, with `refresh_mode: changes`)
     snapshots_trigger: Option<TriggerKind> = None, "`time_interval`; datasets `refresh_complete`";
     TRIGGER, Snapshots, Allowed,
     Choice(&[
@@ -266,7 +266,7 @@ table_options! {
     snapshots_threshold: Option<String> = None, "`10m` for `time_interval`";
     THRESHOLD, Snapshots, Allowed, Custom("a duration of at least `1s`, or a number of commits", parse_string);
 
-    /// `always` also snapshots an unchanged table; it needs `time_interval`
+    /// `always` also snapshots an unchanged table, after each period or refresh
     snapshots_always: bool = false, "`on_change`";
     CREATION, Snapshots, Allowed, Choice(&[("on_change", false), ("always", true)]);
 

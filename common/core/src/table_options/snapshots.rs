@@ -143,7 +143,7 @@ impl SnapshotPolicy {
         let trigger = trigger(options.snapshots_trigger, options.snapshots_threshold.as_deref(), has_source)?;
         options.check_valid(CREATION)?;
         let always = options.snapshots_always;
-        if always && !matches!(trigger, Trigger::Interval(_)) {
+        if always && !has_source && !matches!(trigger, Trigger::Interval(_)) {
             return Err((
                 CREATION,
                 "`always` needs `snapshots_trigger: time_interval`: otherwise nothing ends".to_owned(),
@@ -190,16 +190,9 @@ fn trigger(
     has_source: bool,
 ) -> Result<Trigger, (&'static str, String)> {
     match given {
-        Some(TriggerKind::StreamBatches) if has_source => Err((
-            TRIGGER,
-            "`stream_batches` counts the commits of a table that statements write to; a dataset is refreshed as a whole: write \
-             `refresh_complete` or `time_interval`"
-                .to_owned(),
-        )),
-        Some(TriggerKind::RefreshComplete) if !has_source => Err((
-            TRIGGER,
-            "`refresh_complete` is for datasets: write `time_interval` or `stream_batches`".to_owned(),
-        )),
+        Some(TriggerKind::RefreshComplete) if !has_source => {
+            Err((TRIGGER, "`refresh_complete` is for datasets: write `time_interval` or `stream_batches`".to_owned()))
+        }
         Some(TriggerKind::StreamBatches) => match threshold.map(str::parse::<u64>) {
             Some(Ok(commits)) if commits > 0 => Ok(Trigger::Commits(commits)),
             _ => Err((THRESHOLD, "`stream_batches` needs a whole number of commits of at least 1".to_owned())),
@@ -208,7 +201,9 @@ fn trigger(
         None if !has_source => interval(threshold),
         _ => match threshold {
             None => Ok(Trigger::RefreshComplete),
-            Some(_) => Err((THRESHOLD, "`refresh_complete` has no threshold: remove it, or write another trigger".to_owned())),
+            Some(_) => {
+                Err((THRESHOLD, "`refresh_complete` has no threshold: remove it, or write another trigger".to_owned()))
+            }
         },
     }
 }
@@ -278,8 +273,9 @@ mod tests {
         assert_eq!(trigger(&[(TRIGGER, "time_interval")], true), Ok(Trigger::Interval(Duration::from_secs(600))));
         assert_eq!(trigger(&[(THRESHOLD, "90s")], false), Ok(Trigger::Interval(Duration::from_secs(90))));
         assert_eq!(trigger(&[(TRIGGER, "stream_batches"), (THRESHOLD, "7")], false), Ok(Trigger::Commits(7)));
+        assert_eq!(trigger(&[(TRIGGER, "stream_batches"), (THRESHOLD, "7")], true), Ok(Trigger::Commits(7)));
+        assert_eq!(trigger(&[(CREATION, "always")], true), Ok(Trigger::RefreshComplete));
         for (options, has_source, wrong) in [
-            (vec![(TRIGGER, "stream_batches"), (THRESHOLD, "7")], true, TRIGGER),
             (vec![(TRIGGER, "refresh_complete")], false, TRIGGER),
             (vec![(TRIGGER, "stream_batches")], false, THRESHOLD),
             (vec![(TRIGGER, "stream_batches"), (THRESHOLD, "10m")], false, THRESHOLD),
@@ -287,7 +283,7 @@ mod tests {
             (vec![(TRIGGER, "time_interval"), (THRESHOLD, "10ms")], true, THRESHOLD),
             (vec![(THRESHOLD, "10m")], true, THRESHOLD),
             (vec![(TRIGGER, "hourly")], true, TRIGGER),
-            (vec![(CREATION, "always")], true, CREATION),
+            (vec![(CREATION, "always"), (TRIGGER, "stream_batches"), (THRESHOLD, "7")], false, CREATION),
             (vec![(CREATION, "sometimes")], true, CREATION),
             (vec![(RETENTION, "for ever")], true, RETENTION),
             (vec![(RETENTION, "0d")], true, RETENTION),

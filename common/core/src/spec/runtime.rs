@@ -1,0 +1,32 @@
+//! The section `runtime`. Nodes are configured by flags, so only its keys about datasets and snapshots have an effect.
+use super::{refresh_keys::READY_STATES, snapshots::Defaults, stored};
+use crate::fields::{Fields, Problems};
+
+/// What a spec says about all its datasets.
+#[derive(Debug, Default)]
+pub(super) struct Runtime {
+    pub(super) snapshots: Defaults,
+    /// For datasets without a `ready_state`; `None` for `on_load`.
+    pub(super) ready_state: Option<&'static str>,
+    /// `params.dedicated_thread_pool: disabled`
+    pub(super) shares_threads: bool,
+}
+
+impl Runtime {
+    pub(super) fn read(top: &mut Fields<'_>, problems: &mut Problems) -> Self {
+        let mut runtime = Self::default();
+        if let Some(mut fields) = top.section("runtime", problems) {
+            runtime.snapshots.read_state(&mut fields, problems);
+            let ready_state = fields.one_of(stored::READY_STATE, READY_STATES, problems);
+            runtime.ready_state = ready_state.filter(|state| *state != READY_STATES[0]);
+            if let Some(mut params) = fields.section("params", problems) {
+                let pool = params.one_of(stored::THREAD_POOL, &["sql_engine", "enabled", "disabled"], problems);
+                runtime.shares_threads = pool == Some("disabled");
+                params.finish_with_warnings(problems);
+            }
+            fields.finish_with_warnings(problems);
+        }
+        runtime.snapshots.read_legacy(top, problems);
+        runtime
+    }
+}
