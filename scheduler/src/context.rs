@@ -45,6 +45,8 @@ pub struct QueryEngine {
     publisher: Publisher,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
+    /// Wakes the task that applies retention policies.
+    pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
     pub(crate) transactions: Transactions,
     /// The transaction whose statements it runs; otherwise each commits by itself.
@@ -95,6 +97,7 @@ impl QueryEngine {
             publisher,
             recent,
             queries: Arc::default(),
+            evictions: Arc::default(),
             patience,
             transactions,
             within: None,

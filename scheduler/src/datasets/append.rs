@@ -7,10 +7,13 @@ use ancho_common::{
     convert::type_name,
     duration,
     error::{Error, Result},
-    spec::{DatasetSpec, settings::keeps_repeats},
+    spec::{DatasetSpec, refresh::TimeFormat, settings::TIME_COLUMN},
     storable::is_time_type,
 };
-use ancho_connectors::file::{first_misfit, why_no_time};
+use ancho_connectors::{
+    file::{first_misfit, why_no_time},
+    filters::{Position, TimeColumn},
+};
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sql::logical::set_ops;
@@ -19,14 +22,19 @@ use arrow::{
     datatypes::{DataType, Schema},
 };
 use datafusion::{
-    common::{Column, JoinType, ScalarValue},
+    common::{
+        Column, JoinType, ScalarValue,
+        tree_node::{Transformed, TreeNode},
+    },
     datasource::provider_as_source,
     functions_aggregate::expr_fn::{count, max},
-    functions_window::expr_fn::row_number,
-    logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
 };
 
-use super::source::{Source, mismatch};
+use super::{
+    selection::{Selection, with_filter},
+    source::{Source, mismatch},
+};
 
 /// Whether new rows can be told by the dataset's time column.
 ///
@@ -40,16 +48,24 @@ pub(super) async fn check(
 ) -> Result<()> {
     let column = spec.time_column.as_deref().unwrap_or_default();
     let wrong = |why: &str| Err(Error::invalid(format!("time_column {column:?} {why}")));
-    let Ok(field) = schema.field_with_name(column) else { return wrong("is no column of the source") };
+    let Ok(field) = schema.field_with_name(column) else {
+        return wrong("is no column of the source, or is not selected");
+    };
+    let format = spec.refresh().time_format;
+    let may_be_text = matches!(format, Some(TimeFormat::Iso8601 | TimeFormat::Date));
     let late = match (field.data_type(), &spec.acceleration.refresh_append_overlap) {
-        (other, _) if !is_time_type(other) => {
+        (other, _) if !is_time_type(other) && !may_be_text => {
             let stored = kept.and_then(|table| table.schema.0.field_with_name(column).ok());
             let stored = stored.map(|field| field.data_type()).filter(|stored| is_time_type(stored));
             let why = why_no_time(source.files.as_ref(), column, stored).await?;
-            let why = why.unwrap_or_else(|| format!("it is {}; declare its type in `columns`", type_name(other)));
+            let why = why.unwrap_or_else(|| {
+                format!("it is {}; declare its type in `columns`, or set time_format", type_name(other))
+            });
             return wrong(&format!("is no timestamp, date or integer: {why}"));
         }
-        (other, Some(_)) if other.is_integer() => return wrong("is a number, which has no refresh_append_overlap"),
+        (other, Some(_)) if other.is_integer() && format.is_none() => {
+            return wrong("is a number, which has no refresh_append_overlap");
+        }
         (_, Some(_)) => return Ok(()),
         (DataType::Date32 | DataType::Date64, None) => "of days before the latest stored one",
         (_, None) => "that are older than the newest stored one",
@@ -84,44 +100,86 @@ pub(super) fn refusal(spec: &DatasetSpec, change: &str) -> Error {
     ))
 }
 
-/// The new ones among the rows of `source`, which has the table's columns.
+/// The new ones among the selected rows.
 pub(super) async fn new_rows(
     attempt: &Attempt,
     spec: &DatasetSpec,
     table: &Arc<Table>,
-    source: LogicalPlan,
+    selection: &Selection<'_>,
 ) -> PlanResult<LogicalPlan> {
-    let newest = stored(table)?.aggregate(Vec::<Expr>::new(), [max(time(spec))])?.build()?;
-    let newest = ScalarValue::try_from_array(only_row(attempt, newest).await?.column(0), 0)?;
-    // After an accepted loss rows of any time may be missing.
-    let whole = table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some());
-    let window = if whole { window(spec, newest) } else { lit(true) };
-    let columns = table.schema.0.fields().iter().map(|f| cast(ident(f.name()), f.data_type().clone()).alias(f.name()));
-    let mut read = LogicalPlanBuilder::from(source).project(columns)?.filter(window.clone())?;
-    let there = stored(table)?.filter(window.clone())?.build()?;
-    if table.primary_key.is_empty() || keeps_repeats(&table.params) {
+    let column = spec.time_column.as_deref().unwrap_or_default();
+    let time = TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)?;
+    let since = start(attempt, spec, table, &time).await?;
+    // Rows without a time are always read again.
+    let window = since.map(|since| time.at_or_after(since).or(time.column().is_null()));
+    let mut read = selection.rows(since)?;
+    let there = with_filter(stored(table)?, window.clone())?.build()?;
+    if !selection.is_keyed() {
+        let read = with_filter(read, selection.undeleted.clone())?.alias("read")?.build()?;
         // Without the numbering, one stored row would cancel all its copies.
-        return Ok(set_ops::number(LogicalPlanBuilder::except(read.alias("read")?.build()?, there, true)?)?);
+        return Ok(set_ops::number(LogicalPlanBuilder::except(read, there, true)?)?);
     }
 
     let mut key_and_time: Vec<Expr> = table.primary_key.iter().map(ident).collect();
-    if !key_and_time.contains(&time(spec)) {
-        key_and_time.push(time(spec));
+    if !key_and_time.contains(&time.column()) {
+        key_and_time.push(time.column());
     }
-    let Survey { ties, untimed } = Survey::of(attempt, read.clone(), &key_and_time, time(spec)).await?;
+    let Survey { ties, untimed } = Survey::of(attempt, read.clone(), &key_and_time, time.column()).await?;
     if ties {
         // Were all of them compared with the stored row, they would take each other's place at every refresh.
         attempt.require_one_stream("the order of the source's rows matters")?;
-        read = last_of_each(read, key_and_time)?;
+    }
+    if ties || selection.must_choose_newest() {
+        read = selection.newest_of_each_key(read)?;
+    }
+    if let Some(undeleted) = &selection.undeleted {
+        read = undeleted_or_stored(read, undeleted.clone(), table)?;
     }
     let changed = LogicalPlanBuilder::except(read.alias("read")?.build()?, there, true)?;
     // A row without a time also loses to stored rows from before the window.
-    let rivals = stored(table)?.filter(if untimed { lit(true) } else { window })?.build()?;
+    let rivals = with_filter(stored(table)?, window.filter(|_| !untimed))?.build()?;
     let sides = |column: &str| ["read", "stored"].map(|side| Expr::Column(Column::new(Some(side), column)));
     let same_key = table.primary_key.iter().map(|column| sides(column)).map(|[new, old]| new.eq(old));
-    let [new, old] = sides(spec.time_column.as_deref().unwrap_or_default());
+    let (new, old) = (qualified(time.value(), "read")?, qualified(time.value(), "stored")?);
     let older = new.clone().lt(old.clone()).or(new.is_null().and(old.is_not_null()));
     Ok(LogicalPlanBuilder::from(changed).join_on(rivals, JoinType::LeftAnti, same_key.chain([older]))?.build()?)
+}
+
+/// From when on the source is read again; `None` for all of it.
+async fn start(
+    attempt: &Attempt,
+    spec: &DatasetSpec,
+    table: &Arc<Table>,
+    time: &TimeColumn,
+) -> PlanResult<Option<Position>> {
+    // After an accepted loss rows of any time may be missing.
+    if table.dataset.as_ref().is_none_or(|dataset| dataset.refreshed_at_ms.is_none()) {
+        return Ok(None);
+    }
+    let newest = stored(table)?.aggregate(Vec::<Expr>::new(), [max(time.value())])?.build()?;
+    let newest = ScalarValue::try_from_array(only_row(attempt, newest).await?.column(0), 0)?;
+    let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse);
+    Ok(time.position(&newest).map(|newest| newest.minus(overlap.unwrap_or_default())))
+}
+
+/// A row that `retention_sql` deletes is loaded only to replace the stored row of its key, so that both go. Once that has
+/// happened it is not loaded again.
+fn undeleted_or_stored(rows: LogicalPlanBuilder, undeleted: Expr, table: &Arc<Table>) -> Result<LogicalPlanBuilder> {
+    let columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
+    let alias = |index: usize| format!("__ancho_key_{index}");
+    let key = || table.primary_key.iter().enumerate();
+    let keys = stored(table)?.project(key().map(|(index, column)| ident(column).alias(alias(index))))?.build()?;
+    let same_key = key().map(|(index, column)| ident(column).eq(ident(alias(index))));
+    let joined = rows.join_on(keys, JoinType::Left, same_key)?;
+    Ok(joined.filter(undeleted.or(ident(alias(0)).is_not_null()))?.project(columns)?)
+}
+
+fn qualified(expr: Expr, relation: &str) -> Result<Expr> {
+    let qualified = expr.transform_up(|part| match part {
+        Expr::Column(column) => Ok(Transformed::yes(Expr::Column(Column::new(Some(relation), column.name)))),
+        other => Ok(Transformed::no(other)),
+    });
+    Ok(qualified?.data)
 }
 
 /// What makes rows with a key costlier to compare.
@@ -145,16 +203,6 @@ impl Survey {
     }
 }
 
-/// Of the rows that agree in `group`, the last. They must come in one stream.
-fn last_of_each(rows: LogicalPlanBuilder, group: Vec<Expr>) -> Result<LogicalPlanBuilder> {
-    let columns: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
-    let result_of = |window: &Expr| Expr::Column(Column::from_name(window.schema_name().to_string()));
-    let position = row_number();
-    let rank = row_number().partition_by(group).order_by(vec![result_of(&position).sort(false, true)]).build()?;
-    let is_last = result_of(&rank).eq(lit(1_u64));
-    Ok(rows.window([position])?.window([rank])?.filter(is_last)?.project(columns)?)
-}
-
 /// The result of an aggregate without groups.
 async fn only_row(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<RecordBatch> {
     let found = attempt.collect(plan).await?;
@@ -166,27 +214,4 @@ async fn only_row(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<RecordBatc
 
 fn stored(table: &Arc<Table>) -> Result<LogicalPlanBuilder> {
     Ok(LogicalPlanBuilder::scan("stored", provider_as_source(Arc::new(AnchoTable::new(Arc::clone(table)))), None)?)
-}
-
-fn time(spec: &DatasetSpec) -> Expr {
-    ident(spec.time_column.as_deref().unwrap_or_default())
-}
-
-/// Rows that are read again. Those without a time always are.
-fn window(spec: &DatasetSpec, newest: ScalarValue) -> Expr {
-    if newest.is_null() {
-        return lit(true);
-    }
-    let from = match spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse) {
-        None => lit(newest),
-        Some(overlap) if matches!(newest, ScalarValue::Date32(_) | ScalarValue::Date64(_)) => {
-            let days = i32::try_from(overlap.as_secs().div_ceil(86_400)).unwrap_or(i32::MAX);
-            lit(newest) - lit(ScalarValue::new_interval_mdn(0, days, 0))
-        }
-        Some(overlap) => {
-            lit(newest)
-                - lit(ScalarValue::new_interval_mdn(0, 0, i64::try_from(overlap.as_nanos()).unwrap_or(i64::MAX)))
-        }
-    };
-    time(spec).gt_eq(from).or(time(spec).is_null())
 }

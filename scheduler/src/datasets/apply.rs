@@ -1,19 +1,19 @@
-//! Datasets: declared tables that mirror files. Applying a spec creates what is missing, loads what is new or changed,
-//! and leaves the rest alone; applying it again changes nothing, but for datasets that append or follow changes, which get what is new in their source.
+//! Applying a spec creates what is missing, loads what is new or changed, and leaves the rest alone; applying it again
+//! changes nothing, but for datasets that append or follow changes, which get what is new in their source.
+//!
+//! This module carries out what `decision` decides; `load` moves the rows.
 use std::sync::Arc;
 
 use ancho_common::{
+    clock::now_ms,
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
-    spec::{
-        ClusterSpec, DatasetSpec,
-        settings::{IN_MEMORY, keeps_repeats},
-    },
+    spec::{ClusterSpec, DatasetSpec, settings::IN_MEMORY},
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted, fixed_difference},
+    state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
@@ -25,54 +25,24 @@ use datafusion::{
 };
 use serde_json::{Value, json};
 
+pub(super) use super::decision::{declared, is_made_for};
 use super::{
-    append, cdc,
+    append,
+    checkpoint::{Appended, Checkpoint},
+    decision::{Change, Request, is_disabled, loads_alike, params_of, stores_rows},
+    load::Load,
     mirror::policy_of,
+    origin::Origin,
     retention,
-    source::{Source, mismatch},
+    selection::Times,
+    source::{Source, effective, mismatch, selection},
 };
-use crate::{context::QueryEngine, datasets, write::WriteKind};
+use crate::{context::QueryEngine, datasets};
 
 /// Applies specs through one engine.
 #[derive(Debug)]
 pub struct Applier<'a> {
     engine: &'a QueryEngine,
-}
-
-/// What becomes of one dataset.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
-    /// It is new.
-    Created,
-    /// Its source or schedule changed, its columns and partitions did not: its rows are loaded anew.
-    Refreshed,
-    /// Only parameters changed that say how its rows are laid down and looked after: they are exchanged.
-    Adjusted,
-    /// Its columns or partitions changed: it is made anew.
-    Replaced,
-    /// It gets the rows that are new in its source.
-    Appended,
-    /// It gets the changes that are new in its source.
-    Followed,
-    /// The columns of its source changed, and it is to stay as it is then.
-    Blocked,
-    /// Nothing is to be done.
-    Unchanged,
-}
-
-impl Change {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Created => "created",
-            Self::Refreshed => "refreshed",
-            Self::Adjusted => "adjusted",
-            Self::Replaced => "replaced",
-            Self::Unchanged => "unchanged",
-            Self::Appended => "appended",
-            Self::Followed => "followed",
-            Self::Blocked => "blocked",
-        }
-    }
 }
 
 impl<'a> Applier<'a> {
@@ -109,7 +79,9 @@ impl<'a> Applier<'a> {
         }
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
-            let applied = self.dataset(dataset, false).await;
+            let started = now_ms();
+            let applied = Box::pin(self.dataset(dataset, false)).await;
+            datasets::refresher::record_apply(self.engine, dataset, started, &applied).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
             changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
         }
@@ -125,71 +97,173 @@ impl<'a> Applier<'a> {
         let stated = &protected(&state, spec)?;
         let spec = &DatasetSpec { source: stated.source.stored_at(state.cluster_version()), ..stated.clone() };
         state.require(spec.source.since(), "a dataset with this file format, store or option")?;
-        // One that appends or follows changes goes on to what its source has beyond the snapshot.
-        if let Some(done) = Box::pin(self.bootstrap(spec)).await?.filter(|_| !spec.appends() && !spec.follows_changes())
+        state.require(spec.since(), "a dataset with these refresh settings")?;
+        if spec.is_streamed() && stores_rows(spec) {
+            return Box::pin(datasets::streams::apply(self.engine, spec, refresh)).await;
+        }
+        if refresh && is_disabled(spec) && state.table(&TableName::public(&spec.name)).is_some() {
+            return Err(Error::invalid(format!("dataset {} has `refresh_mode: disabled`", spec.name)));
+        }
+        if stores_rows(spec)
+            && let Some(done) = Box::pin(self.bootstrap(spec)).await?
+            // One that appends or follows changes goes on to what its source has beyond the snapshot.
+            && !spec.appends()
+            && !spec.follows_changes()
         {
             return Ok(done);
         }
-        let name = TableName::public(&spec.name);
-        let source = &Box::pin(Source::open(self.engine, stated)).await?;
-        let state = self.engine.node().linearizable().await?;
-        let former = state.table(&name);
-        let schema = source.columns(spec, former)?;
-        retention::check(spec, &schema)?;
-        let required = former.map_or_else(|| Arc::clone(&schema), |table| source.required(&schema, table));
-        if spec.appends() {
-            let kept = former.filter(|t| t.dataset.is_some() && t.load.is_none() && !spec.acceleration.recreate);
-            Box::pin(append::check(spec, source, &schema, kept)).await?;
-            if let Some(table) = kept.filter(|_| refresh || !spec.keeps_columns) {
-                Box::pin(append::check_columns(spec, source, &required, table)).await?;
+        let effective = &effective(&state, stated)?;
+        let origin = match Box::pin(Origin::of(self.engine, effective)).await {
+            Ok(origin) => origin,
+            Err(error) => {
+                Box::pin(self.adjust_without_source(spec)).await?;
+                return Err(error);
             }
-        }
-        let unserved = |table: &Arc<Table>| self.engine.writer().check_owners(&state, table).is_err();
-        let change = match decide(former, spec, &required)? {
-            Change::Unchanged if refresh && former.is_some_and(unserved) => Change::Replaced,
-            Change::Unchanged if refresh => Change::Refreshed,
-            change => change,
         };
-        // A full load adds the directory columns that the table lacks, unless the spec keeps its columns.
-        let adds_columns = required.fields().len() < schema.fields().len() && (refresh || !spec.keeps_columns);
-        let change = if change == Change::Refreshed && adds_columns { Change::Replaced } else { change };
-        if let Some(table) = former.filter(|table| change == Change::Replaced && !unserved(table)) {
+        let fingerprint = if spec.appends() && stores_rows(spec) { origin.fingerprint().await? } else { None };
+        let last = self.last_append(spec, effective).await?;
+        if last.as_ref().is_some_and(|(_, last)| Some(&last.fingerprint) == fingerprint.as_ref()) {
+            return Ok(done(spec, Change::Appended.name(), 0));
+        }
+        let source = &match Box::pin(self.open_newer_files(effective, &origin, last)).await {
+            Some(newer) => newer,
+            None => Box::pin(Source::open(self.engine, effective, &origin)).await?,
+        };
+        let load = Load::new(self.engine, effective, dataset_of(spec), source, None);
+        let (change, rows) = Box::pin(self.change(spec, effective, source, &load, refresh)).await?;
+        Box::pin(load.finish(fingerprint.map(|fingerprint| (fingerprint, origin.newest_file())))).await;
+        Ok(done(spec, change.name(), rows))
+    }
+
+    /// The table and its last append, if the next one can go on from that.
+    async fn last_append(&self, spec: &DatasetSpec, effective: &DatasetSpec) -> Result<Option<(Arc<Table>, Appended)>> {
+        if !spec.appends() {
+            return Ok(None);
+        }
+        let state = self.engine.node().linearizable().await?;
+        let table = state.table(&TableName::public(&spec.name)).filter(|table| {
+            table.dataset.as_ref().is_some_and(|dataset| dataset.definition == spec.definition())
+                && self.engine.writer().check_owners(&state, table).is_ok()
+        });
+        let Some(table) = table else { return Ok(None) };
+        Ok(Checkpoint::of(&state, table).last_append(effective, table).map(|last| (Arc::clone(table), last.clone())))
+    }
+
+    /// For `last_modified`: only the files that are not older than the last append's. `None` unless they show all the
+    /// table's columns; all files are inspected then, which also reports any error.
+    async fn open_newer_files(
+        &self,
+        spec: &DatasetSpec,
+        origin: &Origin,
+        last: Option<(Arc<Table>, Appended)>,
+    ) -> Option<Source> {
+        let (Origin::Files(listing), Some((table, last))) = (origin, last) else { return None };
+        let newer = Origin::Files(listing.modified_since(last.files_since(spec)?));
+        let source = Source::open(self.engine, spec, &newer).await.ok()?;
+        let columns = source.required(source.columns(spec, Some(&table)).ok()?.as_ref(), &table);
+        mismatch(&table.schema.0, &columns).is_none().then_some(source)
+    }
+
+    /// A new schedule, for instance, takes effect although the source is away.
+    async fn adjust_without_source(&self, spec: &DatasetSpec) -> Result<()> {
+        let state = self.engine.node().state();
+        let Some(table) = state.table(&TableName::public(&spec.name)) else { return Ok(()) };
+        let differs = |dataset: &Dataset| dataset.definition != spec.definition() && loads_alike(dataset, spec);
+        if table.load.is_none()
+            && table.dataset.as_ref().is_some_and(differs)
+            && is_made_for(table, spec, &table.schema.0)
+        {
+            self.adjust(table, spec, Some(spec.definition())).await?;
+        }
+        Ok(())
+    }
+
+    /// Decides what becomes of the table, and does it. Answers that and the number of rows.
+    async fn change(
+        &self,
+        spec: &DatasetSpec,
+        effective: &DatasetSpec,
+        source: &Source,
+        load: &Load<'_>,
+        refresh: bool,
+    ) -> Result<(Change, u64)> {
+        let (state, name) = (self.engine.node().linearizable().await?, TableName::public(&spec.name));
+        let former = state.table(&name);
+        let schema = source.columns(effective, former)?;
+        let required = former.map_or_else(|| Arc::clone(&schema), |table| source.required(&schema, table));
+        let request = Request {
+            spec,
+            refresh,
+            former: former.map(Arc::as_ref),
+            columns: &required,
+            has_more_columns: required.fields().len() < schema.fields().len(),
+            reselects: former.is_some_and(|table| {
+                let (stored, found) = (table.schema.0.fields().iter(), required.fields().iter());
+                Checkpoint::of(&state, table).selected != selection(effective)
+                    && !stored.map(|field| field.name()).eq(found.map(|field| field.name()))
+            }),
+            unserved: former.is_some_and(|table| self.engine.writer().check_owners(&state, table).is_err()),
+        };
+        let decided = request.decide();
+        if stores_rows(spec) {
+            self.check(effective, source, &schema, former).await?;
+        }
+        let is_refused = decided.is_err() || (refresh && decided == Ok(Change::Blocked));
+        if let Some(table) = former.filter(|table| spec.appends() && is_refused && table.dataset.is_some()) {
+            Box::pin(append::check_columns(spec, source, &required, table)).await?;
+        }
+        let change = decided?;
+        if let Some(table) = former.filter(|_| change == Change::Replaced && !request.unserved) {
             self.keep_last(table, spec).await?;
         }
         let rows = match (change, former) {
             (Change::Unchanged, Some(table)) => table.rows(),
-            (Change::Blocked, Some(table)) => {
-                let why = mismatch(&table.schema.0, &required).unwrap_or_default();
-                if refresh {
-                    return Err(Error::invalid(format!(
-                        "the columns of the source of {name} have changed; apply the dataset again to take them ({why})"
-                    )));
-                }
-                tracing::warn!(
-                    dataset = spec.name,
-                    why,
-                    "the columns of the source changed; the stored rows are served on"
-                );
-                table.rows()
-            }
-            (Change::Appended | Change::Followed, Some(table)) => {
-                self.adjust(table, spec, Some(spec.definition())).await?;
-                self.load(spec, source, table.id, None).await?
-            }
+            (Change::Blocked, Some(table)) => blocked(table, &required, refresh)?,
             (Change::Adjusted, Some(table)) => {
                 self.adjust(table, spec, Some(spec.definition())).await?;
                 table.rows()
             }
-            (Change::Refreshed, Some(table)) => {
-                self.adjust(table, spec, None).await?;
-                self.load(spec, source, table.id, None).await?
+            (Change::Appended | Change::Followed | Change::Refreshed, Some(table)) => {
+                // A full load stores the definition with its rows. The others may have nothing to commit.
+                let definition = Some(spec.definition()).filter(|new| {
+                    change != Change::Refreshed && table.dataset.as_ref().is_some_and(|old| old.definition != *new)
+                });
+                self.adjust(table, spec, definition).await?;
+                load.run(table.id).await?
             }
-            _ => {
-                let table = table_of(spec, name.clone(), schema, dataset_of(spec))?;
-                self.create(table, former.map(|t| t.id), |id| self.load(spec, source, id, None)).await?
+            _ if request.loads() => {
+                let table = table_of(spec, name, schema, dataset_of(spec))?;
+                self.create(table, former.map(|t| t.id), |id| load.run(id)).await?
             }
+            _ => self.create_empty(spec, schema, former.is_some()).await?,
         };
-        Ok(done(spec, change.name(), rows))
+        Ok((change, rows))
+    }
+
+    /// Whether the time columns and the retention policy fit the source, whose selected columns are `schema`.
+    async fn check(
+        &self,
+        spec: &DatasetSpec,
+        source: &Source,
+        schema: &SchemaRef,
+        former: Option<&Arc<Table>>,
+    ) -> Result<()> {
+        retention::check(self.engine, spec, schema)?;
+        if spec.refresh().use_source_on_zero_results {
+            retention::check(self.engine, spec, &source.files.schema())?;
+        }
+        if spec.appends() {
+            let kept = former.filter(|t| t.dataset.is_some() && t.load.is_none() && !spec.acceleration.recreate);
+            Box::pin(append::check(spec, source, schema, kept)).await?;
+        }
+        Times::of(spec, source).map(drop)
+    }
+
+    /// Makes a table without rows. Unless it counts as loaded, queries read the source.
+    async fn create_empty(&self, spec: &DatasetSpec, schema: SchemaRef, or_replace: bool) -> Result<u64> {
+        let dataset = Dataset { refreshed_at_ms: is_disabled(spec).then(now_ms), ..dataset_of(spec) };
+        let table = NewTable { or_replace, ..table_of(spec, TableName::public(&spec.name), schema, dataset)? };
+        self.engine.define(Command::CreateTable(Box::new(table)), &Caller::default()).await
     }
 
     /// A table that has its snapshots made unasked gets a last one before it is replaced.
@@ -214,23 +288,39 @@ impl<'a> Applier<'a> {
         if spec.source.is_published() {
             return self.mirror(spec, true).await.map(drop);
         }
+        if !stores_rows(spec) || is_disabled(spec) {
+            return self.create_empty(spec, Arc::clone(&lost.schema.0), true).await.map(drop);
+        }
+        if spec.is_streamed() {
+            return Box::pin(datasets::streams::apply(self.engine, spec, true)).await.map(drop);
+        }
         if Box::pin(self.bootstrap_again(spec, lost)).await? {
             return Ok(());
         }
-        let source = &Box::pin(Source::open(self.engine, spec)).await?;
-        let columns = source.columns(spec, self.engine.node().state().table(&lost.name))?;
-        if let Some(why) = mismatch(&lost.schema.0, &source.required(&columns, lost)) {
-            return Err(Error::invalid(format!(
-                "the columns of the source have changed; apply the dataset again to take them ({why})"
-            )));
-        }
-        let table = table_of(spec, lost.name.clone(), Arc::clone(&lost.schema.0), dataset_of(spec))?;
-        self.create(table, Some(lost.id), |id| self.load(spec, source, id, Some(lost))).await.map(drop)
+        let state = self.engine.node().state();
+        let effective = &effective(&state, spec)?;
+        let origin = Box::pin(Origin::of(self.engine, effective)).await?;
+        let source = &Box::pin(Source::open(self.engine, effective, &origin)).await?;
+        let columns = source.columns(effective, state.table(&lost.name))?;
+        let schema = match mismatch(&lost.schema.0, &source.required(&columns, lost)) {
+            None => Arc::clone(&lost.schema.0),
+            Some(_) if Checkpoint::of(&state, lost).selected != selection(effective) => columns,
+            Some(why) => {
+                return Err(Error::invalid(format!(
+                    "the columns of the source have changed; apply the dataset again to take them ({why})"
+                )));
+            }
+        };
+        let table = table_of(spec, lost.name.clone(), schema, dataset_of(spec))?;
+        let load = Load::new(self.engine, effective, dataset_of(spec), source, Some(lost));
+        self.create(table, Some(lost.id), |id| load.run(id)).await?;
+        Box::pin(load.finish(None)).await;
+        Ok(())
     }
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
     pub(super) async fn adjust(&self, table: &Table, spec: &DatasetSpec, definition: Option<String>) -> Result<()> {
-        if let Some(command) = adjusted(table, spec.table_params(), definition)? {
+        if let Some(command) = adjusted(table, params_of(spec, &table.schema.0), definition)? {
             self.engine.define(command, &Caller::default()).await?;
         }
         Ok(())
@@ -258,61 +348,18 @@ impl<'a> Applier<'a> {
         let id = load.id();
         load.run(load_rows(id)).await
     }
+}
 
-    /// Brings the table to the end of its log of changes, in one commit.
-    async fn follow(&self, spec: &DatasetSpec, source: &Source, table: TableId, lost: Option<&Table>) -> Result<u64> {
-        self.engine
-            .write_attempts(|state, attempt| async move {
-                let attempt = attempt.reporting_to(&source.progress);
-                let table = loadable(&state, table)?;
-                source.progress.loading(None);
-                let applied = cdc::applied(&table, spec);
-                let (plan, end) = Box::pin(cdc::news(&attempt, &table, Arc::clone(&source.files), applied)).await?;
-                let dataset = Dataset { position: Some(end), ..dataset_of(spec) };
-                let kind = match applied {
-                    Some(applied) if applied == end => {
-                        return Ok(self.engine.writer().check_owners(&state, &table).map(|()| 0)?);
-                    }
-                    Some(_) => WriteKind::Follow(&dataset),
-                    None => lost.map_or(WriteKind::Refresh(&dataset), |lost| WriteKind::Reload(&dataset, lost)),
-                };
-                self.engine.writer().write(&attempt, &state, &table, plan, kind, &Caller::default()).await
-            })
-            .await
-            .map_err(|e| e.context(&format!("loading {}", spec.source.from)))
+/// The rows of a table that keeps its columns although its source has others.
+fn blocked(table: &Table, source: &SchemaRef, refresh: bool) -> Result<u64> {
+    let (name, why) = (&table.name, mismatch(&table.schema.0, source).unwrap_or_default());
+    if refresh {
+        return Err(Error::invalid(format!(
+            "the columns of the source of {name} have changed; apply the dataset again to take them ({why})"
+        )));
     }
-
-    /// Replaces the rows of the table by those of its source, or adds the new ones, in one commit.
-    async fn load(&self, spec: &DatasetSpec, source: &Source, table: TableId, lost: Option<&Table>) -> Result<u64> {
-        if let Some(rule) = keep_rule(spec) {
-            tracing::info!(dataset = spec.name, "of the rows of one key {rule}");
-        }
-        if spec.follows_changes() {
-            return self.follow(spec, source, table, lost).await;
-        }
-        let dataset = dataset_of(spec);
-        let dataset = &dataset;
-        self.engine
-            .attempts(|state, attempt| async move {
-                let attempt = attempt.reporting_to(&source.progress);
-                let table = loadable(&state, table)?;
-                let appends = spec.appends() && table.load.is_none();
-                source.progress.loading(source.rows.filter(|_| !appends));
-                let (mut plan, mut kind) = (matched(Arc::clone(&source.files), &table)?, WriteKind::Refresh(dataset));
-                if appends {
-                    plan = Box::pin(append::new_rows(&attempt, spec, &table, plan)).await?;
-                    kind = WriteKind::Extend(dataset);
-                }
-                if let Some(lost) = lost {
-                    kind = WriteKind::Reload(dataset, lost);
-                }
-                let place = &spec.source.from;
-                let (writer, caller) = (self.engine.writer(), Caller::default());
-                let loaded = writer.write(&attempt, &state, &table, plan, kind, &caller).await;
-                loaded.map_err(|e| e.context(&format!("loading {place}")))
-            })
-            .await
-    }
+    tracing::warn!(dataset = name.table, why, "the columns of the source changed; the stored rows are served on");
+    Ok(table.rows())
 }
 
 /// A dataset that cannot be had from its source again gets its durability from the object store, unless it says otherwise.
@@ -329,20 +376,6 @@ fn protected(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
     Ok(spec)
 }
 
-/// Which row a load keeps where the source repeats a key; `None` without a key.
-fn keep_rule(spec: &DatasetSpec) -> Option<String> {
-    let key = &spec.acceleration.primary_key;
-    let rule = match spec.time_column.as_ref().filter(|column| !key.contains(column)) {
-        _ if keeps_repeats(&spec.acceleration.params) => "all are kept".to_owned(),
-        _ if spec.follows_changes() => "the last in the order of the source is kept".to_owned(),
-        Some(column) => format!("the newest by {column} is kept"),
-        None => "the last to arrive is kept; files are read side by side, so only a time_column makes that the same \
-                 row each time"
-            .to_owned(),
-    };
-    (!key.is_empty()).then_some(rule)
-}
-
 /// What is told of a dataset.
 pub(super) fn done(spec: &DatasetSpec, action: &str, rows: u64) -> Value {
     json!({
@@ -355,7 +388,8 @@ pub(super) fn done(spec: &DatasetSpec, action: &str, rows: u64) -> Value {
 pub(super) fn table_of(spec: &DatasetSpec, name: TableName, schema: SchemaRef, dataset: Dataset) -> Result<NewTable> {
     let acceleration = &spec.acceleration;
     let (partition_by, key) = (acceleration.partition_by.clone(), acceleration.primary_key.clone());
-    let table = new_table(name, schema, partition_by, key, spec.table_params())?;
+    let params = params_of(spec, &schema);
+    let table = new_table(name, schema, partition_by, key, params)?;
     Ok(NewTable { dataset: Some(dataset), ..table })
 }
 
@@ -382,66 +416,6 @@ pub(super) fn dataset_of(spec: &DatasetSpec) -> Dataset {
         served: None,
         position: None,
     }
-}
-
-/// The dataset that a table was made for.
-pub(super) fn declared(table: &Table) -> Result<&Dataset> {
-    table.dataset.as_ref().ok_or_else(|| {
-        Error::already_exists(format!(
-            "table {} was made by CREATE TABLE; drop it or name the dataset otherwise",
-            table.name
-        ))
-    })
-}
-
-fn decide(former: Option<&Arc<Table>>, spec: &DatasetSpec, schema: &SchemaRef) -> Result<Change> {
-    let Some(table) = former else { return Ok(Change::Created) };
-    let dataset = declared(table)?;
-    if table.load.is_some() {
-        // Its load may be broken off, and is not ours to end: it is made anew beside it.
-        return Ok(Change::Created);
-    }
-    if spec.acceleration.recreate {
-        return Ok(Change::Replaced);
-    }
-    if spec.keeps_columns && mismatch(&table.schema.0, schema).is_some() {
-        return Ok(Change::Blocked);
-    }
-    let alike = is_made_for(table, spec, schema);
-    if alike && spec.follows_changes() {
-        return Ok(if cdc::applied(table, spec).is_some() { Change::Followed } else { Change::Refreshed });
-    }
-    if spec.appends() {
-        let refusal = || append::refusal(spec, "columns, key, partitions or fixed parameters changed");
-        return alike.then_some(Change::Appended).ok_or_else(refusal);
-    }
-    Ok(match (dataset.definition == spec.definition(), alike) {
-        // A source whose columns changed is loaded anew even if its declaration did not change.
-        (true, true) if dataset.refreshed_at_ms.is_some() => Change::Unchanged,
-        (false, true) if dataset.refreshed_at_ms.is_some() && only_params_differ(dataset, spec) => Change::Adjusted,
-        (_, true) => Change::Refreshed,
-        (_, false) => Change::Replaced,
-    })
-}
-
-/// Whether a table is as it would be made for a dataset whose source has these columns.
-pub(super) fn is_made_for(table: &Table, spec: &DatasetSpec, schema: &SchemaRef) -> bool {
-    mismatch(&table.schema.0, schema).is_none()
-        && table.partition_spec == spec.acceleration.partition_spec()
-        && table.primary_key == spec.acceleration.primary_key
-        && fixed_difference(&table.params, &spec.table_params()).is_none()
-}
-
-/// Whether a dataset was declared in the same way, its engine parameters aside.
-fn only_params_differ(dataset: &Dataset, spec: &DatasetSpec) -> bool {
-    DatasetSpec::from_definition(&dataset.definition).is_ok_and(|mut former| {
-        former.acceleration.params.clone_from(&spec.acceleration.params);
-        former.acceleration.snapshots.clone_from(&spec.acceleration.snapshots);
-        if former.source.same_source(&spec.source) {
-            former.source = spec.source.clone();
-        }
-        former.definition() == spec.definition()
-    })
 }
 
 /// The source's columns in the table's order.

@@ -1,7 +1,8 @@
 //! Datasets: tables that are declared in a cluster spec and loaded from a source.
 //!
 //! * [`apply`] – creates, refreshes or replaces them
-//! * `source` – their files and columns; `column_types`: the types that they declare
+//! * `decision` – which of these; `load`: one commit of rows; `selection`: which rows; `checkpoint`: what the last load saw
+//! * `origin` – the state of a source; `source`: its files and columns; `column_types`: the types that they declare
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
 //! * `pinning` – datasets that show an older snapshot
@@ -10,14 +11,19 @@
 mod append;
 pub mod apply;
 mod cdc;
+mod checkpoint;
 mod column_types;
+mod decision;
+mod load;
 pub mod mirror;
 pub mod mirroring;
 mod mirrors;
+mod origin;
 pub mod pinning;
 pub(crate) mod refresher;
 pub mod reloading;
 pub mod retention;
+mod selection;
 mod source;
 
 use ancho_common::error::{Error, ErrorKind, Result};

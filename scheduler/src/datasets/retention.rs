@@ -1,4 +1,5 @@
-//! `retention_period`: the leader deletes the rows of a dataset that are too old, at its interval and after each load.
+//! Retention: the leader deletes the rows that are older than `retention_period` or that `retention_sql` names. It checks at
+//! the dataset's interval and after each load, and for `retention_sql` after each write.
 //!
 //! It is a write like any `DELETE`. A file that has no row left goes with its deletion vectors when garbage is collected.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -9,60 +10,111 @@ use ancho_common::{
     error::{Error, Result},
     ids::TableId,
     plan::{changes::WriteForm, row_ids},
-    spec::{DatasetSpec, retention::Retention},
+    spec::{DatasetSpec, refresh::RefreshOptions},
 };
+use ancho_connectors::filters;
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::table::AnchoTable;
-use arrow::datatypes::{DataType, Schema};
+use ancho_planner::{catalog::table::AnchoTable, options::PlanOptions};
+use arrow::datatypes::Schema;
+use chrono::{DateTime, Utc};
 use datafusion::{
-    common::ScalarValue,
     datasource::provider_as_source,
-    logical_expr::{LogicalPlan, LogicalPlanBuilder, ident, lit},
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::decision::stores_rows;
 use crate::{context::QueryEngine, write::WriteKind};
 
-/// How often it is looked which datasets are due.
+/// How often it is looked which datasets are due, without and with requests.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-const DAY_SECONDS: i64 = 86_400;
+const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+/// A table that is written all the time is left alone for so many times as long as its last pass took.
+const IDLE_FACTOR: u32 = 4;
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
-/// Whether the dataset's time column tells the age of a row, if that is needed.
+pub(super) fn now() -> DateTime<Utc> {
+    DateTime::from_timestamp_millis(now_ms().cast_signed()).unwrap_or_default()
+}
+
+/// Whether the retention policy can be evaluated on these columns.
 ///
 /// # Errors
-/// `Invalid`, naming the column.
-pub(super) fn check(spec: &DatasetSpec, schema: &Schema) -> Result<()> {
-    policy(spec).map_or(Ok(()), |(column, _)| oldest_kept(schema, &column, 0).map(drop))
+/// `Invalid`, naming the key of the spec and the column.
+pub(super) fn check(engine: &QueryEngine, spec: &DatasetSpec, schema: &Schema) -> Result<()> {
+    let options = spec.refresh();
+    if options.retention_period.is_none() && options.retention_filter.is_none() {
+        return Ok(());
+    }
+    let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+    match filters::retained(attempt.session(), spec, schema, now()) {
+        Err(error) if options.use_source_on_zero_results => Err(Error::invalid(format!(
+            "`on_zero_results: use_source` cannot be combined with this retention policy, since queries would read \
+             evicted rows from the source; correct the policy, or remove either ({})",
+            error.message
+        ))),
+        checked => checked.map(drop),
+    }
+}
+
+/// Asks for a pass soon over a table that was written. On a follower the leader sees the write at its next look.
+pub(super) fn request(engine: &QueryEngine, table: TableId) {
+    if engine.node().state().tables.get(&table).is_some_and(|table| policy_of(table).is_some()) {
+        engine.evictions.notify_one();
+    }
+}
+
+/// The last pass over a table.
+struct Pass {
+    ended: Instant,
+    /// Until the next one may start for another reason than the interval.
+    pause: Duration,
+    /// The table's version and the time of its last refresh; `None` if the pass failed.
+    saw: Option<(u64, Option<u64>)>,
+}
+
+impl Pass {
+    fn is_outdated(&self, options: &RefreshOptions, (version, refreshed): (u64, Option<u64>)) -> bool {
+        let idle = self.ended.elapsed();
+        let has_news =
+            self.saw.is_none_or(|saw| saw.1 != refreshed || (saw.0 != version && options.retention_filter.is_some()));
+        (has_news && idle >= self.pause) || options.retention_interval.is_some_and(|interval| idle >= interval)
+    }
 }
 
 /// Deletes for as long as it is polled, in one table at a time; rows are planned on `compute`.
 pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
-    // When each table was checked, and after which load.
-    let mut checked: BTreeMap<TableId, (Instant, Option<u64>)> = BTreeMap::new();
+    let mut passes: BTreeMap<TableId, Pass> = BTreeMap::new();
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(SHORTEST_PAUSE).await;
+        let _ = timeout(LOOK_EVERY.saturating_sub(SHORTEST_PAUSE), engine.evictions.notified()).await;
         if !engine.node().leadership().borrow().is_leader {
             continue;
         }
         let state = engine.node().state();
-        checked.retain(|id, _| state.tables.contains_key(id));
+        passes.retain(|id, _| state.tables.contains_key(id));
         for table in state.tables.values() {
-            let Some((_, retention)) = policy_of(table) else { continue };
-            let loaded = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
-            if checked
-                .get(&table.id)
-                .is_some_and(|(at, after)| *after == loaded && at.elapsed() < retention.check_interval)
-            {
+            let Some((_, options)) = policy_of(table) else { continue };
+            let seen = (table.version, table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms));
+            if passes.get(&table.id).is_some_and(|pass| !pass.is_outdated(&options, seen)) {
                 continue;
             }
-            let (engine, id) = (Arc::clone(&engine), table.id);
-            match compute.run(async move { evict(&engine, id).await }).await {
-                Ok(0) => {}
-                Ok(rows) => tracing::info!(dataset = %table.name, rows, "expired rows were deleted"),
-                Err(error) => tracing::warn!(dataset = %table.name, %error, "expired rows stay until the next check"),
-            }
-            checked.insert(id, (Instant::now(), loaded));
+            let (engine, id, started) = (Arc::clone(&engine), table.id, Instant::now());
+            let (saw, pause) = match compute.run(async move { evict(&engine, id).await }).await {
+                Ok(rows) => {
+                    if rows > 0 {
+                        tracing::info!(dataset = %table.name, rows, "expired rows were deleted");
+                    }
+                    (Some(seen), started.elapsed().saturating_mul(IDLE_FACTOR))
+                }
+                Err(error) => {
+                    tracing::warn!(dataset = %table.name, %error, "expired rows stay until the next check");
+                    (None, PAUSE_AFTER_FAILURE)
+                }
+            };
+            passes.insert(id, Pass { ended: Instant::now(), pause, saw });
         }
     }
 }
@@ -72,43 +124,32 @@ async fn evict(engine: &QueryEngine, table: TableId) -> Result<u64> {
     engine
         .write_attempts(|state, attempt| async move {
             let Some(table) = state.tables.get(&table) else { return Ok(0) };
-            let Some(rows) = expired(table, (now_ms() / 1000).cast_signed())? else { return Ok(0) };
-            let as_loaded = table.dataset.as_ref().filter(|dataset| dataset.loaded_version == table.version);
+            let Some((spec, _)) = policy_of(table) else { return Ok(0) };
+            let Some(rows) = evicted(attempt.session(), &spec, table)? else { return Ok(0) };
+            // `Expire` conflicts with every other write, and a stream has many.
+            let as_loaded =
+                table.dataset.as_ref().filter(|dataset| dataset.loaded_version == table.version && !spec.is_streamed());
             let kind = as_loaded.map_or(WriteKind::Change(WriteForm::Deletes), WriteKind::Expire);
             engine.writer().write(&attempt, &state, table, rows, kind, &Caller::default()).await
         })
         .await
 }
 
-fn policy(spec: &DatasetSpec) -> Option<(String, Retention)> {
-    spec.time_column.clone().zip(spec.acceleration.retention)
+/// The spec of a table that has rows to check.
+fn policy_of(table: &Table) -> Option<(DatasetSpec, RefreshOptions)> {
+    let spec = table.dataset.as_ref().filter(|_| table.load.is_none() && table.version > 0)?.spec().ok()?;
+    let options = spec.refresh();
+    let evicts = options.retention_filter.is_some() || options.retention_interval.is_some();
+    (evicts && stores_rows(&spec) && !table.is_published_elsewhere()).then_some((spec, options))
 }
 
-fn policy_of(table: &Table) -> Option<(String, Retention)> {
-    let dataset = table.dataset.as_ref().filter(|_| table.load.is_none())?;
-    policy(&dataset.spec().ok()?)
-}
-
-/// The names of the rows that are too old at `now`, in seconds since 1970. Those without a time never are.
-fn expired(table: &Arc<Table>, now: i64) -> Result<Option<LogicalPlan>> {
-    let Some((column, retention)) = policy_of(table) else { return Ok(None) };
-    let oldest = oldest_kept(&table.schema.0, &column, now.saturating_sub_unsigned(retention.period.as_secs()))?;
+/// The row IDs of the rows to delete. Rows without a time never expire.
+fn evicted(session: &SessionState, spec: &DatasetSpec, table: &Arc<Table>) -> Result<Option<LogicalPlan>> {
+    let (schema, now) = (&table.schema.0, now());
+    let unexpired = filters::unexpired(spec, schema, now)?.filter(|_| spec.refresh().retention_interval.is_some());
+    let conditions = unexpired.map(|kept| !kept).into_iter().chain(filters::deleted(session, spec, schema, now)?);
+    let Some(condition) = conditions.reduce(Expr::or) else { return Ok(None) };
     let stored = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(table))));
-    let old = LogicalPlanBuilder::scan("stored", stored, None)?.filter(ident(column).lt(lit(oldest)))?;
-    Ok(Some(old.project(row_ids::fields().iter().map(|f| ident(f.name())))?.build()?))
-}
-
-/// A moment in the type of the time column. A day is kept while any of it is; times without a zone are UTC.
-fn oldest_kept(schema: &Schema, column: &str, seconds: i64) -> Result<ScalarValue> {
-    match schema.field_with_name(column).map(|field| field.data_type()) {
-        Ok(time @ DataType::Timestamp(_, zone)) => {
-            Ok(ScalarValue::TimestampSecond(Some(seconds), zone.clone()).cast_to(time)?)
-        }
-        Ok(day @ (DataType::Date32 | DataType::Date64)) => {
-            Ok(ScalarValue::Date32(i32::try_from(seconds.div_euclid(DAY_SECONDS)).ok()).cast_to(day)?)
-        }
-        _ => Err(Error::invalid(format!(
-            "retention_period needs a timestamp or a date, and time_column {column:?} is none"
-        ))),
-    }
+    let rows = LogicalPlanBuilder::scan("stored", stored, None)?.filter(condition)?;
+    Ok(Some(rows.project(row_ids::fields().iter().map(|f| ident(f.name())))?.build()?))
 }

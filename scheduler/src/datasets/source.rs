@@ -3,54 +3,125 @@ use std::sync::Arc;
 
 use ancho_common::{
     convert::type_name,
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
     spec::{DatasetSpec, SourceSpec},
     table_options::UnsupportedTypeAction,
 };
-use ancho_connectors::{Columns, connector_for, file::with_unsupported_types};
-use ancho_control::state::{Table, TableName};
-use ancho_planner::catalog::{
-    definition::{dataset_schema, with_storable_types},
-    loads::LoadProgress,
+use ancho_connectors::{
+    Columns,
+    file::{LAST_MODIFIED, Listing, with_last_modified, with_unsupported_types},
+    filters::Predicate,
+    remote,
 };
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_planner::{
+    catalog::{
+        definition::{dataset_schema, with_storable_types},
+        loads::LoadProgress,
+    },
+    options::PlanOptions,
+};
+use ancho_sources::table::{SourceTableRef, UnsupportedColumn};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{catalog::TableProvider, execution::SessionState};
 
-use super::{cdc, column_types};
+use super::{cdc, checkpoint::Checkpoint, column_types, origin::Origin, retention};
 use crate::context::QueryEngine;
 
-/// The files of one load. The load is listed in `system.loads` for as long as this exists.
+/// What one load reads. The load is listed in `system.loads` for as long as this exists.
 pub(super) struct Source {
+    /// The files or the remote table, with all their columns.
     pub(super) files: Arc<dyn TableProvider>,
-    /// Rows of all files, if known.
+    /// Rows of all files, if known; an estimate for a remote table.
     pub(super) rows: Option<u64>,
     pub(super) progress: LoadProgress,
+    pub(super) is_remote: bool,
+    /// That of a remote table.
+    pub(super) primary_key: Vec<String>,
+    /// The filter of `refresh_sql`.
+    pub(super) filter: Option<Predicate>,
+    /// A time column of the dataset is the modification time of the files.
+    pub(super) has_file_times: bool,
+    /// The columns that `refresh_sql` selects, as the source spells them.
+    selected: Option<Vec<String>>,
     /// The columns that come from the names of Hive directories.
     directory_columns: Vec<String>,
 }
 
 impl Source {
-    /// Lists and inspects the files.
+    /// Inspects the files, or takes the remote table. `spec` has the `refresh_sql` that is in effect.
     ///
     /// # Errors
-    /// A declared type is wrong, or the files cannot be read.
-    pub(super) async fn open(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Self> {
+    /// A declared type or `refresh_sql` is wrong, or the source cannot be read.
+    pub(super) async fn open(engine: &QueryEngine, spec: &DatasetSpec, origin: &Origin) -> Result<Self> {
+        let listing = match origin {
+            Origin::Files(listing) => listing,
+            Origin::Remote(_, table) => {
+                let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+                return Self::of_remote(engine, spec, Arc::clone(table))?.filtered(attempt.session(), spec);
+            }
+        };
         let name = TableName::public(&spec.name);
         let progress = engine.loads().begin(name.to_string());
         let (name, progress) = (&name, &progress);
         engine
             .attempts(|state, attempt| async move {
+                // The order of a narrower selection is not to be kept.
+                let widens =
+                    |table: &Table| selection(spec).is_none() && Checkpoint::of(&state, table).selected.is_some();
+                let table = state.table(name).filter(|table| !widens(table));
                 let session = attempt.session();
-                let files = open_files(session, spec, state.table(name)).await?;
+                let files = open_files(session, spec, listing, table).await?;
                 let scan = files.scan(session, None, &[], None).await?;
                 let (rows, directory_columns) = match scan.downcast_ref::<FileScanExec>() {
                     Some(scan) => (row_count(scan), directory_columns(scan, &files.schema())),
                     None => (None, Vec::new()),
                 };
-                Ok(Self { files, rows, progress: progress.clone(), directory_columns })
+                let is_time = spec.time_column.as_deref() == Some(LAST_MODIFIED);
+                let has_file_times = files.schema().index_of(LAST_MODIFIED).is_err()
+                    && (is_time || spec.refresh().time_partition_column.as_deref() == Some(LAST_MODIFIED));
+                let files = if is_time { with_last_modified(files)? } else { files };
+                let source = Self {
+                    selected: selected(spec, &files.schema(), &[])?,
+                    files,
+                    rows,
+                    progress: progress.clone(),
+                    is_remote: false,
+                    primary_key: Vec::new(),
+                    filter: None,
+                    has_file_times,
+                    directory_columns,
+                };
+                Ok(source.filtered(session, spec)?)
             })
             .await
+    }
+
+    /// A remote table with the columns that the dataset selects. The filter of `refresh_sql` is not planned.
+    ///
+    /// # Errors
+    /// `refresh_sql` names an unknown column; a selected column has a type that is not supported.
+    pub(super) fn of_remote(engine: &QueryEngine, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
+        let spec = &effective(&engine.node().state(), spec)?;
+        let from = spec.source.remote().ok_or_else(|| Error::internal("files were to be read as a remote table"))?;
+        Ok(Self {
+            selected: selected(spec, &table.schema(), &table.unsupported_columns())?,
+            rows: table.estimated_rows(),
+            primary_key: table.primary_key(),
+            files: remote::provider(from, table),
+            progress: engine.loads().begin(TableName::public(&spec.name).to_string()),
+            is_remote: true,
+            filter: None,
+            has_file_times: false,
+            directory_columns: Vec::new(),
+        })
+    }
+
+    fn filtered(self, session: &SessionState, spec: &DatasetSpec) -> Result<Self> {
+        let Some(sql) = spec.refresh().sql.and_then(|sql| sql.filter) else { return Ok(self) };
+        let filter = Predicate::plan(session, &sql, &self.files.schema(), retention::now());
+        Ok(Self { filter: Some(filter.map_err(|error| error.context("refresh_sql"))?), ..self })
     }
 
     /// The columns that a new table gets.
@@ -59,7 +130,12 @@ impl Source {
     /// One cannot be stored, or the source is not the change log that the dataset expects.
     pub(super) fn columns(&self, spec: &DatasetSpec, former: Option<&Arc<Table>>) -> Result<SchemaRef> {
         let all = self.files.schema();
-        let own = if spec.follows_changes() { cdc::columns(&all, former)? } else { all };
+        let mut own = if spec.follows_changes() && !self.is_remote { cdc::columns(&all, former)? } else { all };
+        if let Some(selected) = &self.selected {
+            // The operation and position of a change log may be selected, and are not stored.
+            let indices: Vec<usize> = selected.iter().filter_map(|name| own.index_of(name).ok()).collect();
+            own = Arc::new(own.project(&indices)?);
+        }
         dataset_schema(&own, &spec.acceleration.params)
     }
 
@@ -73,25 +149,93 @@ impl Source {
     }
 }
 
+/// The spec with the `refresh_sql` that was set at run time, if any.
+///
+/// # Errors
+/// That statement does not fit the spec.
+pub(super) fn effective(state: &ClusterState, spec: &DatasetSpec) -> Result<DatasetSpec> {
+    let Some(sql) = state.refresh_sql_override(&spec.name) else { return Ok(spec.clone()) };
+    spec.with_refresh_sql(sql).map_err(|error| error.context("the refresh_sql that was set by PATCH"))
+}
+
+/// A dataset that follows changes and declares no primary key has that of its source.
+pub(super) fn with_source_key(spec: &DatasetSpec, source: &Source) -> DatasetSpec {
+    let mut keyed = spec.clone();
+    if spec.follows_changes() && spec.acceleration.primary_key.is_empty() {
+        keyed.acceleration.primary_key.clone_from(&source.primary_key);
+    }
+    keyed
+}
+
+/// The columns of `refresh_sql` as it writes them; `None` for all.
+pub(super) fn selection(spec: &DatasetSpec) -> Option<Vec<String>> {
+    spec.refresh().sql?.columns
+}
+
+/// The same as the source spells them. `unsupported` are its columns that are not in `schema`.
+fn selected(spec: &DatasetSpec, schema: &Schema, unsupported: &[UnsupportedColumn]) -> Result<Option<Vec<String>>> {
+    let refused = |column: &UnsupportedColumn| {
+        Error::unsupported(format!(
+            "column {:?} of {} has the type {}, which is not supported; select other columns in refresh_sql, or \
+             leave it out with `unsupported_type_action: warn`",
+            column.name, spec.source.from, column.source_type
+        ))
+    };
+    let Some(names) = selection(spec) else {
+        for column in unsupported {
+            match UnsupportedTypeAction::of(&spec.acceleration.params) {
+                UnsupportedTypeAction::Error | UnsupportedTypeAction::String => return Err(refused(column)),
+                UnsupportedTypeAction::Warn => tracing::warn!(
+                    dataset = spec.name,
+                    column = column.name,
+                    source_type = column.source_type,
+                    "a column is left out"
+                ),
+                UnsupportedTypeAction::Ignore => {}
+            }
+        }
+        return Ok(None);
+    };
+    let known = schema.fields().iter().map(|field| field.name()).chain(unsupported.iter().map(|column| &column.name));
+    let mut found: Vec<String> = Vec::new();
+    for name in &names {
+        let mut matches: Vec<&String> = known.clone().filter(|column| *column == name).collect();
+        if matches.is_empty() {
+            matches = known.clone().filter(|column| column.to_lowercase() == *name).collect();
+        }
+        let wrong = |why: &str| Err(Error::invalid(format!("refresh_sql: column {name:?} {why}")));
+        match matches.as_slice() {
+            [] => return wrong("is not in the source"),
+            [column] if found.contains(column) => return wrong("is selected twice"),
+            [column] => match unsupported.iter().find(|other| other.name == **column) {
+                Some(column) => return Err(refused(column)),
+                None => found.push((*column).clone()),
+            },
+            _ => return wrong("is ambiguous; write it in double quotes, as the source spells it"),
+        }
+    }
+    Ok(Some(found))
+}
+
 /// The files, with the columns that the dataset loads.
 async fn open_files(
     session: &SessionState,
     spec: &DatasetSpec,
+    listing: &Listing,
     table: Option<&Arc<Table>>,
 ) -> Result<Arc<dyn TableProvider>> {
     let declared = column_types::resolve(session, &spec.source).await?;
-    let connector = connector_for(&spec.source);
     let columns = |stored: Option<SchemaRef>| Columns::Inferred {
         declared: declared.clone(),
         stored: if spec.follows_changes() { Some(cdc::with_position(stored.as_deref())) } else { stored },
     };
     let kept = table.filter(|table| keeps_types(table, spec)).map(|table| Arc::clone(&table.schema.0));
     let fallback = table.filter(|table| kept.is_none() && was_read_alike(table, spec));
-    let opened = connector.open(session, columns(kept)).await;
+    let opened = listing.open(columns(kept)).await;
     let files = match (opened, fallback) {
         // With `mode: file_create` the types are inferred anew; where they are ambiguous, the stored ones decide.
         (Err(error), Some(table)) if error.kind == ErrorKind::Invalid => {
-            connector.open(session, columns(Some(Arc::clone(&table.schema.0)))).await?
+            listing.open(columns(Some(Arc::clone(&table.schema.0)))).await?
         }
         (opened, _) => opened?,
     };
@@ -188,6 +332,27 @@ mod tests {
             ("csv_date_format", "%d/%m/%Y", false),
         ] {
             assert_eq!(reads_alike(&source("csv_has_header", "true"), &source(key, value)), alike, "{key}");
+        }
+    }
+
+    #[test]
+    fn an_unsupported_column_is_refused_unless_it_is_left_out() {
+        let schema = Schema::new(vec![Field::new("Id", DataType::Int64, true)]);
+        let unsupported = [UnsupportedColumn { name: "shape".into(), source_type: "polygon".into() }];
+        for (acceleration, expected) in [
+            ("refresh_sql: 'SELECT id FROM d'", Ok(Some(vec!["Id".to_owned()]))),
+            ("params: {unsupported_type_action: ignore}", Ok(None)),
+            ("enabled: true", Err("polygon")),
+            ("refresh_sql: 'SELECT id, shape FROM d'", Err("polygon")),
+            ("refresh_sql: 'SELECT name FROM d'", Err("is not in the source")),
+        ] {
+            let yaml = format!("datasets: [{{name: d, from: 'file:///d.csv', acceleration: {{{acceleration}}}}}]");
+            let spec = ancho_common::spec::ClusterSpec::parse(&yaml).unwrap().datasets.remove(0);
+            let found = selected(&spec, &schema, &unsupported);
+            match expected {
+                Ok(columns) => assert_eq!(found.unwrap(), columns),
+                Err(words) => assert!(found.unwrap_err().message.contains(words), "{acceleration}"),
+            }
         }
     }
 

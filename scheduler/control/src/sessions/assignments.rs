@@ -1,7 +1,11 @@
 //! What an executor is told to hold.
 use std::{collections::BTreeMap, sync::Arc};
 
-use ancho_core::{ids::ExecutorId, schema::to_ipc};
+use ancho_core::{
+    ids::ExecutorId,
+    schema::to_ipc,
+    spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
+};
 use ancho_proto::v1;
 use bytes::Bytes;
 
@@ -10,14 +14,16 @@ use crate::state::{ClusterState, CommitRecord, Move, MovePhase, Partition, Table
 
 /// How often the files of a table are looked at although nothing was written.
 const COMPACTION_INTERVAL: &str = "cayenne_compaction_background_interval_ms";
+/// How old a file may get before it is compacted.
+const COMPACTION_AGE: &str = "cayenne_compaction_trigger_snapshot_age_ms";
 
 /// Everything in an executor's assignments that can change while its tables exist: compared to tell whether a message
 /// is due, without building it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Digest {
-    /// Table, with how often its columns and its parameters have changed; partition, epoch, what is to be done, and whether it
+    /// Table, with how often its columns and its parameters have changed, and how it is written; partition, epoch, what is to be done, and whether it
     /// has a journal.
-    held: Vec<([u64; 3], u64, u64, Duty, bool)>,
+    held: Vec<([u64; 4], u64, u64, Duty, bool)>,
     /// Committed version of each, the epoch of the newest snapshot that has it, and whether its journal is needed.
     versions: Vec<(u64, Option<u64>, bool)>,
 }
@@ -28,7 +34,7 @@ impl Digest {
     pub fn of(state: &ClusterState, executor: &ExecutorId) -> Self {
         let mut digest = Self::default();
         for (table, partition, duty) in duties(state, executor) {
-            let definition = [table.id.0, table.schema_version, table.params_version];
+            let definition = [table.id.0, table.schema_version, table.params_version, Writes::of(table) as u64];
             let snapshot = state.snapshots.part_of(table, partition.id).map(|(snapshot, _)| snapshot.epoch);
             // What is left does not change any more.
             digest.versions.push(if duty.is_leaving() {
@@ -187,12 +193,35 @@ fn commit(table: &Table, commit: &CommitRecord) -> v1::Commit {
 
 const DELETION_MODE: &str = "cayenne_deletion_mode";
 
+/// How a table gets its rows, which decides the defaults of compaction.
+#[derive(Debug, Clone, Copy)]
+enum Writes {
+    Replace,
+    Add,
+    Stream,
+}
+
+impl Writes {
+    fn of(table: &Table) -> Self {
+        match table.dataset.as_ref().map(|dataset| dataset.refresh_mode.as_str()) {
+            Some("full" | SNAPSHOT_MODE) => Self::Replace,
+            Some(CHANGES_MODE) => Self::Stream,
+            _ => Self::Add,
+        }
+    }
+}
+
 fn params_json(table: &Table) -> String {
     let mut params: serde_json::Map<String, serde_json::Value> =
         table.params.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
-    if table.dataset.is_some() {
-        // Its rows are replaced as a whole; nothing piles up between two loads.
-        params.entry(COMPACTION_INTERVAL).or_insert_with(|| "0".into());
+    let defaults: &[(&str, &str)] = match Writes::of(table) {
+        // Nothing piles up between two loads. An age that is asked for needs the interval, though.
+        Writes::Replace if !params.contains_key(COMPACTION_AGE) => &[(COMPACTION_INTERVAL, "0")],
+        Writes::Stream => &[(COMPACTION_INTERVAL, "10000"), (COMPACTION_AGE, "60000")],
+        Writes::Replace | Writes::Add => &[],
+    };
+    for (name, value) in defaults {
+        params.entry(*name).or_insert_with(|| (*value).into());
     }
     if table.deletes_by_key() && params.get(DELETION_MODE).is_none_or(|mode| mode == "auto") {
         params.insert(DELETION_MODE.to_owned(), "key".into());
@@ -278,5 +307,12 @@ mod tests {
         assert!(by_key(&keyed));
         keyed.params.insert(DELETION_MODE.into(), "position".into());
         assert!(!by_key(&keyed));
+
+        for (mode, interval) in [("full", Some("0")), ("append", None), ("changes", Some("10000"))] {
+            let dataset = serde_json::json!({"definition": "", "from": "", "refresh_mode": mode});
+            keyed.dataset = Some(serde_json::from_value(dataset).unwrap());
+            let params: serde_json::Value = serde_json::from_str(&params_json(&keyed)).unwrap();
+            assert_eq!(params[COMPACTION_INTERVAL].as_str(), interval, "{mode}");
+        }
     }
 }

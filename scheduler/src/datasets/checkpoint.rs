@@ -1,0 +1,84 @@
+//! What a table remembers of its last load, as its source position.
+//!
+//! It is stored after the commit of the rows. If that fails, the next append reads the source again and finds nothing new.
+use ancho_common::{
+    duration,
+    error::{Error, Result},
+    release::ClusterVersion,
+    spec::DatasetSpec,
+};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command, PositionUpdate, Table},
+};
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+
+use super::origin::digest;
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Checkpoint {
+    /// The columns that `refresh_sql` selected; `None` for all.
+    pub(super) selected: Option<Vec<String>>,
+    pub(super) appended: Option<Appended>,
+}
+
+/// An append has brought the table up to date with this state of its source.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Appended {
+    /// Digest of the definition, with the `refresh_sql` that was in effect.
+    spec: String,
+    version: u64,
+    refreshed_at_ms: Option<u64>,
+    pub(super) fingerprint: String,
+    /// Microseconds since 1970, if the dataset tells new files by their modification time.
+    newest_file: Option<i64>,
+}
+
+impl Checkpoint {
+    /// That of a table; an empty one if it has none.
+    pub(super) fn of(state: &ClusterState, table: &Table) -> Self {
+        state.position(table.id).and_then(|token| serde_json::from_str(token).ok()).unwrap_or_default()
+    }
+
+    /// The last append, if neither the spec nor a statement has changed what the next one would find.
+    pub(super) fn last_append(&self, spec: &DatasetSpec, table: &Table) -> Option<&Appended> {
+        let (last, dataset) = (self.appended.as_ref()?, table.dataset.as_ref()?);
+        // Retention advances `loaded_version` and leaves the time of the refresh.
+        let only_evicted = dataset.loaded_version == table.version && dataset.refreshed_at_ms == last.refreshed_at_ms;
+        let holds = dataset.refreshed_at_ms.is_some()
+            && (last.version == table.version || only_evicted)
+            && !spec.acceleration.recreate
+            && last.spec == digest([spec.definition()]);
+        holds.then_some(last)
+    }
+
+    /// Stores it, unless the cluster's version has no source positions.
+    ///
+    /// # Errors
+    /// `Conflict` if another load stored one since `state`; those of the log.
+    pub(super) async fn store(&self, node: &RaftNode, state: &ClusterState, table: &Table) -> Result<()> {
+        if state.cluster_version() == ClusterVersion::V1 || Self::of(state, table) == *self {
+            return Ok(());
+        }
+        let token = serde_json::to_string(self).map_err(|error| Error::internal(error.to_string()))?;
+        let update = PositionUpdate { table: table.id, expected: state.position(table.id).map(str::to_owned), token };
+        propose(node, Command::SetPositions { positions: vec![update] }).await.map(drop)
+    }
+}
+
+impl Appended {
+    /// For the table as the append left it.
+    pub(super) fn new(spec: &DatasetSpec, table: &Table, fingerprint: String, newest_file: Option<i64>) -> Self {
+        let refreshed_at_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
+        Self { spec: digest([spec.definition()]), version: table.version, refreshed_at_ms, fingerprint, newest_file }
+    }
+
+    /// Older files need not be read. Those of just this time are, since more of them may have come.
+    pub(super) fn files_since(&self, spec: &DatasetSpec) -> Option<DateTime<Utc>> {
+        let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse).unwrap_or_default();
+        DateTime::from_timestamp_micros(self.newest_file?.checked_sub(overlap.as_micros().try_into().ok()?)?)
+    }
+}

@@ -1,0 +1,174 @@
+//! One load of a dataset: a single commit that replaces its rows or adds the new ones, and what follows that commit.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::Result,
+    ids::TableId,
+    spec::{DatasetSpec, settings::keeps_repeats},
+    table_options::TableOptions,
+};
+use ancho_connectors::file::failure_reason;
+use ancho_control::state::{ClusterState, Dataset, Table};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use parking_lot::Mutex;
+
+use super::{
+    append,
+    apply::loadable,
+    cdc,
+    checkpoint::{Appended, Checkpoint},
+    retention,
+    selection::Selection,
+    source::Source,
+};
+use crate::{
+    context::QueryEngine,
+    write::{WriteKind, optimize::optimize},
+};
+
+/// See the module.
+pub(super) struct Load<'a> {
+    engine: &'a QueryEngine,
+    /// With the `refresh_sql` that is in effect.
+    spec: &'a DatasetSpec,
+    /// What the commit stores.
+    dataset: Dataset,
+    source: &'a Source,
+    /// The table that this one takes the place of, having lost a partition.
+    lost: Option<&'a Table>,
+    written: Mutex<Option<Written>>,
+}
+
+/// What a load has left.
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    table: TableId,
+    /// The table's version, unless another write came between.
+    version: u64,
+    /// All its rows are from this load.
+    whole: bool,
+}
+
+impl<'a> Load<'a> {
+    pub(super) fn new(
+        engine: &'a QueryEngine,
+        spec: &'a DatasetSpec,
+        dataset: Dataset,
+        source: &'a Source,
+        lost: Option<&'a Table>,
+    ) -> Self {
+        Self { engine, spec, dataset, source, lost, written: Mutex::new(None) }
+    }
+
+    /// Commits the rows, and says how many they were.
+    pub(super) async fn run(&self, table: TableId) -> Result<u64> {
+        if let Some(rule) = keep_rule(self.spec) {
+            tracing::info!(dataset = self.spec.name, "of the rows of one key {rule}");
+        }
+        let loaded = if self.spec.follows_changes() {
+            let followed = self.engine.write_attempts(|state, attempt| async move {
+                match self.follow(&state, attempt.reporting_to(&self.source.progress), table).await {
+                    // Another attempt would ask for the same version of the file.
+                    Err(failure) if failure_reason(&failure.error).is_some() => Ok(Err(failure.error)),
+                    outcome => outcome.map(Ok),
+                }
+            });
+            followed.await.and_then(|outcome| outcome)
+        } else {
+            let copied = self.engine.attempts(|state, attempt| async move {
+                self.copy(&state, attempt.reporting_to(&self.source.progress), table).await
+            });
+            copied.await
+        };
+        loaded.map_err(|e| e.context(&format!("loading {}", self.spec.source.from)))
+    }
+
+    /// Replaces the rows of the table by those of its source, or adds the new ones.
+    async fn copy(&self, state: &ClusterState, attempt: Attempt, table: TableId) -> PlanResult<u64> {
+        let table = loadable(state, table)?;
+        let selection = Selection::new(attempt.session(), self.spec, self.source, &table)?;
+        let extends = self.spec.appends() && table.load.is_none();
+        let whole = !extends || table.version == 0;
+        self.source.progress.loading(self.source.rows.filter(|_| whole && !selection.is_filtered()));
+        let plan = match whole {
+            true => selection.all()?,
+            false => Box::pin(append::new_rows(&attempt, self.spec, &table, &selection)).await?,
+        };
+        let kind = if extends { WriteKind::Extend(&self.dataset) } else { self.replacing(&self.dataset) };
+        let rows = self.engine.writer().write(&attempt, state, &table, plan, kind, &Caller::default()).await?;
+        let version = table.version + u64::from(rows > 0 || !extends);
+        *self.written.lock() = Some(Written { table: table.id, version, whole });
+        Ok(rows)
+    }
+
+    /// Brings the table to the end of its log of changes.
+    async fn follow(&self, state: &ClusterState, attempt: Attempt, table: TableId) -> PlanResult<u64> {
+        let (table, writer) = (loadable(state, table)?, self.engine.writer());
+        self.source.progress.loading(None);
+        let applied = cdc::applied(&table, self.spec);
+        let (plan, end) = Box::pin(cdc::news(&attempt, &table, Arc::clone(&self.source.files), applied)).await?;
+        let dataset = Dataset { position: Some(end), ..self.dataset.clone() };
+        let kind = match applied {
+            Some(applied) if applied == end => return Ok(writer.check_owners(state, &table).map(|()| 0)?),
+            Some(_) => WriteKind::Follow(&dataset),
+            None => self.replacing(&dataset),
+        };
+        let rows = writer.write(&attempt, state, &table, plan, kind, &Caller::default()).await?;
+        *self.written.lock() = Some(Written { table: table.id, version: table.version + 1, whole: applied.is_none() });
+        Ok(rows)
+    }
+
+    fn replacing<'d>(&'d self, dataset: &'d Dataset) -> WriteKind<'d> {
+        self.lost.map_or(WriteKind::Refresh(dataset), |lost| WriteKind::Reload(dataset, lost))
+    }
+
+    /// Stores the checkpoint and sorts the rows. The load is committed, so a failure is only logged.
+    ///
+    /// `seen` is the source's fingerprint and the time of its newest file.
+    pub(super) async fn finish(&self, seen: Option<(String, Option<i64>)>) {
+        let written = *self.written.lock();
+        let Some(written) = written else { return };
+        retention::request(self.engine, written.table);
+        let Ok(state) = self.engine.node().linearizable().await else { return };
+        let Some(table) = state.tables.get(&written.table) else { return };
+        // A filter that depends on the time may accept other rows of the same files later.
+        let is_repeatable = self.source.filter.as_ref().is_none_or(|filter| filter.is_immutable);
+        let appended =
+            seen.filter(|_| is_repeatable && table.version == written.version).map(|(fingerprint, newest)| {
+                Appended::new(self.spec, table, fingerprint, newest.filter(|_| self.source.has_file_times))
+            });
+        let checkpoint = Checkpoint { selected: self.spec.refresh().sql.and_then(|sql| sql.columns), appended };
+        if let Err(error) = checkpoint.store(self.engine.node(), &state, table).await {
+            tracing::debug!(dataset = self.spec.name, %error, "the checkpoint of a load was not stored");
+        }
+        if written.whole {
+            sort(self.engine, &state, table).await;
+        }
+    }
+}
+
+/// Puts the rows in the order that `sort_columns` or `cayenne_cluster_by` asks for. Queries go on meanwhile.
+pub(super) async fn sort(engine: &QueryEngine, state: &ClusterState, table: &Table) {
+    let options = TableOptions::parse(&table.params);
+    if options.sort_columns.is_empty() && options.cluster_by.is_empty() {
+        return;
+    }
+    if let Err(error) = optimize(engine.writer(), state, table).await {
+        tracing::warn!(dataset = %table.name, %error, "the loaded rows could not be sorted; run OPTIMIZE TABLE");
+    }
+}
+
+/// Which row a load keeps where the source repeats a key; `None` without a key.
+fn keep_rule(spec: &DatasetSpec) -> Option<String> {
+    let key = &spec.acceleration.primary_key;
+    let rule = match spec.time_column.as_ref().filter(|column| !key.contains(column)) {
+        _ if keeps_repeats(&spec.acceleration.params) => "all are kept".to_owned(),
+        _ if spec.follows_changes() => "the last in the order of the source is kept".to_owned(),
+        Some(column) => format!("the newest by {column} is kept"),
+        None => "the last to arrive is kept; files are read side by side, so only a time_column makes that the same \
+                 row each time"
+            .to_owned(),
+    };
+    (!key.is_empty()).then_some(rule)
+}

@@ -1,0 +1,63 @@
+//! The state of a source at one moment, found without reading its data.
+use ancho_common::{error::Result, source::remote::RemoteKind, spec::DatasetSpec};
+use ancho_connectors::file::Listing;
+use ancho_sources::table::{ScanRequest, SourceTableRef};
+use sha2::{Digest, Sha256};
+
+use crate::context::QueryEngine;
+
+/// Listed files, or a remote table.
+pub(super) enum Origin {
+    Files(Listing),
+    Remote(RemoteKind, SourceTableRef),
+}
+
+impl Origin {
+    /// # Errors
+    /// The source cannot be reached, or does not exist.
+    pub(super) async fn of(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Self> {
+        match spec.source.remote() {
+            Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
+            None => engine.attempts(|_, _| async move { Ok(Self::Files(Listing::of(&spec.source).await?)) }).await,
+        }
+    }
+
+    /// Equal fingerprints mean equal rows. A database has none.
+    ///
+    /// # Errors
+    /// The metadata of a lake table cannot be read.
+    pub(super) async fn fingerprint(&self) -> Result<Option<String>> {
+        match self {
+            Self::Files(listing) => Ok(Some(digest(listing.files().iter().map(|file| {
+                let (modified, tag) = (file.last_modified.to_rfc3339(), file.e_tag.as_deref().unwrap_or_default());
+                format!("{}\0{}\0{modified}\0{tag}", file.location, file.size)
+            })))),
+            Self::Remote(RemoteKind::DeltaLake | RemoteKind::Iceberg, table) => {
+                let schema = table.schema();
+                let projection: Vec<usize> = (0..schema.fields().len()).collect();
+                let request = ScanRequest { projection: &projection, filters: &[], limit: None, parallelism: 1 };
+                let mut parts = table.splits(request).await?;
+                parts.sort_unstable();
+                parts.extend(schema.fields().iter().map(|f| format!("{} {}", f.name(), f.data_type()).into()));
+                Ok(Some(digest(parts)))
+            }
+            Self::Remote(..) => Ok(None),
+        }
+    }
+
+    /// The latest modification time of a file, in microseconds since 1970.
+    pub(super) fn newest_file(&self) -> Option<i64> {
+        let Self::Files(listing) = self else { return None };
+        listing.files().iter().map(|file| file.last_modified.timestamp_micros()).max()
+    }
+}
+
+/// The SHA-256 of the parts, in hexadecimal.
+pub(super) fn digest(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+    let mut hash = Sha256::new();
+    for part in parts {
+        hash.update((part.as_ref().len() as u64).to_le_bytes());
+        hash.update(part.as_ref());
+    }
+    format!("{:x}", hash.finalize())
+}
