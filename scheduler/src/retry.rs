@@ -1,7 +1,7 @@
 //! Trying again: a statement whose partition has no serving owner waits for one, as long as nothing was sent or changed.
 use std::{future::Future, sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_common::error::{Condition, Error, ErrorKind, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
 use ancho_planner::{options::PlanOptions, refusal::PlanResult};
 use backon::{BackoffBuilder, ExponentialBuilder};
@@ -84,8 +84,10 @@ fn random() -> f64 {
     f64::from(uuid::Uuid::new_v4().as_fields().0) / f64::from(u32::MAX)
 }
 
+/// The cluster recovers by itself within moments; a source may not.
 fn passes(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute)
+        && error.condition != Some(Condition::SourceUnavailable)
 }
 
 /// What a client sees: an outdated route is nothing it knows of.

@@ -25,23 +25,32 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    plan::source_scan::{SourceReader, source_error},
     source::remote::{Remote, RemoteKind},
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
-use futures::stream::BoxStream;
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
 
 use self::{changes::ChangeSource, table::SourceTableRef};
 
 /// The rows of one split.
 pub type Batches = BoxStream<'static, Result<RecordBatch>>;
 
+/// [`read`], as the tasks of a plan call it.
+pub const READER: SourceReader = SourceReader(|remote, split, schema, batch_rows| {
+    stream::once(async move { read(&remote, split, schema, batch_rows).await }).try_flatten().boxed()
+});
+
 /// The source as it is now.
 ///
 /// # Errors
 /// `NotFound` if the table does not exist; `Unsupported` if this build lacks the connector.
 pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
-    match remote.kind {
+    let opened = match remote.kind {
         #[cfg(feature = "postgres")]
         RemoteKind::Postgres => postgres::open(remote).await,
         #[cfg(feature = "mysql")]
@@ -55,7 +64,8 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
         RemoteKind::Http => http::open(remote).await,
         #[allow(unreachable_patterns, reason = "it depends on the features")]
         _ => Err(not_built(remote)),
-    }
+    };
+    opened.map_err(source_error)
 }
 
 /// Reads one of [`table::SourceTable::splits`]. The batches have exactly `schema`, the projected columns.

@@ -12,7 +12,7 @@ use ancho_common::{
         host::ScanHost,
         router::{PartitionAssigner, Route},
         running::RunningQueries,
-        session::{WorkerParts, worker},
+        session::{WorkerParts, worker_with_sources},
     },
 };
 use ancho_proto::v1::{EnsurePartitionsRequest, scheduler_client::SchedulerClient};
@@ -35,7 +35,8 @@ pub fn query_worker(host: Arc<dyn ScanHost>, scheduler_urls: Vec<String>, runtim
 pub(crate) fn cluster_worker(host: Arc<dyn ScanHost>, cluster: Arc<KnownCluster>, runtime: Arc<RuntimeEnv>) -> Worker {
     let channels = Channels::default();
     let assigner = Arc::new(SchedulerAssigner { cluster, channels: channels.clone() });
-    worker(WorkerParts { host: Some(host), assigner, channels, runtime, running: RunningQueries::default() })
+    let parts = WorkerParts { host: Some(host), assigner, channels, runtime, running: RunningQueries::default() };
+    worker_with_sources(parts, Some(ancho_sources::READER))
 }
 
 /// Asks the schedulers for partitions; any of them forwards to the leader.

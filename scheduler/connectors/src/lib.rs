@@ -3,6 +3,7 @@
 mod connector;
 pub mod file;
 pub mod filters;
+pub mod remote;
 
 use ancho_common::spec::SourceSpec;
 
@@ -11,5 +12,8 @@ pub use self::connector::{Columns, Connector};
 /// The connector that reads a source.
 #[must_use]
 pub fn connector_for(source: &SourceSpec) -> Box<dyn Connector + '_> {
-    Box::new(file::Files(source))
+    match source.remote() {
+        Some(source) => Box::new(remote::RemoteConnector(source)),
+        None => Box::new(file::Files(source)),
+    }
 }

@@ -156,6 +156,7 @@ impl Sessions {
             .with_distributed_desired_task_count_handler(handlers::desired_task_count)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_files)
+            .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_source)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_snapshot)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_stable)
             .with_distributed_route_tasks_handler(handlers::route_tasks)

@@ -33,6 +33,7 @@ macro_rules! conditions {
 }
 
 conditions! {
+    SourceUnavailable = "08001": "the source of a dataset cannot be reached",
     TooManyRows = "21000": "a scalar subquery returned several rows, or a statement would change a row twice",
     BadDateTime = "22007": "a string is not a date or time",
     DivisionByZero = "22012": "division by zero",

@@ -34,6 +34,7 @@ use super::{
     salt::SaltExec,
     scan::{CayenneScanExec, Slot, VariantParts},
     snapshot_scan::{SnapshotPart, SnapshotScanExec, SnapshotSource},
+    source_scan::SourceScanExec,
     stable_scan::{StableScanExec, small_table::SmallTableExec},
     write::{PartitionWriteExec, WriteTarget},
 };
@@ -58,10 +59,11 @@ const JOIN_KEYS: u8 = 14;
 const SMALL_TABLE: u8 = 15;
 const SALT: u8 = 17;
 const GROUP_TOP_N: u8 = 20;
+const SOURCE: u8 = 21;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 17] = [
+pub(super) const TAGS: [(&str, u8); 18] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -79,10 +81,11 @@ pub(super) const TAGS: [(&str, u8); 17] = [
     ("small table", SMALL_TABLE),
     ("salt", SALT),
     ("group top-n", GROUP_TOP_N),
+    ("source", SOURCE),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
-/// [`StableScanExec`], [`PacedExec`], [`JoinKeysExec`] and scans of [`WholeCsvSource`].
+/// [`SourceScanExec`], [`StableScanExec`], [`PacedExec`], [`JoinKeysExec`] and scans of [`WholeCsvSource`].
 #[derive(Debug, Default, Clone)]
 pub struct AnchoCodec {
     host: Option<Arc<dyn ScanHost>>,
@@ -338,6 +341,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SCAN, rest)) => self.decode_scan(rest, context, converter),
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
             Some((&FILES, rest)) => Ok(Arc::new(FileScanExec::decode(rest)?)),
+            Some((&SOURCE, rest)) => Ok(Arc::new(SourceScanExec::decode(rest)?)),
             Some((&STABLE_SCAN, rest)) => Ok(Arc::new(StableScanExec::decode(rest)?)),
             Some((&SMALL_TABLE, rest)) => Ok(Arc::new(SmallTableExec::decode(rest, context, converter)?)),
             Some((&SEALED, rest)) => crate::sealed::decode_plan(rest, context),
@@ -370,6 +374,9 @@ impl PhysicalExtensionCodec for AnchoCodec {
             out.extend(encode_snapshot(scan)?);
         } else if let Some(scan) = node.downcast_ref::<FileScanExec>() {
             out.push(FILES);
+            out.extend(scan.encode()?);
+        } else if let Some(scan) = node.downcast_ref::<SourceScanExec>() {
+            out.push(SOURCE);
             out.extend(scan.encode()?);
         } else if let Some(scan) = node.downcast_ref::<StableScanExec>() {
             out.push(STABLE_SCAN);

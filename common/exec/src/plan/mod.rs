@@ -12,6 +12,7 @@
 //! * [`salt`] – an extra join key that spreads the rows of hot keys
 //! * [`figures`] – what our nodes tell `EXPLAIN ANALYZE`
 //! * [`file_scan`] – the leaf of what reads source files
+//! * [`source_scan`] – the leaf of what reads a remote source
 //! * [`csv`] – the CSV source of release 0.1.0, kept for its public items
 //! * [`codec`] – all of them, as bytes
 //! * [`host`] – what an executor offers to the leaf
@@ -45,6 +46,7 @@ pub mod scan;
 pub mod session;
 mod small_batches;
 pub mod snapshot_scan;
+pub mod source_scan;
 pub mod stable_scan;
 mod task_root;
 pub mod write;

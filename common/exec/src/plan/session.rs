@@ -37,6 +37,7 @@ use super::{
     pace::EndOfTask,
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
+    source_scan::SourceReader,
     task_root,
 };
 use crate::{
@@ -172,17 +173,27 @@ pub struct WorkerParts {
 /// The part of a process that runs tasks of distributed plans.
 #[must_use]
 pub fn worker(parts: WorkerParts) -> Worker {
+    worker_with_sources(parts, None)
+}
+
+/// The same, whose tasks read remote sources with `reader`.
+#[must_use]
+pub fn worker_with_sources(parts: WorkerParts, reader: Option<SourceReader>) -> Worker {
     let runtime = Arc::clone(&parts.runtime);
     let template = Arc::new(task_template(&runtime));
     Worker::from_session_builder(move |context: WorkerQueryContext| {
         let (parts, template) = (parts.clone(), Arc::clone(&template));
-        async move { Ok(build_like(&template, worker_session(context, &parts)?)) }
+        async move { Ok(build_like(&template, worker_session(context, &parts, reader)?)) }
     })
     .with_runtime_env(runtime)
     .with_version(plan_key())
 }
 
-fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<SessionStateBuilder> {
+fn worker_session(
+    context: WorkerQueryContext,
+    parts: &WorkerParts,
+    reader: Option<SourceReader>,
+) -> Result<SessionStateBuilder> {
     check_plan_key(&context.headers)?;
     let mut builder = context.builder;
     let config = builder.config().get_or_insert_default();
@@ -190,6 +201,9 @@ fn worker_session(context: WorkerQueryContext, parts: &WorkerParts) -> Result<Se
     apply_options(config, &context.headers)?;
     memory_settings::fit(config, parts.runtime.memory_pool.as_ref());
     extend(config, parts)?;
+    if let Some(reader) = reader {
+        config.set_extension(Arc::new(reader));
+    }
     if let Some(switches) = Switches::read_from(&context.headers) {
         config.set_extension(Arc::new(switches));
     }

@@ -9,12 +9,13 @@ const CRATES: &[(&str, &[&str])] = &[
     ("cayenne", &["ancho-types"]),
     ("common/core", &["ancho-types", "ancho-proto"]),
     ("common/exec", &["ancho-core", "ancho-proto"]),
+    ("common/sources", &["ancho-common"]),
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
     ("scheduler/frontend", &["ancho-core"]),
     ("scheduler/sql", &["ancho-common"]),
     ("scheduler/connectors", &["ancho-common", "ancho-sources", "ancho-sql"]),
     ("scheduler/planner", &["ancho-common", "ancho-proto", "ancho-control", "ancho-sql"]),
-    ("executor", &["ancho-common", "ancho-proto", "cayenne"]),
+    ("executor", &["ancho-common", "ancho-proto", "ancho-sources", "cayenne"]),
     ("simulation", &["ancho-common", "ancho-proto", "ancho-control", "ancho-executor"]),
 ];
 

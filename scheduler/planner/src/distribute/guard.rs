@@ -15,6 +15,7 @@ use ancho_common::{
         file_scan::FileScanExec,
         scan::{CayenneScanExec, ScanSource},
         snapshot_scan::SnapshotScanExec,
+        source_scan::SourceScanExec,
         stable_scan::{StableScanExec, small_table::SmallTableExec},
     },
 };
@@ -88,6 +89,9 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
         if let Some(files) = leaf.original().downcast_ref::<FileScanExec>() {
             return check_files(files, leaf.variants(), tasks);
         }
+        if let Some(source) = leaf.original().downcast_ref::<SourceScanExec>() {
+            return check_source(source, leaf.variants(), tasks);
+        }
         if let Some(stable) = leaf.original().downcast_ref::<StableScanExec>() {
             return check_stable(stable, leaf.variants(), tasks);
         }
@@ -98,6 +102,9 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
     }
     if let Some(files) = node.downcast_ref::<FileScanExec>() {
         return check_files(files, std::slice::from_ref(node), tasks);
+    }
+    if let Some(source) = node.downcast_ref::<SourceScanExec>() {
+        return check_source(source, std::slice::from_ref(node), tasks);
     }
     if let Some(stable) = node.downcast_ref::<StableScanExec>() {
         return check_stable(stable, std::slice::from_ref(node), tasks);
@@ -177,6 +184,15 @@ fn check_files(scan: &FileScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: 
         return Ok(());
     }
     Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().from)))
+}
+
+/// The same for a remote source.
+fn check_source(scan: &SourceScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
+    let read = variants.iter().filter_map(|v| v.downcast_ref::<SourceScanExec>()).map(SourceScanExec::splits);
+    if variants.len() == tasks.unwrap_or(1) && read.sum::<usize>() == scan.splits() {
+        return Ok(());
+    }
+    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.scan().remote.from)))
 }
 
 /// A stable scan may run anywhere, too.

@@ -8,7 +8,7 @@ use ancho_common::{
     error::Error,
     plan::{
         csv::WholeCsvSource, file_scan::FileScanExec, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec,
-        stable_scan::StableScanExec,
+        source_scan::SourceScanExec, stable_scan::StableScanExec,
     },
 };
 use datafusion::{
@@ -27,11 +27,14 @@ use url::Url;
 use crate::refusal::{PlanError, Replan};
 
 /// A scan wants one task for each slot; a snapshot one for each partition, and two at least, since the coordinator reads none.
-/// A stable scan wants the same. Files want tasks by their size.
+/// A stable scan wants the same. Files want tasks by their size, and a remote source one for each split.
 #[must_use]
 pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<DesiredTaskCountEventResponse>> {
     if let Some(files) = event.plan.downcast_ref::<FileScanExec>() {
         return Some(Ok(DesiredTaskCountEventResponse::desired(files.desired_tasks())));
+    }
+    if let Some(source) = event.plan.downcast_ref::<SourceScanExec>() {
+        return Some(Ok(DesiredTaskCountEventResponse::desired(source.desired_tasks())));
     }
     if let Some(snapshot) = event.plan.downcast_ref::<SnapshotScanExec>() {
         return Some(Ok(DesiredTaskCountEventResponse::desired(snapshot.source().parts.len().max(2))));
@@ -100,6 +103,15 @@ fn scale_up_whole_files(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleU
         scan.file_groups = groups.into_iter().map(FileGroup::new).collect();
         DataSourceExec::from_data_source(scan) as Arc<dyn ExecutionPlan>
     });
+    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
+    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
+}
+
+/// The splits of a remote source are divided among the tasks.
+#[must_use]
+pub fn scale_up_source(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
+    let scan = event.plan.downcast_ref::<SourceScanExec>()?;
+    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
     let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
     Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
 }
