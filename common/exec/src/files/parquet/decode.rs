@@ -47,6 +47,11 @@ const OBSERVED_ROWS: usize = 8192;
 /// Reads the footer and starts on the split.
 pub(super) async fn open(source: Source, task: ReadTask) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     let footer = Footer::read(&source, false).await?;
+    start(source, task, footer)
+}
+
+/// Starts on the split.
+pub(super) fn start(source: Source, task: ReadTask, footer: Footer) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     let decoder = Decoder::new(source, task, footer)?;
     let batches = stream::try_unfold(decoder, |mut decoder| async move {
         let batch = decoder.next_batch().await?;

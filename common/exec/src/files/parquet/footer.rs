@@ -37,24 +37,33 @@ pub(super) struct Footer {
 impl Footer {
     /// Nothing is cached, so a footer always belongs to the version of the file that is read.
     pub async fn read(source: &Source, statistics: bool) -> Result<Self> {
+        Self::read_with(source, statistics, true).await
+    }
+
+    /// Without `hints`, an embedded Arrow schema is ignored. It would hide the file's field IDs.
+    pub async fn read_with(source: &Source, statistics: bool, hints: bool) -> Result<Self> {
         let encoded = fetch(source).await?;
         if nesting::exceeds(&encoded, MAX_DEPTH) {
             return Err(source.unreadable(format_args!("its schema is nested more than {MAX_DEPTH} levels deep")));
         }
-        Self::decode(&encoded, source.file.size(), statistics).map_err(|error| match error {
+        Self::decode(&encoded, source.file.size(), statistics, hints).map_err(|error| match error {
             ParquetError::General(cause) => source.unreadable(cause),
             other => source.unreadable(other),
         })
     }
 
-    fn decode(encoded: &[u8], file_bytes: u64, statistics: bool) -> ParquetResult<Self> {
+    fn decode(encoded: &[u8], file_bytes: u64, statistics: bool, hints: bool) -> ParquetResult<Self> {
         let policy = if statistics { ParquetStatisticsPolicy::KeepAll } else { ParquetStatisticsPolicy::SkipAll };
         let options = ParquetMetaDataOptions::new()
             .with_column_stats_policy(policy)
             .with_size_stats_policy(ParquetStatisticsPolicy::SkipAll)
             .with_encoding_stats_policy(ParquetStatisticsPolicy::SkipAll);
         let decoded = ParquetMetaDataReader::decode_metadata_with_options(encoded, Some(&options))?;
-        let file = decoded.file_metadata().clone();
+        let mut file = decoded.file_metadata().clone();
+        if !hints {
+            let (writer, orders) = (file.created_by().map(str::to_owned), file.column_orders().cloned());
+            file = FileMetaData::new(file.version(), file.num_rows(), writer, None, file.schema_descr_ptr(), orders);
+        }
         let mut groups = decoded.into_builder().take_row_groups();
         let bytes = encoded.len() as u64;
         repair_chunks(&mut groups, file.created_by(), (file_bytes - TRAILER_BYTES - bytes) as i64)?;

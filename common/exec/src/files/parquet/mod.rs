@@ -3,6 +3,7 @@ mod decode;
 mod footer;
 mod leaves;
 mod nesting;
+mod opened;
 mod statistics;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use futures::{
 };
 
 use self::footer::Footer;
+pub use self::opened::ParquetFile;
 use super::{
     binary::{Source, join_parts, row_counts},
     format::{Inspect, Inspection, ReadTask, Split},

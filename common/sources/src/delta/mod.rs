@@ -1,0 +1,139 @@
+//! Delta Lake tables. The kernel replays the log and lists files; [`crate::lake`] reads them.
+mod columns;
+mod engine;
+mod files;
+mod predicate;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    source::remote::Remote,
+};
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use delta_kernel::{KernelError, Snapshot, SnapshotRef};
+use roaring::RoaringTreemap;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use self::{
+    columns::Columns,
+    engine::{kernel_error, location_of, with_engine},
+    files::DeletionVector,
+};
+use crate::{
+    Batches,
+    lake::{
+        filter::{self, Condition},
+        reader,
+        split::{self, FilePart},
+        storage::Storage,
+    },
+    table::{ScanRequest, SourceTable, SourceTableRef, UnsupportedColumn},
+};
+
+/// One version of a table.
+#[derive(Debug)]
+struct DeltaTable {
+    storage: Storage,
+    snapshot: SnapshotRef,
+    columns: Columns,
+}
+
+#[derive(Serialize, Deserialize)]
+struct DeltaSplit {
+    part: FilePart,
+    /// With the URL of the table, to which it is relative.
+    deletion_vector: Option<(String, DeletionVector)>,
+}
+
+pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
+    let storage = Storage::new(remote, remote.target())?;
+    let url = table_url(&storage, remote.target())?;
+    let snapshot = with_engine(&storage, move |engine| {
+        let snapshot = Snapshot::builder_for(url.as_str()).build(engine).map_err(open_error)?;
+        // This checks the reader features of the protocol.
+        Arc::clone(&snapshot).scan_builder().build().map_err(kernel_error)?;
+        Ok(snapshot)
+    });
+    let snapshot = snapshot.await.map_err(|error| error.context(&remote.from))?;
+    let columns = Columns::of(&snapshot);
+    Ok(Arc::new(DeltaTable { storage, snapshot, columns }))
+}
+
+pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
+    let DeltaSplit { part, deletion_vector } = split::decode(&split)?;
+    let storage = Storage::new(remote, &part.root)?;
+    let deleted = match deletion_vector {
+        Some((table, vector)) => {
+            let read = vector.read(&storage, &table).await;
+            read.map_err(|error| error.context(&format!("the deletion vector of {}", part.location)))?
+        }
+        None => RoaringTreemap::new(),
+    };
+    Box::pin(reader::read(&storage, part, deleted, schema, batch_rows)).await
+}
+
+#[async_trait]
+impl SourceTable for DeltaTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.columns.schema)
+    }
+
+    fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        self.columns.unsupported.clone()
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        filter::pushdown(filter, &self.columns.schema)
+    }
+
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+        let condition = Condition::of_all(request.filters, &self.columns.schema);
+        let predicate = condition.as_ref().and_then(|condition| predicate::translate(condition, &self.columns.schema));
+        let snapshot = Arc::clone(&self.snapshot);
+        let files = with_engine(&self.storage, move |engine| files::list(engine, snapshot, predicate)).await?;
+        let table = self.snapshot.table_root();
+        let mut splits = Vec::new();
+        for file in files {
+            let url =
+                table.join(&file.path).map_err(|_| Error::invalid(format!("{} is not a valid path", file.path)))?;
+            let location = location_of(&url)?;
+            self.storage.key(&location)?;
+            let columns = self.columns.mappings(request.projection, &file.file_constant_values.partition_values)?;
+            for bytes in split::ranges(file.size) {
+                let part = FilePart {
+                    root: self.storage.root.clone(),
+                    location: location.clone(),
+                    bytes,
+                    columns: columns.clone(),
+                    condition: condition.clone(),
+                };
+                let deletion_vector = file.deletion_vector.clone().map(|vector| (table.to_string(), vector));
+                split::push(&mut splits, &DeltaSplit { part, deletion_vector })?;
+            }
+        }
+        Ok(splits)
+    }
+}
+
+/// The kernel takes a percent-encoded URL.
+fn table_url(storage: &Storage, location: &str) -> Result<Url> {
+    let invalid = || Error::invalid(format!("{location} is not a valid location"));
+    let key = storage.key(location)?;
+    let mut url = Url::parse(&storage.root).map_err(|_| invalid())?;
+    let segments = key.as_ref().split('/').filter(|segment| !segment.is_empty());
+    url.path_segments_mut().map_err(|()| invalid())?.pop_if_empty().extend(segments).push("");
+    Ok(url)
+}
+
+fn open_error(error: KernelError) -> Error {
+    let mut error = kernel_error(error);
+    if error.kind == ErrorKind::NotFound {
+        error = error.context("no Delta Lake table was found");
+    }
+    error
+}

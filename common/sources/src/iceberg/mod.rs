@@ -1,0 +1,180 @@
+//! Iceberg tables of format versions 1 and 2. A metadata file names a manifest list, that names manifests, and they
+//! name the data files and delete files, which [`crate::lake`] reads.
+mod catalog;
+mod columns;
+mod deletes;
+mod directory;
+mod manifest;
+mod metadata;
+mod pruning;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, lake::Catalog},
+};
+use arrow::datatypes::SchemaRef;
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::{Deserialize, Serialize};
+
+use self::{
+    columns::Columns,
+    deletes::DeleteIndex,
+    directory::read_file,
+    manifest::{Content, Entry, Manifest},
+    metadata::Metadata,
+};
+use crate::{
+    Batches,
+    lake::{
+        blocking,
+        filter::{self, Condition},
+        reader,
+        split::{self, FilePart},
+        storage::Storage,
+    },
+    table::{ScanRequest, SourceTable, SourceTableRef, UnsupportedColumn},
+};
+
+/// Manifests that are read at once.
+const READ_AHEAD: usize = 8;
+
+/// One snapshot of a table.
+#[derive(Debug, Clone)]
+struct IcebergTable {
+    storage: Storage,
+    metadata: Arc<Metadata>,
+    columns: Arc<Columns>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct IcebergSplit {
+    part: FilePart,
+    /// The position delete files that may name rows of the file.
+    deletes: Vec<String>,
+}
+
+pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
+    let loaded = match Catalog::of(remote).map_err(Error::invalid)? {
+        Some(catalog) => Box::pin(catalog::load(remote, &catalog)).await,
+        None => Box::pin(directory::load(remote)).await,
+    };
+    let (storage, metadata) = loaded.map_err(|error| error.context(&remote.from))?;
+    let columns = Arc::new(Columns::of(&metadata));
+    Ok(Arc::new(IcebergTable { storage, metadata: Arc::new(metadata), columns }))
+}
+
+pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
+    let IcebergSplit { part, deletes } = split::decode(&split)?;
+    let storage = Storage::new(remote, &part.root)?;
+    let deleted = Box::pin(deletes::positions(&storage, deletes, &part.location)).await?;
+    Box::pin(reader::read(&storage, part, deleted, schema, batch_rows)).await
+}
+
+#[async_trait]
+impl SourceTable for IcebergTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.columns.schema)
+    }
+
+    fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        self.columns.unsupported.clone()
+    }
+
+    fn estimated_rows(&self) -> Option<u64> {
+        self.metadata.snapshot.as_ref().map_or(Some(0), |snapshot| snapshot.total("total-records"))
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        filter::pushdown(filter, &self.columns.schema)
+    }
+
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+        let condition = Condition::of_all(request.filters, &self.columns.schema);
+        let (files, deletes): (Vec<Entry>, Vec<Entry>) =
+            self.entries(condition.as_ref()).await?.into_iter().partition(|entry| entry.content == Content::Data);
+        let deletes = DeleteIndex::new(deletes);
+        let mut splits = Vec::new();
+        for file in files {
+            let columns = self.columns.mappings(request.projection, self.metadata.spec(file.spec)?, &file.partition)?;
+            for bytes in split::ranges(file.size) {
+                let part = FilePart {
+                    root: self.storage.root.clone(),
+                    location: file.location.clone(),
+                    bytes,
+                    columns: columns.clone(),
+                    condition: condition.clone(),
+                };
+                split::push(&mut splits, &IcebergSplit { part, deletes: deletes.of(&file) })?;
+            }
+        }
+        Ok(splits)
+    }
+}
+
+impl IcebergTable {
+    /// The data files and position delete files that may bear on matching rows, ordered by location.
+    async fn entries(&self, condition: Option<&Condition>) -> Result<Vec<Entry>> {
+        let mut reads = Vec::new();
+        for manifest in self.manifests().await? {
+            let spec = self.metadata.spec(manifest.spec)?;
+            if condition.is_none_or(|condition| pruning::keeps_manifest(condition, &self.columns, spec, &manifest)) {
+                reads.push(self.clone().entries_of(manifest, condition.cloned()));
+            }
+        }
+        let mut reads = stream::iter(reads).buffered(READ_AHEAD);
+        let mut entries: Vec<Entry> = Vec::new();
+        while let Some(more) = reads.try_next().await? {
+            entries.extend(more);
+            split::check_count(entries.len())?;
+        }
+        entries.sort_by(|a, b| a.location.cmp(&b.location));
+        Ok(entries)
+    }
+
+    async fn manifests(&self) -> Result<Vec<Manifest>> {
+        let Some(snapshot) = &self.metadata.snapshot else { return Ok(Vec::new()) };
+        let Some(location) = snapshot.manifest_list.clone() else {
+            return Err(Error::unsupported("Iceberg snapshots without a manifest list are not supported"));
+        };
+        let has_files = snapshot.total("total-data-files").is_some_and(|files| files > 0);
+        let bytes = read_file(&self.storage, &location).await?;
+        blocking(move || manifest::read_list(&location, &bytes, has_files)).await
+    }
+
+    async fn entries_of(self, manifest: Manifest, condition: Option<Condition>) -> Result<Vec<Entry>> {
+        let bytes = read_file(&self.storage, &manifest.location).await?;
+        blocking(move || {
+            let spec = self.metadata.spec(manifest.spec)?;
+            let mut entries = Vec::new();
+            manifest.read(&bytes, &mut |entry, metrics| {
+                let condition = condition.as_ref();
+                if condition.is_none_or(|c| pruning::keeps_file(c, &self.columns, spec, &entry, metrics)) {
+                    self.check(&entry)?;
+                    entries.push(entry);
+                }
+                Ok(())
+            })?;
+            Ok(entries)
+        })
+        .await
+    }
+
+    /// Refuses a file that a scan needs but cannot read.
+    fn check(&self, entry: &Entry) -> Result<()> {
+        let Entry { location, format, .. } = entry;
+        if entry.content == Content::EqualityDeletes {
+            return Err(Error::unsupported(format!(
+                "Iceberg equality deletes are not supported, and {location} has some: compact the table"
+            )));
+        }
+        if !format.eq_ignore_ascii_case("parquet") {
+            return Err(Error::unsupported(format!("{location} is in {format} format; only Parquet is supported")));
+        }
+        self.storage.key(location).map(drop)
+    }
+}
