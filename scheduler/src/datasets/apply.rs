@@ -24,12 +24,13 @@ use datafusion::{
     logical_expr::{LogicalPlan, LogicalPlanBuilder},
 };
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 pub(super) use super::decision::{declared, is_made_for};
 use super::{
     append,
     checkpoint::{Appended, Checkpoint},
-    decision::{Change, Request, is_disabled, loads_alike, params_of, stores_rows},
+    decision::{Change, Request, is_disabled, loads_alike, stores_rows},
     load::Load,
     mirror::policy_of,
     origin::Origin,
@@ -79,7 +80,7 @@ impl<'a> Applier<'a> {
         }
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
-            let started = now_ms();
+            let started = Instant::now();
             let applied = Box::pin(self.dataset(dataset, false)).await;
             datasets::refresher::record_apply(self.engine, dataset, started, &applied).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
@@ -112,7 +113,8 @@ impl<'a> Applier<'a> {
         {
             return Ok(done);
         }
-        let effective = &effective(&state, stated)?;
+        // An apply ends the `refresh_sql` that was set at run time.
+        let effective = &if refresh { effective(&state, stated)? } else { stated.clone() };
         let origin = match Box::pin(Origin::of(self.engine, effective)).await {
             Ok(origin) => origin,
             Err(error) => {
@@ -320,7 +322,7 @@ impl<'a> Applier<'a> {
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
     pub(super) async fn adjust(&self, table: &Table, spec: &DatasetSpec, definition: Option<String>) -> Result<()> {
-        if let Some(command) = adjusted(table, params_of(spec, &table.schema.0), definition)? {
+        if let Some(command) = adjusted(table, spec.table_params_for(&table.schema.0), definition)? {
             self.engine.define(command, &Caller::default()).await?;
         }
         Ok(())
@@ -388,7 +390,7 @@ pub(super) fn done(spec: &DatasetSpec, action: &str, rows: u64) -> Value {
 pub(super) fn table_of(spec: &DatasetSpec, name: TableName, schema: SchemaRef, dataset: Dataset) -> Result<NewTable> {
     let acceleration = &spec.acceleration;
     let (partition_by, key) = (acceleration.partition_by.clone(), acceleration.primary_key.clone());
-    let params = params_of(spec, &schema);
+    let params = spec.table_params_for(&schema);
     let table = new_table(name, schema, partition_by, key, params)?;
     Ok(NewTable { dataset: Some(dataset), ..table })
 }

@@ -1,13 +1,10 @@
 //! What applying or refreshing a dataset does to its table. No I/O.
-use std::collections::BTreeMap;
-
 use ancho_common::{
     error::{Error, Result},
-    spec::{DatasetSpec, refresh::ReadyState, settings::TIME_COLUMN},
+    spec::{DISABLED_MODE, DatasetSpec, ReadyState},
 };
-use ancho_connectors::filters::TimeColumn;
 use ancho_control::state::{Dataset, Table, fixed_difference};
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 
 use super::{append, cdc, source::mismatch};
 
@@ -137,7 +134,7 @@ pub(super) fn stores_rows(spec: &DatasetSpec) -> bool {
 
 /// Its table has the rows that statements write, or that it had before.
 pub(super) fn is_disabled(spec: &DatasetSpec) -> bool {
-    spec.acceleration.refresh_mode == "disabled"
+    spec.acceleration.refresh_mode == DISABLED_MODE
 }
 
 fn was_never_loaded(table: &Table) -> bool {
@@ -159,17 +156,7 @@ pub(super) fn is_made_for(table: &Table, spec: &DatasetSpec, schema: &SchemaRef)
     mismatch(&table.schema.0, schema).is_none()
         && table.partition_spec == spec.acceleration.partition_spec()
         && table.primary_key == spec.acceleration.primary_key
-        && fixed_difference(&table.params, &params_of(spec, schema)).is_none()
-}
-
-/// The parameters of its table. Cayenne cannot order strings by time, so loads do that.
-pub(super) fn params_of(spec: &DatasetSpec, schema: &Schema) -> BTreeMap<String, String> {
-    let mut params = spec.table_params();
-    let time = |name: &String| TimeColumn::of(schema, TIME_COLUMN, name, spec.refresh().time_format).ok();
-    if spec.time_column.as_ref().and_then(time).is_some_and(|time| time.is_text()) {
-        params.remove(TIME_COLUMN);
-    }
-    params
+        && fixed_difference(&table.params, &spec.table_params_for(schema)).is_none()
 }
 
 /// Whether the dataset would get the same rows as declared by `spec`.

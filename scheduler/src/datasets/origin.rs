@@ -2,6 +2,7 @@
 use ancho_common::{error::Result, source::remote::RemoteKind, spec::DatasetSpec};
 use ancho_connectors::file::Listing;
 use ancho_sources::table::{ScanRequest, SourceTableRef};
+use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use crate::context::QueryEngine;
@@ -38,7 +39,7 @@ impl Origin {
                 let request = ScanRequest { projection: &projection, filters: &[], limit: None, parallelism: 1 };
                 let mut parts = table.splits(request).await?;
                 parts.sort_unstable();
-                parts.extend(schema.fields().iter().map(|f| format!("{} {}", f.name(), f.data_type()).into()));
+                parts.extend(schema.fields().iter().map(|f| Bytes::from(format!("{} {}", f.name(), f.data_type()))));
                 Ok(Some(digest(parts)))
             }
             Self::Remote(..) => Ok(None),

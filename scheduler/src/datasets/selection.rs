@@ -4,15 +4,12 @@ use std::sync::Arc;
 use ancho_common::{
     error::Result,
     spec::{
-        DatasetSpec,
+        DatasetSpec, LAST_MODIFIED,
         refresh::RefreshOptions,
         settings::{TIME_COLUMN, keeps_repeats},
     },
 };
-use ancho_connectors::{
-    file::LAST_MODIFIED,
-    filters::{self, Position, TimeColumn},
-};
+use ancho_connectors::filters::{self, Position, TimeColumn};
 use ancho_control::state::Table;
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};

@@ -5,12 +5,12 @@ use ancho_common::{
     convert::type_name,
     error::{Error, ErrorKind, Result},
     plan::file_scan::{FileScanExec, ScanFile},
-    spec::{DatasetSpec, SourceSpec},
+    spec::{DatasetSpec, LAST_MODIFIED, SourceSpec},
     table_options::UnsupportedTypeAction,
 };
 use ancho_connectors::{
     Columns,
-    file::{LAST_MODIFIED, Listing, with_last_modified, with_unsupported_types},
+    file::{Listing, with_last_modified, with_unsupported_types},
     filters::Predicate,
     remote,
 };
@@ -59,7 +59,7 @@ impl Source {
             Origin::Files(listing) => listing,
             Origin::Remote(_, table) => {
                 let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
-                return Self::of_remote(engine, spec, Arc::clone(table))?.filtered(attempt.session(), spec);
+                return Self::of_table(engine, spec, Arc::clone(table))?.filtered(attempt.session(), spec);
             }
         };
         let name = TableName::public(&spec.name);
@@ -103,7 +103,10 @@ impl Source {
     /// # Errors
     /// `refresh_sql` names an unknown column; a selected column has a type that is not supported.
     pub(super) fn of_remote(engine: &QueryEngine, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
-        let spec = &effective(&engine.node().state(), spec)?;
+        Self::of_table(engine, &effective(&engine.node().state(), spec)?, table)
+    }
+
+    fn of_table(engine: &QueryEngine, spec: &DatasetSpec, table: SourceTableRef) -> Result<Self> {
         let from = spec.source.remote().ok_or_else(|| Error::internal("files were to be read as a remote table"))?;
         Ok(Self {
             selected: selected(spec, &table.schema(), &table.unsupported_columns())?,

@@ -100,7 +100,10 @@ impl DatasetSpec {
         let mut params = self.table_params();
         let Some(column) = &self.time_column else { return params };
         let unusable = match schema.field_with_name(column) {
-            Ok(field) => !is_time_type(field.data_type()) && self.refresh().time_format == Some(TimeFormat::Iso8601),
+            Ok(field) => {
+                !is_time_type(field.data_type())
+                    && matches!(self.refresh().time_format, Some(TimeFormat::Iso8601 | TimeFormat::Date))
+            }
             Err(_) => column == LAST_MODIFIED,
         };
         if unusable {

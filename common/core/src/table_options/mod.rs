@@ -172,7 +172,7 @@ table_options! {
     "cayenne_compaction_trigger_snapshot_age_ms", Storage, Allowed, AtLeast(0, &[]);
 
     /// how often a partition without writes is checked for compaction; 0 is never
-    compaction_interval_ms: u64 = 30000, "30000; datasets 0";
+    compaction_interval_ms: u64 = 30000, "30000; datasets: full 0, changes 10000";
     "cayenne_compaction_background_interval_ms", Storage, Allowed, AtLeast(0, &[]);
 
     /// files that one pass reads; 1 counts as 2

@@ -1,7 +1,7 @@
 //! Files that are listed but not read yet, so that a refresh can tell first whether any has changed.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, object_stores::open_store, source::SourceSpec};
+use ancho_common::{error::Result, object_stores::open_store, source::SourceSpec, spec::LAST_MODIFIED};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use chrono::{DateTime, SecondsFormat, Utc};
 use datafusion::catalog::TableProvider;
@@ -9,9 +9,6 @@ use object_store::{ObjectMeta, ObjectStore};
 
 use super::{FileTable, inspect_files, list};
 use crate::connector::Columns;
-
-/// The name by which a dataset refers to the modification time of a file, unless the files have such a column.
-pub const LAST_MODIFIED: &str = "last_modified";
 
 /// The files of a source at one moment.
 #[derive(Debug, Clone)]
@@ -75,4 +72,28 @@ pub fn with_last_modified(files: Arc<dyn TableProvider>) -> Result<Arc<dyn Table
         file.constants.push((own.len(), modified.to_rfc3339_opts(SecondsFormat::Micros, true)));
     }
     Ok(Arc::new(timed))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::file::failure_reason;
+
+    #[tokio::test]
+    async fn an_overwritten_file_is_told_from_a_corrupt_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.parquet");
+        fs::write(&path, "PAR1 is how it starts, and it ends with PAR1").unwrap();
+        let source = SourceSpec::of(&format!("file://{}", path.display()), []).unwrap();
+        let listing = Listing::of(&source).await.unwrap();
+        let reason = async || {
+            let error = listing.open(Columns::Inferred { declared: Vec::new(), stored: None }).await.unwrap_err();
+            failure_reason(&error.context("loading"))
+        };
+        assert_eq!(reason().await, Some("parquet_decode"));
+        fs::write(&path, "PAR1 is how it starts, and after more bytes it ends with PAR1").unwrap();
+        assert_eq!(reason().await, Some("object_generation_changed"));
+    }
 }

@@ -42,7 +42,7 @@ use self::{
     provider::FileTable,
 };
 pub use self::{
-    listed::{LAST_MODIFIED, Listing, with_last_modified},
+    listed::{Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits},
 };
