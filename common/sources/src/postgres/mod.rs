@@ -1,7 +1,7 @@
 //! PostgreSQL: tables and views, read by binary `COPY` at one exported snapshot, and their changes.
 //!
 //! The scheduler's connection ([`table`]) holds the snapshot and a share lock. Each split is a statement that an
-//! executor runs at that snapshot ([`copy`]). Values arrive in their binary form, which [`column`] turns into Arrow.
+//! executor runs at that snapshot ([`copy`]). Values arrive in their binary form, which [`mod@column`] turns into Arrow.
 mod catalog;
 mod column;
 mod connection;

@@ -128,7 +128,7 @@ pub(super) fn mac_address(bytes: &[u8], out: &mut String) -> Decoded<()> {
 }
 
 pub(super) fn inet(mut bytes: &[u8], out: &mut String) -> Decoded<()> {
-    let [_family, prefix, is_cidr, length] = take(&mut bytes)?;
+    let [_family, prefix, is_cidr, length] = take::<4>(&mut bytes)?;
     match length {
         4 => write!(out, "{}", Ipv4Addr::from(exactly::<4>(bytes)?))?,
         _ => write!(out, "{}", Ipv6Addr::from(exactly::<16>(bytes)?))?,

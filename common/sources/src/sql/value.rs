@@ -30,7 +30,7 @@ impl<'a> Value<'a> {
             ScalarValue::Boolean(value) => value.map(Self::Bool),
             ScalarValue::Float32(value) => value.map(|value| Self::Float(value.into())),
             ScalarValue::Float64(value) => value.map(Self::Float),
-            // With the greatest precision, since a lesser one would cut digits off a value that exceeds it.
+            // A lesser precision would cut digits off a value that exceeds it.
             ScalarValue::Decimal128(Some(value), _, scale) => {
                 Some(Self::Number(Decimal128Type::format_decimal(*value, u8::MAX, *scale)))
             }

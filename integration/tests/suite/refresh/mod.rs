@@ -2,3 +2,4 @@
 //!
 //! The tests in submodules named `full` run only in `make test-full`.
 mod loads;
+mod postgres;
