@@ -161,10 +161,5 @@ pub(super) fn is_made_for(table: &Table, spec: &DatasetSpec, schema: &SchemaRef)
 
 /// Whether the dataset would get the same rows as declared by `spec`.
 pub(super) fn loads_alike(dataset: &Dataset, spec: &DatasetSpec) -> bool {
-    dataset.spec().is_ok_and(|mut former| {
-        if former.source.same_source(&spec.source) {
-            former.source = spec.source.clone();
-        }
-        former.loads_alike(spec)
-    })
+    dataset.spec().is_ok_and(|former| former.loads_alike(spec))
 }
