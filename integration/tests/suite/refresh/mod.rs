@@ -3,3 +3,5 @@
 //! The tests in submodules named `full` run only in `make test-full`.
 mod loads;
 mod postgres;
+mod lake;
+mod scheduling;

@@ -93,7 +93,8 @@ impl Declared<'_> {
         let latest = self.refreshes.and_then(|state| state.history.back());
         let random = latest.map_or(0, |record| record.attempt.id.as_u64_pair().1 as u32);
         let due = self.due(policy, latest.map_or(now_ms, |record| record.ended_ms), random, now_ms);
-        let Some(unfinished) = self.refreshes.and_then(|state| state.unfinished.as_ref()) else { return due };
+        let unrequested = self.refreshes.filter(|state| state.requested.is_none());
+        let Some(unfinished) = unrequested.and_then(|state| state.unfinished.as_ref()) else { return due };
 
         let scheduled = policy.after(unfinished.ended_ms, random).map(|(_, start_ms)| start_ms);
         let (start_ms, trigger, number) = match self.retry_at(policy, unfinished) {

@@ -11,7 +11,7 @@ use croner::Cron;
 /// The settings that the refresh scheduler needs, read once from a spec.
 #[derive(Debug, Clone, Default)]
 pub struct Policy {
-    /// It stores rows that refreshes bring. Streamed, caching and unaccelerated datasets and mirrors do not.
+    /// It stores rows that refreshes bring. Streamed, caching, disabled and unaccelerated datasets and mirrors do not.
     pub is_refreshed: bool,
     /// A start-up of the cluster refreshes it.
     pub on_startup: bool,
@@ -29,7 +29,9 @@ impl Policy {
     pub fn of(spec: &DatasetSpec) -> Self {
         let options = spec.refresh();
         let is_mirror = spec.source.is_published();
-        let is_refreshed = options.accelerated && options.caching.is_none() && !spec.is_streamed() && !is_mirror;
+        let stores_rows = options.accelerated && options.caching.is_none();
+        let is_disabled = spec.acceleration.refresh_mode == "disabled";
+        let is_refreshed = stores_rows && !is_disabled && !spec.is_streamed() && !is_mirror;
         let (interval_ms, cron) = match options.schedule.as_ref().filter(|_| is_refreshed) {
             Some(Schedule::Interval(interval)) => (Some(millis(*interval)), None),
             Some(Schedule::Cron(expression)) => (None, expression.parse().ok()),

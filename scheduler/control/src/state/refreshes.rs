@@ -74,6 +74,12 @@ pub enum Trigger {
 }
 
 impl Trigger {
+    /// Such an attempt runs on the scheduler of the client that waits for it, and takes the place of any other.
+    #[must_use]
+    pub fn has_client(self) -> bool {
+        matches!(self, Self::Apply | Self::Manual)
+    }
+
     /// Its name in `system.refreshes`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
@@ -107,7 +113,7 @@ pub struct RefreshRun {
     pub attempt: RefreshAttempt,
     /// When it began.
     pub started_ms: u64,
-    /// Grows while the scheduler of a manual refresh is alive.
+    /// Grows while the scheduler of its client is alive.
     pub renewals: u64,
     /// When it committed its rows.
     pub committed_ms: Option<u64>,
@@ -174,14 +180,15 @@ impl RefreshEnd {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RefreshStep {
-    /// A manual attempt supersedes the one that runs. Any other is refused unless `after` is the latest to have ended.
+    /// An attempt that has a client supersedes the one that runs; that of an apply also ends an override. Any other is
+    /// refused unless `after` is the latest to have ended.
     Begin {
         /// Which.
         attempt: RefreshAttempt,
         /// The latest attempt in the history when this one was found due.
         after: Option<Uuid>,
     },
-    /// A manual attempt goes on.
+    /// An attempt that has a client goes on.
     Renew {
         /// Which.
         id: Uuid,
@@ -200,9 +207,9 @@ pub enum RefreshStep {
         /// Checked by the proposer.
         refresh_sql: String,
     },
-    /// A spec was applied, which ends an override.
+    /// A spec was applied.
     Applied {
-        /// Random.
+        /// That of its attempt if it began one, else random.
         id: Uuid,
         /// How long that took.
         took_ms: u64,
@@ -342,12 +349,15 @@ impl ClusterState {
         match step {
             RefreshStep::Begin { attempt, after } => {
                 let is_next = self.refresh_state(dataset).is_none_or(|s| s.run.is_none() && s.latest() == after);
-                if attempt.trigger != Trigger::Manual && !is_next {
+                if !attempt.trigger.has_client() && !is_next {
                     return Err(Error::conflict(format!("another refresh of dataset {dataset} came first")));
                 }
                 let state = self.refreshes.of(dataset);
                 state.end_run(RefreshEnd::Superseded, now_ms);
-                state.requested = None;
+                match attempt.trigger {
+                    Trigger::Apply => state.end_override(now_ms),
+                    _ => state.requested = None,
+                }
                 state.run =
                     Some(RefreshRun { attempt, started_ms: now_ms, renewals: 0, committed_ms: None, definition });
             }
@@ -373,6 +383,7 @@ impl ClusterState {
             }
             RefreshStep::Applied { id, took_ms, end } => {
                 let state = self.refreshes.of(dataset);
+                state.run.take_if(|run| run.attempt.id == id);
                 if let Some(end) = end {
                     let attempt = RefreshAttempt { id, trigger: Trigger::Apply, number: 1 };
                     let started_ms = now_ms.saturating_sub(took_ms);
@@ -382,7 +393,6 @@ impl ClusterState {
                 } else if state.unfinished.as_ref().is_some_and(|last| last.end != RefreshEnd::Cancelled) {
                     state.request(Trigger::Retry, now_ms);
                 }
-                state.end_override(now_ms);
             }
         }
         Ok(Outcome::Done)

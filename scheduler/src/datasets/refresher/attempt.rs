@@ -1,8 +1,5 @@
 //! One attempt at refreshing a dataset, from its entry in the cluster state to the record of its end.
-use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    spec::DatasetSpec,
-};
+use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{
     raft::{RaftNode, submit::in_refresh},
     refresh::Policy,
@@ -11,7 +8,7 @@ use ancho_control::{
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{is_transient, metrics, read_definition, step, succeeded};
+use super::{for_refresh, is_transient, metrics, read_definition, step, succeeded};
 use crate::{context::QueryEngine, datasets::apply::Applier};
 
 /// Runs an attempt that has begun. `None` if it was cancelled, or something else took its place.
@@ -47,8 +44,7 @@ async fn load(engine: &QueryEngine, name: &str, trigger: Trigger) -> Result<Valu
     // For the others this only repeats an apply that did not reach the source.
     let reloads = Policy::of(&spec).is_refreshed && state.table(&TableName::public(name)).is_some();
     drop(state);
-    // Other columns are for whoever applies the spec to decide on.
-    let spec = DatasetSpec { keeps_columns: true, ..spec };
+    let spec = for_refresh(spec);
     Box::pin(Applier::new(engine).dataset(&spec, reloads || trigger == Trigger::Manual)).await
 }
 

@@ -9,7 +9,7 @@ use ancho_common::{
 };
 use ancho_control::{
     refresh::{self, Declared, Next},
-    state::{ClusterState, Executor, RefreshAttempt, RefreshEnd, RefreshState, RefreshStep, Trigger},
+    state::{ClusterState, Executor, RefreshAttempt, RefreshEnd, RefreshState, RefreshStep},
 };
 use futures::FutureExt;
 use serde_json::Value;
@@ -22,7 +22,7 @@ use crate::context::QueryEngine;
 
 /// How often due times are checked.
 const TICK: Duration = Duration::from_millis(100);
-/// A manual refresh that misses so many renewals has lost its scheduler.
+/// A manual refresh or an apply that misses so many renewals has lost its scheduler.
 const MISSED_RENEWALS: u32 = 9;
 /// The transient failures of a dataset are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(300);
@@ -76,7 +76,7 @@ struct Leader {
     compute: Compute,
     /// The attempts that this leader runs, by dataset.
     tasks: BTreeMap<String, (Uuid, AbortOnDropHandle<Result<Option<Value>>>)>,
-    /// The renewals of each manual attempt, and when they last grew.
+    /// The renewals of each attempt that has a client, and when they last grew.
     renewed: BTreeMap<Uuid, (u64, Instant)>,
     /// When a transient failure of each failing dataset was last logged.
     warned: BTreeMap<String, Instant>,
@@ -120,7 +120,7 @@ impl Leader {
         self.warned.entry(name).or_insert_with(Instant::now);
     }
 
-    /// Ends the attempts of a former leader, and manual ones whose scheduler no longer renews them.
+    /// Ends the attempts of a former leader, and those of clients whose scheduler no longer renews them.
     async fn end_abandoned(&mut self, state: &ClusterState) {
         let patience = self.engine.load_renewal() * MISSED_RENEWALS;
         let former = std::mem::take(&mut self.renewed);
@@ -128,7 +128,7 @@ impl Leader {
         for (name, refreshes) in state.refresh_states() {
             let Some(run) = &refreshes.run else { continue };
             let id = run.attempt.id;
-            let is_alive = if run.attempt.trigger == Trigger::Manual {
+            let is_alive = if run.attempt.trigger.has_client() {
                 let unchanged = former.get(&id).filter(|(renewals, _)| *renewals == run.renewals);
                 let since = unchanged.map_or_else(Instant::now, |(_, since)| *since);
                 self.renewed.insert(id, (run.renewals, since));

@@ -55,7 +55,7 @@ pub(crate) async fn run(engine: Arc<QueryEngine>) {
 }
 
 /// Counts a failed load or refresh.
-pub(crate) fn failed(dataset: &str, error: &Error) {
+pub(super) fn failed(dataset: &str, error: &Error) {
     counter!(ERRORS, "dataset" => dataset.to_owned(), "reason" => reason(error)).increment(1);
 }
 

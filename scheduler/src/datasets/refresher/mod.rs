@@ -3,9 +3,12 @@
 //! * `leader` – starts those that are due, and ends those whose scheduler is gone
 //! * `attempt` – runs one, until it ends or another takes its place
 //! * `requests` – a refresh on demand, a cancel, an override of `refresh_sql`
+//! * `applying` – what an apply means for refreshes; `claim` – the entry of an attempt that a client waits for
 //! * `startup` – tells the cluster that this scheduler has started
 //! * `status`, `metrics` – what users and probes see
+mod applying;
 mod attempt;
+mod claim;
 mod leader;
 pub(crate) mod metrics;
 pub(crate) mod requests;
@@ -16,65 +19,16 @@ use std::{collections::BTreeMap, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    release::ClusterVersion,
     spec::DatasetSpec,
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     refresh::{Declared, Policy},
-    state::{Awaited, Command, RefreshEnd, RefreshStep, TableName},
+    state::{Command, RefreshEnd, RefreshStep},
 };
 use serde_json::Value;
-use tokio::time::Instant;
-use uuid::Uuid;
 
-pub(crate) use self::{leader::run, startup::announce};
-use crate::{context::QueryEngine, datasets};
-
-/// The actions of `apply` that load no rows from a source.
-const WITHOUT_LOAD: [&str; 4] = ["unchanged", "adjusted", "blocked", "waiting"];
-
-/// Records how applying a dataset ended. A remote dataset whose source did not answer is retried from now on.
-pub(crate) async fn record_apply(engine: &QueryEngine, spec: &DatasetSpec, started: Instant, result: &Result<Value>) {
-    if let Err(error) = result {
-        metrics::failed(&spec.name, error);
-    }
-    if let Err(error) = Box::pin(note_apply(engine.node(), spec, started.elapsed(), result)).await {
-        tracing::warn!(dataset = spec.name, %error, "an apply could not be added to the history of refreshes");
-    }
-}
-
-async fn note_apply(node: &RaftNode, spec: &DatasetSpec, took: Duration, result: &Result<Value>) -> Result<()> {
-    let (state, name) = (node.state(), TableName::public(&spec.name));
-    if state.cluster_version() < ClusterVersion::V2 || spec.source.is_published() {
-        return Ok(());
-    }
-    let end = match result {
-        Ok(done) if WITHOUT_LOAD.iter().any(|action| done["action"] == *action) => None,
-        Ok(done) => Some(succeeded(done)),
-        Err(error) => {
-            let unreached =
-                spec.source.remote().is_some() && matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Deadline);
-            let stored = state.definition_of(&spec.name).and_then(|text| DatasetSpec::from_definition(text).ok());
-            let awaits = unreached && state.table(&name).is_none();
-            if awaits {
-                let dataset = Awaited { definition: spec.definition(), from: spec.source.from.to_string() };
-                propose(node, Command::AwaitDataset { name, dataset }).await?;
-                datasets::note(node, &spec.name, Some(error)).await;
-            } else if stored.is_none() {
-                return Ok(());
-            }
-            // A retry loads the stored definition, which says nothing about another source.
-            let transient = awaits || (unreached && stored.is_some_and(|stored| stored.source == spec.source));
-            Some(RefreshEnd::Failed { kind: error.kind, message: error.message.clone(), transient })
-        }
-    };
-    let known = state.refresh_state(&spec.name);
-    if end.is_none() && known.is_none_or(|known| known.unfinished.is_none() && known.refresh_sql.is_none()) {
-        return Ok(());
-    }
-    step(node, &spec.name, RefreshStep::Applied { id: Uuid::new_v4(), took_ms: millis(took), end }).await
-}
+pub(crate) use self::{applying::apply, leader::run, startup::announce};
 
 async fn step(node: &RaftNode, dataset: &str, step: RefreshStep) -> Result<()> {
     Box::pin(propose(node, Command::Refresh { dataset: dataset.to_owned(), step })).await.map(drop)
@@ -97,6 +51,11 @@ fn is_transient(error: &Error) -> bool {
 fn read_definition(name: &str, definition: &str) -> Result<DatasetSpec> {
     DatasetSpec::from_definition(definition)
         .map_err(|e| Error::internal(format!("the definition of dataset {name} cannot be read: {e}")))
+}
+
+/// Other columns are for whoever applies the spec to decide on, unless it says to follow the source's.
+fn for_refresh(spec: DatasetSpec) -> DatasetSpec {
+    DatasetSpec { keeps_columns: !spec.refresh().sync_columns, ..spec }
 }
 
 fn millis(duration: Duration) -> u64 {

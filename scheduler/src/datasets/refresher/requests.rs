@@ -4,25 +4,23 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     release::ClusterVersion,
-    spec::DatasetSpec,
+    spec::{DatasetSpec, refresh::RefreshSql},
 };
+use ancho_connectors::filters::Predicate;
 use ancho_control::{
     raft::RaftNode,
     refresh::Policy,
-    state::{ClusterState, RefreshAttempt, RefreshEnd, RefreshStep, Table, TableName, Trigger, lookup::existing},
+    state::{ClusterState, RefreshEnd, RefreshStep, Table, TableName, Trigger, lookup::existing},
 };
 use ancho_planner::options::PlanOptions;
-use arrow::datatypes::DataType;
-use datafusion::{common::DFSchema, logical_expr::ExprSchemable};
-use serde_json::{Value, json};
-use uuid::Uuid;
+use serde_json::Value;
 
-use super::{attempt, read_definition, step};
+use super::{attempt, claim::Claim, for_refresh, read_definition, step};
 use crate::{
     context::QueryEngine,
     datasets::{
         apply::{Applier, done},
-        note,
+        note, retention,
     },
 };
 
@@ -40,20 +38,14 @@ pub(crate) async fn refresh(engine: &QueryEngine, name: &str) -> Result<Value> {
     let is_recorded = state.cluster_version() >= ClusterVersion::V2 && Policy::of(&spec).is_refreshed;
     drop(state);
     if !is_recorded {
-        // Other columns are for whoever applies the spec to decide on.
-        let spec = DatasetSpec { keeps_columns: true, ..spec };
+        let spec = for_refresh(spec);
         let result = Box::pin(Applier::new(engine).dataset(&spec, true)).await;
         note(node, name, result.as_ref().err()).await;
         return result;
     }
-    let attempt = RefreshAttempt { id: Uuid::new_v4(), trigger: Trigger::Manual, number: 1 };
-    let mut guard = CancelOnDrop { node: node.clone(), name: name.to_owned(), id: Some(attempt.id) };
-    step(node, name, RefreshStep::Begin { attempt, after: None }).await?;
-    let result = tokio::select! {
-        result = attempt::run(engine, name, attempt) => result,
-        () = renew(engine, name, attempt.id) => None,
-    };
-    guard.id = None;
+    let claim = Claim::begin(node, name, Trigger::Manual).await?;
+    let result = claim.keep_during(engine.load_renewal(), Box::pin(attempt::run(engine, name, claim.attempt))).await;
+    claim.release();
     match result {
         Some(result) => result,
         None => successor(node, &spec).await,
@@ -78,7 +70,7 @@ pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<bool> {
 /// Replaces the `refresh_sql` of a dataset until its next apply or the cluster's next start-up, and asks for a refresh.
 ///
 /// # Errors
-/// `NotFound`; `Invalid` for SQL that the spec could not have, or that selects other columns; `Unsupported` at cluster
+/// `NotFound`; `Invalid` for SQL that the spec could not have; `Unsupported` at cluster
 /// version 1.
 pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) -> Result<()> {
     let state = engine.node().linearizable().await?;
@@ -95,29 +87,27 @@ pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) 
             sql.len()
         )));
     }
-    let parts = |spec: &DatasetSpec| spec.refresh().sql.map_or((None, None), |sql| (sql.columns, sql.filter));
-    let (columns, filter) = parts(&spec.with_refresh_sql(&sql)?);
-    if columns != parts(&spec).0 {
-        return Err(Error::invalid(format!(
-            "refresh_sql must select the same columns as the spec of dataset {name}; apply the spec to change them"
-        )));
-    }
-    // With a list of columns the filter may name others, which only the source knows.
-    if let (None, Some(filter), Some(table)) = (columns, filter, state.table(&TableName::public(name))) {
-        check_filter(engine, &state, table, &filter)?;
+    let selection = spec.with_refresh_sql(&sql)?.refresh().sql;
+    // Which columns a narrower table's source has shows only when it is refreshed.
+    if let (Some(selection), Some(table)) = (selection, state.table(&TableName::public(name)))
+        && state.effective_spec(table)?.refresh().sql.is_none_or(|sql| sql.columns.is_none())
+    {
+        check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"))?;
     }
     step(engine.node(), name, RefreshStep::Override { refresh_sql: sql }).await
 }
 
-fn check_filter(engine: &QueryEngine, state: &Arc<ClusterState>, table: &Table, filter: &str) -> Result<()> {
-    let attempt = engine.attempt(state, PlanOptions::default())?;
-    let schema = DFSchema::try_from(Arc::clone(&table.schema.0))?;
-    let planned = attempt.session().create_logical_expr(filter, &schema).and_then(|filter| filter.get_type(&schema));
-    match planned {
-        Ok(DataType::Boolean | DataType::Null) => Ok(()),
-        Ok(other) => Err(Error::invalid(format!("the WHERE clause of refresh_sql has type {other}, not BOOLEAN"))),
-        Err(error) => Err(Error::invalid(format!("refresh_sql: {}", Error::from(error).message))),
+/// Checks the columns and the filter against a table that has all columns of its source.
+fn check_names(engine: &QueryEngine, state: &Arc<ClusterState>, table: &Table, sql: &RefreshSql) -> Result<()> {
+    let schema = &table.schema.0;
+    let exists = |name: &str| schema.fields().iter().any(|f| f.name() == name || f.name().to_lowercase() == name);
+    if let Some(name) = sql.columns.iter().flatten().find(|name| !exists(name)) {
+        return Err(Error::invalid(format!("dataset {} has no column {name:?}", table.name)));
     }
+    let Some(filter) = &sql.filter else { return Ok(()) };
+    let attempt = engine.attempt(state, PlanOptions::default())?;
+    let planned = Predicate::plan(attempt.session(), filter, schema, retention::now());
+    planned.map(drop).map_err(|error| Error::invalid(error.message))
 }
 
 fn declared(state: &ClusterState, name: &str) -> Result<DatasetSpec> {
@@ -127,16 +117,6 @@ fn declared(state: &ClusterState, name: &str) -> Result<DatasetSpec> {
     let name = TableName::public(name);
     existing(state, &name)?;
     Err(Error::invalid(format!("table {name} was made by CREATE TABLE, and has no source to be refreshed from")))
-}
-
-/// Tells the leader that this scheduler is alive, for as long as it is polled.
-async fn renew(engine: &QueryEngine, name: &str, id: Uuid) {
-    loop {
-        tokio::time::sleep(engine.load_renewal()).await;
-        if let Err(error) = step(engine.node(), name, RefreshStep::Renew { id }).await {
-            tracing::debug!(dataset = name, %error, "a refresh could not be renewed yet");
-        }
-    }
 }
 
 /// The result for a request that was superseded: that of the refresh in its place, which read the source later.
@@ -163,24 +143,5 @@ async fn successor(node: &RaftNode, spec: &DatasetSpec) -> Result<Value> {
         Some(RefreshEnd::Superseded) | None => {
             Err(Error::conflict(format!("dataset {name} was changed while it was refreshed; try again")))
         }
-    }
-}
-
-/// Ends a manual attempt whose client went away.
-struct CancelOnDrop {
-    node: RaftNode,
-    name: String,
-    id: Option<Uuid>,
-}
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        let (Some(id), Ok(runtime)) = (self.id, tokio::runtime::Handle::try_current()) else { return };
-        let (node, name) = (self.node.clone(), std::mem::take(&mut self.name));
-        runtime.spawn(async move {
-            if let Err(error) = step(&node, &name, RefreshStep::End { id, end: RefreshEnd::Cancelled }).await {
-                tracing::debug!(dataset = name, %error, "a refresh without a client could not be ended");
-            }
-        });
     }
 }
