@@ -24,7 +24,6 @@ use datafusion::{
     logical_expr::{LogicalPlan, LogicalPlanBuilder},
 };
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 pub(super) use super::decision::{declared, is_made_for};
 use super::{
@@ -80,9 +79,8 @@ impl<'a> Applier<'a> {
         }
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
-            let started = Instant::now();
-            let applied = Box::pin(self.dataset(dataset, false)).await;
-            datasets::refresher::record_apply(self.engine, dataset, started, &applied).await;
+            let work = Box::pin(self.dataset(dataset, false));
+            let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
             changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
         }

@@ -7,6 +7,7 @@
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
 //! * `pinning` – datasets that show an older snapshot
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
+//! * `streams` – datasets that follow a change stream
 //! * [`reloading`] – datasets that lost a partition
 mod append;
 pub mod apply;
@@ -25,6 +26,7 @@ pub mod reloading;
 pub mod retention;
 mod selection;
 mod source;
+pub(crate) mod streams;
 
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{
