@@ -36,7 +36,10 @@ impl PythonEnv {
     }
 
     /// As [`PythonEnv::ensure`] for other packages, in the folder `name` of the user's cache.
-    pub(crate) fn ensure_cached(name: &str, requirements: &str) -> anyhow::Result<Self> {
+    ///
+    /// # Errors
+    /// As [`PythonEnv::ensure`].
+    pub fn ensure_cached(name: &str, requirements: &str) -> anyhow::Result<Self> {
         Self::ensure_in(&cache_dir()?.join(name), requirements)
     }
 

@@ -1,7 +1,7 @@
 //! Datasets that stay fresh: schedules, remote sources and change streams.
 //!
 //! The tests in submodules named `full` run only in `make test-full`.
+mod lake;
 mod loads;
 mod postgres;
-mod lake;
 mod scheduling;
