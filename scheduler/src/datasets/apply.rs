@@ -37,7 +37,7 @@ use super::{
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };
-use crate::{context::QueryEngine, datasets};
+use crate::{context::QueryEngine, datasets, snapshot};
 
 /// Applies specs through one engine.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl<'a> Applier<'a> {
     /// # Errors
     /// `Invalid` with every problem of the spec.
     pub async fn apply(&self, yaml: &str) -> Result<Value> {
-        let spec = ClusterSpec::parse(yaml).map_err(|problems| {
+        let (spec, mut warnings) = ClusterSpec::parse_with_warnings(yaml).map_err(|problems| {
             let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
             Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
         })?;
@@ -74,7 +74,10 @@ impl<'a> Applier<'a> {
                 new_location = Some(location.to_string());
             }
         }
-        for warning in &spec.warnings {
+        let state = self.engine.node().linearizable().await?;
+        warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
+        drop(state);
+        for warning in &warnings {
             tracing::warn!("{warning}");
         }
         let mut changes = Vec::new();
@@ -84,7 +87,7 @@ impl<'a> Applier<'a> {
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
             changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
         }
-        Ok(json!({ "changes": changes, "warnings": spec.warnings, "location": new_location }))
+        Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location }))
     }
 
     /// Brings a dataset in line with its declaration; with `refresh`, its rows are loaded also if that has not changed.

@@ -11,6 +11,8 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Table};
 use tokio::time::Instant;
 
+use super::warnings::reads_from;
+
 /// The first pause after a failure; it doubles.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// The longest.
@@ -27,6 +29,8 @@ pub struct Due {
 struct Watch {
     /// The start of the period.
     since: Instant,
+    /// The dataset's last refresh when its last snapshot was begun.
+    refreshed_at_ms: Option<u64>,
     failures: u32,
     not_before: Instant,
 }
@@ -39,21 +43,24 @@ impl Due {
             .filter(|table| table.load.is_none())
             .filter_map(|table| {
                 let policy = table.snapshot_policy().ok()?;
-                let trigger = policy.automatic?;
+                let trigger = policy.automatic.filter(|_| !would_overwrite_its_source(state, table))?;
                 Some((table.id, (table.as_ref(), policy, trigger)))
             })
             .collect();
         self.tables.retain(|id, _| wanted.contains_key(id));
         let mut due = Vec::new();
         for (id, (table, policy, trigger)) in wanted {
-            let watch = self.tables.entry(id).or_insert(Watch { since: now, failures: 0, not_before: now });
+            let refreshed_at_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
+            let watch =
+                self.tables.entry(id).or_insert(Watch { since: now, refreshed_at_ms, failures: 0, not_before: now });
             // One that has a damaged partition counts for nothing.
             let published =
                 state.snapshots.newest(id).filter(|newest| !newest.damaged).map_or(0, |newest| newest.table_version);
             let missing = table.version.saturating_sub(published);
             let is_due = match trigger {
                 Trigger::RefreshComplete => {
-                    missing > 0 && table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some())
+                    let again = watch.refreshed_at_ms != refreshed_at_ms || watch.failures > 0;
+                    refreshed_at_ms.is_some() && (missing > 0 || (policy.always && again && table.version > 0))
                 }
                 Trigger::Commits(commits) => missing >= commits,
                 Trigger::Interval(period) if now.duration_since(watch.since) < period => watch.failures > 0,
@@ -66,6 +73,7 @@ impl Due {
                 continue;
             }
             if self.running.insert(id) {
+                watch.refreshed_at_ms = refreshed_at_ms;
                 due.push(id);
             } else if matches!(trigger, Trigger::Interval(_)) {
                 tracing::warn!(table = %table.name, "the next snapshot is due while the last one is still being made; it is left out");
@@ -88,6 +96,15 @@ impl Due {
     pub fn clear(&mut self) {
         self.tables.clear();
     }
+}
+
+/// Whether a mirror's own snapshots would go to the location that it reads, where another cluster publishes.
+fn would_overwrite_its_source(state: &ClusterState, table: &Table) -> bool {
+    let spec =
+        table.dataset.as_ref().filter(|_| table.is_published_elsewhere()).and_then(|dataset| dataset.spec().ok());
+    spec.is_some_and(|spec| {
+        state.snapshots.location_for(&table.params).is_some_and(|location| reads_from(&spec, &location))
+    })
 }
 
 #[cfg(test)]

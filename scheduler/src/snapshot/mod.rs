@@ -11,7 +11,8 @@
 //! * `lease` – the right to, kept while the work goes on
 //! * `place` – where snapshots of a table go, and whether that place can be trusted
 //! * [`contents`] – what is listed, and the rows of a snapshot; `pins`: which one readers are given
-//! * [`automatic`] – snapshots that are made unasked; `due`: when
+//! * [`automatic`] – snapshots that are made unasked; `due`: when; `withheld`: why they are refused
+//! * `warnings` – settings that have no effect
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
 //! * `inventory` – whether what a snapshot names is there; `verify`: and unchanged
 //! * `metrics` – what is counted
@@ -27,5 +28,7 @@ mod pins;
 mod place;
 pub mod publisher;
 mod verify;
+pub(crate) mod warnings;
+mod withheld;
 
 pub use self::publisher::{Made, Publisher};

@@ -25,6 +25,7 @@ use ancho_control::{
         lookup::{existing, still_loading},
     },
 };
+use ancho_planner::catalog::federation::check_stores_rows;
 use ancho_proto::v1::{self, executor_client::ExecutorClient};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -157,6 +158,7 @@ impl Publisher {
         if table.load.is_some() {
             return Err(still_loading(&table));
         }
+        check_stores_rows(&table)?;
         let policy = table.snapshot_policy()?;
         if !policy.creates {
             return Err(Error::unsupported(format!(

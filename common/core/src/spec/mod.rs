@@ -38,6 +38,8 @@ mod expression;
 mod modes;
 pub mod refresh;
 mod refresh_keys;
+#[cfg(test)]
+mod refresh_tests;
 pub mod retention;
 mod runtime;
 pub mod settings;

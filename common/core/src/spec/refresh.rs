@@ -131,7 +131,7 @@ impl DatasetSpec {
             jitter: jitter.min(interval.unwrap_or(jitter)),
             max_retries: text(stored::MAX_RETRIES).and_then(|count| count.parse().ok()),
             always_on_startup: text(stored::ON_STARTUP) == Some("always"),
-            sql: text(stored::REFRESH_SQL).and_then(|sql| split_select(sql, self.sql_name()).ok()),
+            sql: text(stored::REFRESH_SQL).and_then(|sql| split_select(sql, &self.name).ok()),
             data_window: time(stored::DATA_WINDOW),
             time_format: text(stored::TIME_FORMAT).and_then(TimeFormat::named),
             time_partition_column: text(stored::PARTITION_COLUMN).map(str::to_owned),
@@ -143,7 +143,7 @@ impl DatasetSpec {
             },
             use_source_on_zero_results: text(stored::ON_ZERO_RESULTS) == Some("use_source"),
             retention_period: retention.map(|policy| policy.period).or_else(|| time(stored::RETENTION_PERIOD)),
-            retention_filter: text(stored::RETENTION_SQL).and_then(|sql| split_delete(sql, self.sql_name()).ok()),
+            retention_filter: text(stored::RETENTION_SQL).and_then(|sql| split_delete(sql, &self.name).ok()),
             retention_interval: retention
                 .map(|policy| policy.check_interval)
                 .or_else(|| time(stored::RETENTION_INTERVAL)),
@@ -161,10 +161,5 @@ impl DatasetSpec {
     #[must_use]
     pub fn refresh_sql(&self) -> Option<&str> {
         stored::get(&self.acceleration.params, stored::REFRESH_SQL)
-    }
-
-    /// The name that its statements use. The copy of a pinned snapshot has a schema before it.
-    fn sql_name(&self) -> &str {
-        self.name.rsplit('.').next().unwrap_or_default()
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct Defaults {
     pub(super) location: Option<SnapshotLocation>,
     /// The location's `s3_queue_url`, and where it is written.
     pub(super) queue: Option<(KeyPath, String)>,
+    /// `runtime.state.location`, and where it is written.
+    state: Option<(KeyPath, String)>,
     disabled: bool,
     on_failure: Option<&'static str>,
     /// The older section `snapshots` is there.
@@ -39,35 +41,46 @@ impl Defaults {
     /// Reads `runtime.state`.
     pub(super) fn read_state(&mut self, runtime: &mut Fields<'_>, problems: &mut Problems) {
         if let Some(mut state) = runtime.section("state", problems) {
-            self.location = self.place(&mut state, problems).map(|location| location.below(FOLDER));
+            self.state = read_url(&mut state, problems);
+            self.location = self.place(self.state.clone(), &mut state, problems).map(|location| location.below(FOLDER));
             state.finish(&[], problems);
         }
     }
 
-    /// Reads the older section, which wins where both name a place.
+    /// Reads the older section, which wins where both name a place or its parameters.
     pub(super) fn read_legacy(&mut self, top: &mut Fields<'_>, problems: &mut Problems) {
         let Some(mut older) = top.section("snapshots", problems) else { return };
         self.legacy = true;
         self.disabled = matches!(older.boolean("enabled", problems), Some((_, false)));
         self.on_failure = older.one_of("bootstrap_on_failure_behavior", &["retry", "fallback", "warn"], problems);
         if older.get("location").is_some() || (self.location.is_none() && !self.disabled) {
-            self.location = self.place(&mut older, problems);
+            let url = read_url(&mut older, problems);
+            self.location = self.place(url, &mut older, problems);
         } else if let Some((path, _)) = older.get("params") {
-            problems.warn(&path, "it has no effect without `snapshots.location`: use `runtime.state.params`");
+            match self.state.take() {
+                Some((_, url)) => {
+                    self.location =
+                        self.place(Some((path, url)), &mut older, problems).map(|location| location.below(FOLDER));
+                }
+                None => problems.warn(&path, "it has no effect without a location"),
+            }
         }
         older.finish(&[], problems);
     }
 
-    fn place(&mut self, fields: &mut Fields<'_>, problems: &mut Problems) -> Option<SnapshotLocation> {
+    /// The location at `url`, with the `params` among `fields`. Its problems are reported at the URL's path.
+    fn place(
+        &mut self,
+        url: Option<(KeyPath, String)>,
+        fields: &mut Fields<'_>,
+        problems: &mut Problems,
+    ) -> Option<SnapshotLocation> {
         let mut params = string_map(fields, "params", problems);
-        let Some((path, url)) = fields.text("location", problems) else {
-            problems.add(&fields.path("location"), "missing: write file:///absolute/path or s3://bucket/prefix/");
-            return None;
-        };
+        let (path, url) = url?;
         let queue_path = fields.path("params").key(QUEUE_URL);
-        let queue = params.remove(QUEUE_URL).and_then(|queue| checked_queue(&queue_path, &queue, url, problems));
+        let queue = params.remove(QUEUE_URL).and_then(|queue| checked_queue(&queue_path, &queue, &url, problems));
         self.queue = queue.map(|queue| (queue_path, queue));
-        SnapshotLocation::parse(url, &params).map_err(|problem| problems.add(&path, problem)).ok()
+        SnapshotLocation::parse(&url, &params).map_err(|problem| problems.add(&path, problem)).ok()
     }
 
     /// Fills in what the options of a dataset leave open.
@@ -94,6 +107,14 @@ impl Defaults {
         own.or_else(|| self.location.clone())
             .ok_or("no place of snapshots is named: write `snapshots_location`, or `runtime.state.location`")
     }
+}
+
+fn read_url(fields: &mut Fields<'_>, problems: &mut Problems) -> Option<(KeyPath, String)> {
+    let url = fields.text("location", problems).map(|(path, url)| (path, url.to_owned()));
+    if url.is_none() {
+        problems.add(&fields.path("location"), "missing: write file:///absolute/path or s3://bucket/prefix/");
+    }
+    url
 }
 
 /// The URL of the queue that receives the events of `location`, if it is valid.

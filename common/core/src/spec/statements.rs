@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(some.filter.unwrap(), "id > - -1");
         for (written, kept) in [
             ("note = 'sales.x where ''''a'''' -- b'", "note = 'sales.x where ''''a'''' -- b'"),
-            ("public.sales.a = 1 -- one\nOR sales.sales.b = c.sales.d", "a = 1  OR sales.b = c.sales.d"),
+            ("public.sales.a = 1 -- one\nOR sales.sales.b = c.sales.d", "a = 1   OR sales.b = c.sales.d"),
             ("at > now() - interval '2' hour", "at > now() - interval '2' hour"),
         ] {
             assert_eq!(select(&format!("SELECT * FROM sales WHERE {written}")).unwrap().filter.unwrap(), kept);

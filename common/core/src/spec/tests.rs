@@ -102,7 +102,7 @@ datasets:
   - from: file:///d/
     name: orders
     acceleration:
-      engine: duckdb
+      engine: abacus
       mode: memory
       refresh_mode: caching
       partition_by: [ "bucket(0, k)", "k", "k" ]
@@ -136,7 +136,7 @@ fn unknown_keys_are_refused_with_the_nearest_known_one() {
         only_problem(&with("description: x", "partiton_by: [k]")),
         "datasets[0].acceleration.partiton_by: unknown key; did you mean `partition_by`?"
     );
-    let text = only_problem(&with("description: x", "snapshots_reset_expiry_on_load: true"));
+    let text = only_problem(&with("description: x", "maintained_aggregates: []"));
     assert!(text.contains("not offered"), "{text}");
     let text = only_problem(&with("description: x", "snapshots: on"));
     assert!(text.starts_with("datasets[0].acceleration.snapshots: `on` is not possible here"), "{text}");
@@ -201,7 +201,7 @@ fn values_of_engine_parameters_are_checked() {
 
 #[test]
 fn the_time_column_is_a_parameter_of_the_table() {
-    let spec = ClusterSpec::parse(&with("time_column: at", "params: {sort_columns: a}")).unwrap();
+    let spec = ClusterSpec::parse(&with("time_column: at", "primary_key: a\n      params: {sort_columns: a}")).unwrap();
     let dataset = &spec.datasets[0];
     let params = dataset.table_params();
     assert_eq!((params["time_column"].as_str(), params["sort_columns"].as_str()), ("at", "a"));
@@ -290,9 +290,8 @@ fn documents_that_are_no_spec_are_refused() {
         ("name: x", "datasets: missing"),
         ("a: b: c", "not a YAML document"),
         ("datasets: [7]", "datasets[0]: a dataset must be a map"),
-        ("datasets: [{from: 'file:///a.csv', name: t}]", "acceleration: missing"),
         ("datasets: [{from: 'file:///a.csv', name: '', acceleration: {enabled: true}}]", "datasets[0].name: empty"),
-        ("datasets: [{from: 'file:///a.csv', name: a.b, acceleration: {enabled: false}}]", "write true"),
+        ("datasets: [{from: 'file:///a.csv', name: a.b, acceleration: {enabled: false}}]", "has a dot"),
     ] {
         let text = problems(yaml).join("\n");
         assert!(text.contains(part), "{yaml}: {text}");
@@ -355,7 +354,7 @@ fn the_older_section_fills_in_what_datasets_leave_open_and_is_told_to_be_the_old
     assert_eq!(read(section, ""), ["retry"]);
     assert_eq!(read(section, "snapshots_bootstrap_on_failure_behavior: warn"), ["warn"]);
     assert_eq!(read("enabled: false", "snapshots: enabled"), ["disabled"]);
-    assert!(only_problem(&with("ready_state: on_registration", "")).contains("never answered by the source"));
+    assert!(only_problem(&with("ready_state: soon", "")).contains("`on_registration`"));
 }
 
 #[test]
@@ -378,9 +377,7 @@ fn modes_refuse_what_they_cannot_keep() {
         ("mode: memory, snapshots: enabled", "snapshots"),
         ("mode: memory, params: {sort_columns: k}", "spills"),
         ("params: {cayenne_memory_limit_mb: 1}", "`mode: memory`"),
-        ("retention_period: 1d", "retention_check_enabled"),
-        ("retention_period: 1d, retention_check_enabled: true", "retention_check_interval"),
-        ("retention_period: 1d, retention_check_enabled: true, retention_check_interval: 1h", "time_column"),
+        ("retention_period: long", "not a duration"),
         ("refresh_mode: changes", "`primary_key`"),
         ("refresh_mode: changes, primary_key: k, params: {pk_conflict_detection: none}", "conflict detection"),
     ] {

@@ -5,3 +5,4 @@ mod lake;
 mod loads;
 mod postgres;
 mod scheduling;
+mod settings;

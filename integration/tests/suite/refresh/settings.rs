@@ -1,0 +1,54 @@
+//! Keys of a spec that are accepted with a warning, and the status of a dataset whose snapshots are refused.
+mod full {
+    use std::{fs, time::Duration};
+
+    use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait_until};
+    use anyhow::ensure;
+    use serde_json::Value;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn apply_warns_and_a_withheld_snapshot_shows_in_the_status() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(1).start().await?;
+            let (client, dir) = (cluster.client()?, tempfile::tempdir()?);
+            let (file, place) = (dir.path().join("d.csv"), dir.path().join("snapshots"));
+            let spec = |name: &str, keys: &str| {
+                format!("datasets: [{{name: {name}, from: 'file://{}', acceleration: {{{keys}}}}}]", file.display())
+            };
+            fs::write(&file, "k\n1\n2\n3\n4\n5\n")?;
+
+            let keys = "engine: sqlite, snapshots: bootstrap_only, params: {sqlite_file: d.db}";
+            let reply: Value = serde_json::from_slice(&client.action("ancho.apply", spec("other", keys)).await?)?;
+            ensure!(reply["changes"][0]["rows"] == 5, "{reply}");
+            for part in ["Cayenne serves", "sqlite_file", "bootstrap_only"] {
+                ensure!(reply["warnings"].to_string().contains(part), "{part}: {reply}");
+            }
+
+            let keys = format!("snapshots: enabled, snapshots_location: 'file://{}'", place.display());
+            client.apply(&spec("d", &keys)).await?;
+            wait_until("the first snapshot", PATIENCE, || async {
+                let listed = client.query("SELECT 1 FROM system.snapshots").await?;
+                Ok((listed.rows() > 0).then_some(()))
+            })
+            .await?;
+            let status_becomes = async |status: &str| {
+                wait_until("the status", PATIENCE, || async {
+                    let all: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+                    Ok(all.into_iter().find(|dataset| dataset["name"] == "d" && dataset["status"] == status))
+                })
+                .await
+            };
+            fs::write(&file, "k\n1\n")?;
+            client.action("ancho.refresh", r#"{"table": "d"}"#).await?;
+            let withheld = status_becomes("Error").await?;
+            ensure!(withheld["ready"] == true, "{withheld}");
+            ensure!(withheld["error_message"].to_string().contains("snapshots_max_shrink"), "{withheld}");
+            client.update("CREATE SNAPSHOT OF d").await?;
+            status_becomes("Ready").await?;
+            cluster.stop().await
+        });
+    }
+}
