@@ -1,5 +1,5 @@
 //! One state of a table: a transaction that exports its snapshot and keeps the table locked against DDL.
-use std::{any::Any, fmt};
+use std::fmt;
 
 use ancho_common::{
     error::{Error, Result},
@@ -49,7 +49,6 @@ pub(super) struct PostgresTable {
     pages: Vec<u64>,
     estimated_rows: Option<u64>,
     max_connections: usize,
-    _keep_alive: Option<Box<dyn Any + Send + Sync>>,
 }
 
 impl PostgresTable {
@@ -64,14 +63,19 @@ impl PostgresTable {
         Err(rewritten(remote))
     }
 
-    /// The table at an exported snapshot, which must stay valid until this returns. `keep_alive` is dropped with the table.
-    pub(super) async fn at_snapshot(
-        remote: &Remote,
-        snapshot: &str,
-        keep_alive: Box<dyn Any + Send + Sync>,
-    ) -> Result<Self> {
-        let table = Box::pin(Self::pin(remote, Some(snapshot))).await?.ok_or_else(|| rewritten(remote))?;
-        Ok(Self { _keep_alive: Some(keep_alive), ..table })
+    /// The table at an exported snapshot, which must stay valid until this returns.
+    pub(super) async fn at_snapshot(remote: &Remote, snapshot: &str) -> Result<Self> {
+        Box::pin(Self::pin(remote, Some(snapshot))).await?.ok_or_else(|| rewritten(remote))
+    }
+
+    /// Counts generated columns as unsupported, since logical replication does not send them.
+    pub(super) fn without_generated_columns(mut self) -> Self {
+        for column in self.description.columns.iter_mut().filter(|column| column.generated) {
+            column.pg_type = None;
+            column.type_name.push_str(" (generated columns are not replicated)");
+        }
+        self.schema = self.description.schema();
+        self
     }
 
     pub(super) fn description(&self) -> &Description {
@@ -107,7 +111,6 @@ impl PostgresTable {
             pages: if splittable { pages } else { Vec::new() },
             estimated_rows: estimated_rows.filter(|rows| *rows > 0),
             max_connections: options.max_connections,
-            _keep_alive: None,
         }))
     }
 

@@ -4,5 +4,6 @@
 mod lake;
 mod loads;
 mod postgres;
+mod replication;
 mod scheduling;
 mod settings;

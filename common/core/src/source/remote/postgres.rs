@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 const CONNECTION_STRING: &str = "pg_connection_string";
 
 /// The keys of `params`, and the settings that they stand for.
-const PARAMS: [(&str, &str); 9] = [
+const PARAMS: [(&str, &str); 10] = [
     ("pg_host", "host"),
     ("pg_port", "port"),
     ("pg_db", "dbname"),
@@ -19,6 +19,7 @@ const PARAMS: [(&str, &str); 9] = [
     ("pg_pass", "password"),
     ("pg_sslmode", "sslmode"),
     ("pg_sslrootcert", "sslrootcert"),
+    ("pg_publication", "publication"),
     ("connection_pool_size", "connections"),
     ("pg_connection_pool_size", "connections"),
 ];
@@ -50,6 +51,8 @@ pub struct ConnectOptions {
     pub connect_timeout: Duration,
     /// How many connections read one scan.
     pub max_connections: usize,
+    /// An existing publication for the changes; `None` to create one.
+    pub publication: Option<String>,
 }
 
 impl ConnectOptions {
@@ -93,6 +96,7 @@ impl ConnectOptions {
             application_name: "ancho".to_owned(),
             connect_timeout: Duration::from_secs(10),
             max_connections: 8,
+            publication: None,
         }
     }
 
@@ -121,6 +125,10 @@ impl ConnectOptions {
             "sslrootcert" => self.root_certificate = (!matches!(value, "" | "system")).then(|| value.to_owned()),
             "application_name" => self.application_name = value.to_owned(),
             "connect_timeout" => self.connect_timeout = Duration::from_secs(number("connect_timeout", 600)?.into()),
+            "publication" if !(1..=63).contains(&value.len()) => {
+                return Err("the name of a publication has 1 to 63 bytes".to_owned());
+            }
+            "publication" => self.publication = Some(value.to_owned()),
             "connections" => self.max_connections = number("the number of connections", 256)?.into(),
             // Not named, since it may be part of a badly quoted password.
             _ => {
@@ -179,7 +187,7 @@ pub fn table_name(remote: &Remote) -> Result<Vec<String>> {
 /// Whether `key` tunes a connection pool or a replication slot, which Ancho manages itself. It is accepted with a warning.
 #[must_use]
 pub fn is_ignored(key: &str) -> bool {
-    matches!(key, "connection_pool_min_idle" | "pg_connection_pool_min_idle" | "pg_publication")
+    matches!(key, "connection_pool_min_idle" | "pg_connection_pool_min_idle")
         || key.starts_with("pg_replication_")
 }
 

@@ -1,0 +1,54 @@
+-- What logical replication depends on, as JSON. $1 is the quoted table name and $2 the publication's name.
+-- It runs on PostgreSQL 14, where row filters, column lists and schema publications do not exist.
+SELECT pg_catalog.json_build_object(
+    'oid', c.oid::int8,
+    'kind', c.relkind::text,
+    'readable', pg_catalog.has_any_column_privilege(c.oid, 'SELECT'),
+    'row_security', pg_catalog.row_security_active(c.oid),
+    'inherited', c.relkind = 'r' AND EXISTS (SELECT FROM pg_catalog.pg_inherits WHERE inhparent = c.oid),
+    'columns', ARRAY(
+        SELECT pg_catalog.json_build_object(
+            'name', attname, 'number', attnum, 'type_oid', atttypid::int8, 'type_modifier', atttypmod,
+            'generated', attgenerated <> '', 'version', xmin::text)
+        FROM pg_catalog.pg_attribute
+        WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
+        ORDER BY attnum),
+    'unique_keys', ARRAY(
+        SELECT pg_catalog.json_build_object(
+            'primary', i.indisprimary, 'deferrable', NOT i.indimmediate,
+            'columns', ARRAY(
+                SELECT attname FROM pg_catalog.pg_attribute
+                WHERE attrelid = c.oid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])))
+        FROM pg_catalog.pg_index i
+        WHERE i.indrelid = c.oid AND i.indisunique),
+    'heaps', ARRAY(
+        SELECT pg_catalog.json_build_object(
+            'name', h.oid::regclass::text, 'oid', h.oid::int8, 'file', h.relfilenode::int8,
+            'logged', h.relkind = 'r' AND h.relpersistence = 'p',
+            'identity', CASE WHEN h.relreplident <> 'f' THEN ARRAY(
+                SELECT a.attname
+                FROM pg_catalog.pg_index i
+                JOIN pg_catalog.pg_attribute a
+                    ON a.attrelid = h.oid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])
+                WHERE i.indrelid = h.oid AND i.indisvalid AND i.indimmediate
+                    AND (h.relreplident = 'd' AND i.indisprimary OR h.relreplident = 'i' AND i.indisreplident)) END)
+        FROM pg_catalog.pg_class h
+        WHERE h.relkind <> 'p' AND h.oid = ANY (ARRAY(
+            -- pg_partition_tree would wait for locks on the partitions.
+            WITH RECURSIVE tree(oid) AS (
+                SELECT c.oid UNION SELECT inhrelid FROM pg_catalog.pg_inherits JOIN tree ON inhparent = tree.oid)
+            SELECT oid FROM tree))
+        ORDER BY h.oid),
+    'publication', (
+        SELECT pg_catalog.json_build_object(
+            'version', pg_catalog.concat_ws(' ', p.oid, p.xmin, r.oid, /* schema entries */ NULL),
+            'all_operations', p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate,
+            'has_table', CASE WHEN r.oid IS NOT NULL AND NOT c.relispartition THEN c.relkind = 'r' OR p.pubviaroot
+                ELSE EXISTS (SELECT FROM pg_catalog.pg_get_publication_tables(p.pubname::text) WHERE relid = c.oid) END,
+            'filtered', COALESCE(pg_catalog.to_jsonb(r) ->> 'prqual', pg_catalog.to_jsonb(r) ->> 'prattrs') IS NOT NULL)
+        FROM pg_catalog.pg_publication p
+        LEFT JOIN pg_catalog.pg_publication_rel r ON r.prpubid = p.oid AND r.prrelid = c.oid
+        WHERE p.pubname::text = $2::text)
+)::text
+FROM pg_catalog.pg_class c
+WHERE c.oid = pg_catalog.to_regclass($1::text)
