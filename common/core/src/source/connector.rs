@@ -84,6 +84,11 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
             let path = problem.param.map_or_else(|| dataset.path("from"), |name| dataset.path("params").key(&name));
             problems.add(&path, problem.message);
         }
+        let is_ignored = |name: &&String| kind == RemoteKind::Postgres && super::remote::postgres::is_ignored(name);
+        for name in remote.params.keys().filter(is_ignored) {
+            let warning = "has no effect: Ancho manages connections and replication slots itself";
+            problems.warn(&dataset.path("params").key(name), warning);
+        }
         return Some(remote);
     };
     problems.add(&dataset.path("from"), refusal);
