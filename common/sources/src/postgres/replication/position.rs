@@ -45,7 +45,7 @@ impl Token {
         }
         if end < self.lsn {
             return Err(Error::corrupt(format!(
-                "the server's log ends at {end}, before the dataset's position {}; it may have been restored from a backup",
+                "the server's log ends at {end}, before the dataset's position {}, as after a restore from a backup",
                 self.lsn
             )));
         }
@@ -95,8 +95,8 @@ impl Fingerprint {
         if now.publication != self.publication {
             return Err("the publication was altered, and may have left out changes".to_owned());
         }
-        // Either alone is harmless, such as `SET DEFAULT` or `VACUUM FULL`. `ALTER COLUMN … TYPE … USING` does both, and
-        // can change the values without changing the type.
+        // Either alone is harmless, such as `SET DEFAULT` or `VACUUM FULL`. `ALTER COLUMN … TYPE … USING` does both,
+        // and can change the values without changing the type.
         if now.alterations != self.alterations && now.file != self.file {
             return Err("a column was altered and the table rewritten".to_owned());
         }
