@@ -3,7 +3,7 @@ use url::Url;
 
 use super::{
     FileFormat, Location, Secret, SourceSpec,
-    remote::{Remote, RemoteKind},
+    remote::{Remote, RemoteKind, postgres},
 };
 use crate::fields::{Fields, Problems, string_map};
 
@@ -88,6 +88,9 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
         for name in remote.params.keys().filter(is_ignored) {
             let warning = "has no effect: Ancho manages connections and replication slots itself";
             problems.warn(&dataset.path("params").key(name), warning);
+        }
+        for name in remote.params.keys().filter(|name| kind == RemoteKind::Postgres && postgres::is_ignored(name)) {
+            problems.warn(&dataset.path("params").key(name), "it has no effect in Ancho");
         }
         return Some(remote);
     };

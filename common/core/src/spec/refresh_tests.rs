@@ -9,7 +9,8 @@ use crate::{release::ClusterVersion, source::remote::RemoteKind};
 const FILE: &str = "file:///d/t.parquet";
 
 fn yaml(from: &str, dataset: &str, acceleration: &str) -> String {
-    format!("datasets: [{{name: t, from: '{from}', acceleration: {{{acceleration}}}, {dataset}}}]")
+    let broker = if from.starts_with("debezium:") { "params: {kafka_bootstrap_servers: '127.0.0.1:1'}, " } else { "" };
+    format!("datasets: [{{name: t, from: '{from}', {broker}acceleration: {{{acceleration}}}, {dataset}}}]")
 }
 
 /// The only dataset, and the warnings in one text. Its definition must read back unchanged.
@@ -212,6 +213,8 @@ fn keys_without_effect_get_a_warning() {
         let (_, warnings) = read(&yaml(from, "", acceleration));
         assert!(warnings.contains(&format!("datasets[0].acceleration.{key}: ")), "{acceleration}: {warnings}");
     }
+    let (_, warnings) = read(&yaml("postgres:orders", "params: {connection_pool_min_idle: 1}", ""));
+    assert!(warnings.starts_with("datasets[0].params.connection_pool_min_idle: "), "{warnings}");
     let (other, _) = read(&yaml(FILE, "", "engine: arrow, mode: memory, params: {hash_index: enabled}"));
     assert_eq!(other, quiet("", ""));
 }
