@@ -10,7 +10,7 @@ use ancho_common::{
     plan::{
         channels::Channels,
         running::RunningQueries,
-        session::{WorkerParts, worker},
+        session::{WorkerParts, worker_with_sources},
     },
     rpc,
 };
@@ -29,7 +29,7 @@ use url::Url;
 
 use crate::{
     context::{Patience, QueryEngine},
-    datasets::{mirroring, refresher, reloading, streams},
+    datasets::{federation, mirroring, refresher, reloading, streams},
     service::computed::Computed,
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
@@ -203,10 +203,11 @@ impl Scheduler {
             runtime,
             running: RunningQueries::default(),
         };
-        let tasks_here = worker(parts.clone());
+        let tasks_here = worker_with_sources(parts.clone(), Some(ancho_sources::READER));
         let self_url = Url::parse(&internal_url).map_err(|e| Error::invalid(format!("{internal_url}: {e}")))?;
         let sessions =
             Sessions::try_new(&parts, || tasks_here.to_local_worker_context(self_url.clone()), options.streams)?;
+        let sessions = sessions.federating(Arc::new(federation::Connectors));
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();

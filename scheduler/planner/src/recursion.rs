@@ -13,9 +13,9 @@ use datafusion::{
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
 };
 
-use crate::catalog::{files::is_file_scan, table::AnchoTable};
+use crate::catalog::{federation::is_source_scan, files::is_file_scan, table::AnchoTable};
 
-/// The scans of Ancho tables and of files inside recursive queries, each once. `plan` must be optimized.
+/// The scans of Ancho tables, files and sources inside recursive queries, each once. `plan` must be optimized.
 ///
 /// # Errors
 /// Only what walking a plan can raise.
@@ -25,7 +25,7 @@ pub fn find(plan: &LogicalPlan) -> Result<Vec<TableScan>> {
         if let LogicalPlan::RecursiveQuery(_) = node {
             node.apply_with_subqueries(|inner| {
                 if let LogicalPlan::TableScan(scan) = inner
-                    && (is_ancho(scan) || is_file_scan(scan))
+                    && (is_ancho(scan) || is_file_scan(scan) || is_source_scan(scan))
                     && !found.contains(scan)
                 {
                     found.push(scan.clone());

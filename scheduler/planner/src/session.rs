@@ -36,7 +36,11 @@ use super::{
     write::AnchoQueryPlanner,
 };
 use crate::{
-    catalog::{loads::RunningLoads, time_travel::TimeTravel},
+    catalog::{
+        federation::{DatasetSources, Federation},
+        loads::RunningLoads,
+        time_travel::TimeTravel,
+    },
     distribute::{
         handlers::{self, Workers},
         partitioners::Partitioners,
@@ -69,6 +73,7 @@ pub struct Sessions {
     channels: Channels,
     name: Option<Arc<NodeName>>,
     statistics: Option<Arc<Cache>>,
+    federation: Option<Arc<Federation>>,
     /// The options header by the number of streams, the only DataFusion option in which new sessions differ.
     headers: Arc<Mutex<BTreeMap<usize, HeaderMap>>>,
 }
@@ -108,6 +113,7 @@ impl Sessions {
             channels: parts.channels.clone(),
             name: None,
             statistics: None,
+            federation: None,
             headers: Arc::default(),
         })
     }
@@ -122,6 +128,12 @@ impl Sessions {
     #[must_use]
     pub fn collecting_statistics(self) -> Self {
         Self { statistics: Some(Arc::default()), ..self }
+    }
+
+    /// The same, whose queries read the sources of datasets where their specs say so.
+    #[must_use]
+    pub fn federating(self, sources: Arc<dyn DatasetSources>) -> Self {
+        Self { federation: Some(Arc::new(Federation::new(sources))), ..self }
     }
 
     /// The executors that its sessions avoid.
@@ -214,7 +226,7 @@ impl Sessions {
         let base = if options.colocate { &self.base } else { &self.shuffled };
         let catalogs = MemoryCatalogProviderList::new();
         let catalog = AnchoCatalog::new(Arc::clone(state)).with_loads(self.loads.clone());
-        catalogs.register_catalog(CATALOG.into(), Arc::new(catalog));
+        catalogs.register_catalog(CATALOG.into(), Arc::new(catalog.with_federation(self.federation.clone())));
         // Not through the builder, which would register every function again.
         let mut session = base.clone();
         session.register_catalog_list(Arc::new(catalogs));

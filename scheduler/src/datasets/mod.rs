@@ -4,6 +4,7 @@
 //! * `decision` – which of these; `load`: one commit of rows; `selection`: which rows; `checkpoint`: what the last load saw
 //! * `origin` – the state of a source; `source`: its files and columns; `column_types`: the types that they declare
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
+//! * `federation` – their sources as queries read them
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
 //! * `pinning` – datasets that show an older snapshot
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
@@ -15,6 +16,7 @@ mod cdc;
 mod checkpoint;
 mod column_types;
 mod decision;
+pub(crate) mod federation;
 mod load;
 pub mod mirror;
 pub mod mirroring;

@@ -11,7 +11,7 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Command, Table, alter::adjusted};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{definition::stored_type, object_name};
+use ancho_planner::catalog::{definition::stored_type, federation::check_stores_rows, object_name};
 use datafusion::{
     execution::SessionState,
     logical_expr::{
@@ -143,6 +143,7 @@ impl AlterTable {
 
     /// What to propose; nothing if everything is as it is wanted.
     async fn command(&self, session: &SessionState, state: &ClusterState, table: &Table) -> Result<Option<Command>> {
+        check_stores_rows(table)?;
         let exists = |name: &str| table.schema.0.column_with_name(name).is_some();
         let change = match &self.operation {
             Operation::RenameTable(_) => return Err(Error::internal("a renaming of a table is no change of columns")),

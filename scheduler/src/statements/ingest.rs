@@ -2,13 +2,16 @@
 use std::collections::BTreeMap;
 
 use ancho_common::error::{Error, Result};
-use ancho_control::state::{NewTable, Table, TableName, lookup::existing};
+use ancho_control::state::{NewTable, Table, TableName};
 use ancho_frontend::{
     caller::Caller,
     ingest_options::TableLayout,
     service::{Ingest, WhereMissing, WhereThere},
 };
-use ancho_planner::catalog::definition::{new_table, source_schema};
+use ancho_planner::catalog::{
+    definition::{new_table, source_schema},
+    federation::writable,
+};
 use datafusion::common::TableReference;
 
 use crate::{
@@ -49,7 +52,7 @@ impl QueryEngine {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
         // The rows are asked for when all owners are there to take them.
         let ready = self.attempts(|state, _| async move {
-            let table = existing(&state, name)?;
+            let table = writable(&state, name)?;
             self.writer().check_owners(&state, &table)?;
             Ok((state, table))
         });

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use ancho_control::state::{Table, TableName, lookup::existing, read_only};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::object_name;
+use ancho_planner::catalog::{federation::check_stores_rows, object_name};
 use ancho_sql::parse::after_word;
 use datafusion::{
     common::{Column, ScalarValue},
@@ -164,6 +164,7 @@ pub(crate) fn snapshot_id(text: &str) -> Result<Uuid> {
 pub(crate) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, caller: &Caller) -> Result<u64> {
     let restored = engine.write_attempts(|state, attempt| async move {
         let table = existing(&state, name)?;
+        check_stores_rows(&table)?;
         if table.is_published_elsewhere() {
             return Err(read_only(&table).into());
         }

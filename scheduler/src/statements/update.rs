@@ -5,13 +5,10 @@ use ancho_common::{
     error::{Error, Result},
     plan::changes::WriteForm,
 };
-use ancho_control::state::{
-    ClusterState, Command, Table,
-    lookup::{existing, still_loading},
-};
+use ancho_control::state::{ClusterState, Command, Table, lookup::still_loading};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
-    catalog::{object_name, table_name},
+    catalog::{federation::writable, object_name, table_name},
     options::PlanOptions,
 };
 use ancho_sql::{logical::result_types, passes::of_query};
@@ -74,7 +71,7 @@ impl QueryEngine {
                 let rewrite = async |engine: Self| {
                     let writer = engine.writer();
                     let optimized = engine.attempts(|state, _| async move {
-                        let table = existing(&state, name)?;
+                        let table = writable(&state, name)?;
                         Ok(optimize::optimize(writer, &state, &table).await?)
                     });
                     optimized.await.map(|()| 0)
@@ -122,7 +119,7 @@ impl QueryEngine {
 
     async fn change(&self, change: &Change, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
-            let table = existing(&state, &change.table()?)?;
+            let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
                 // Others may add rows meanwhile, and those stay.
                 dml::Planned::Clear if self.transaction().is_some() => {
@@ -194,6 +191,6 @@ pub(super) fn inserted(
         WriteOp::Insert(InsertOp::Overwrite) => WriteKind::Overwrite,
         _ => return Err(Error::unsupported("this form of INSERT is not offered")),
     };
-    let table = existing(state, &table_name(&dml.table_name)?)?;
+    let table = writable(state, &table_name(&dml.table_name)?)?;
     Ok((table, dml.input.as_ref().clone(), kind))
 }

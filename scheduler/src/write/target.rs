@@ -4,10 +4,10 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     ids::{TableId, WriteId},
-    plan::{router::Route, write::WriteTarget},
+    plan::{changes::WriteForm, router::Route, write::WriteTarget},
 };
 use ancho_control::state::{ClusterState, Table, read_only};
-use ancho_planner::{catalog::table::AnchoTable, write::WriteNode};
+use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
 use datafusion::{
     common::{
         DFSchema,
@@ -24,6 +24,10 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
     if table.is_published_elsewhere() && !matches!(kind, WriteKind::Refresh(_)) {
         return Err(read_only(table));
     }
+    // Retention deletes too, so a DELETE is refused where statements write.
+    if matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(WriteForm::Changes)) {
+        check_not_streamed(table)?;
+    }
     if state.pinned_copy(table).is_some()
         && matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(_))
     {
@@ -35,6 +39,21 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
     let routes = routes(state, table)?;
     check_followers(state, table)?;
     Ok(Arc::new(target_with(table, kind, routes)))
+}
+
+/// Refuses a statement that writes to a dataset that follows a change stream: no later change would undo the write.
+///
+/// # Errors
+/// `Unsupported`, saying what to do.
+pub(crate) fn check_not_streamed(table: &Table) -> Result<()> {
+    match table.dataset.as_ref().filter(|_| table.is_streamed()) {
+        None => Ok(()),
+        Some(dataset) => Err(Error::unsupported(format!(
+            "dataset {0} follows the changes of {1} and is read-only; write to the source, or copy it: \
+             CREATE TABLE … AS SELECT * FROM {0}",
+            table.name, dataset.from
+        ))),
+    }
 }
 
 pub(super) fn target_with(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>) -> WriteTarget {
@@ -101,7 +120,7 @@ pub(super) fn based_on(
         if let LogicalPlan::TableScan(scan) = node
             && let Ok(provider) = source_as_provider(&scan.source)
         {
-            reads |= provider.downcast_ref::<AnchoTable>().is_some_and(|t| t.table().id == ended.id);
+            reads |= stored_table(provider.as_ref()).is_some_and(|table| table.id == ended.id);
         }
         Ok(TreeNodeRecursion::Continue)
     })?;

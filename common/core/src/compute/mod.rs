@@ -11,7 +11,7 @@
 //! runtime, which [`network`] finds.
 mod service;
 
-use std::{cell::RefCell, fmt, sync::Arc};
+use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
@@ -32,6 +32,16 @@ thread_local! {
 #[must_use]
 pub fn network() -> Option<Handle> {
     NETWORK.with_borrow(Clone::clone).or_else(|| Handle::try_current().ok())
+}
+
+/// Polls `connecting` on this thread, while the sockets that it opens and the tasks that it spawns belong to [`network`].
+pub async fn on_network<T>(connecting: impl Future<Output = T>) -> T {
+    let (network, mut connecting) = (network(), pin!(connecting));
+    poll_fn(|context| {
+        let _entered = network.as_ref().map(Handle::enter);
+        connecting.as_mut().poll(context)
+    })
+    .await
 }
 
 /// The compute runtime. Clones share it; it ends with the last one, without waiting for what still runs.
@@ -148,6 +158,8 @@ mod tests {
         let there = compute.run(async { Ok((Handle::current().id(), network().unwrap().id())) }).await.unwrap();
         assert_eq!(there.1, here);
         assert_ne!(there.0, here);
+        let spawned = on_network(async { tokio::spawn(async { Ok(Handle::current().id()) }).await.unwrap() });
+        assert_eq!(compute.run(spawned).await.unwrap(), here);
     }
 
     #[tokio::test]

@@ -59,6 +59,10 @@ impl Connection {
 
 /// Connects and authenticates.
 pub(super) async fn connect(options: &ConnectOptions) -> Result<Connection> {
+    ancho_common::compute::on_network(Box::pin(establish(options))).await
+}
+
+async fn establish(options: &ConnectOptions) -> Result<Connection> {
     let mut config = Config::new();
     config
         .host(&options.host)

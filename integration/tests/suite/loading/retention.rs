@@ -20,8 +20,13 @@ fn expired_rows_go_after_a_load_and_at_the_interval() {
         apply(&client, &SpecText::of_csv(dir.path(), "name: kept", "mode: file"), "created").await?;
         for column in ["day", "at"] {
             let sum = format!("SELECT sum(v) FROM by_{column}");
-            let becomes = async |wanted| {
-                let there = || async { Ok((integer(&client, &sum).await? == wanted).then_some(())) };
+            // Queries hide expired rows at once, so the stored count shows the eviction.
+            let stored = format!("SELECT \"rows\" FROM system.tables WHERE table_name = 'by_{column}'");
+            let becomes = async |wanted: (i64, i64)| {
+                let there = || async {
+                    let found = (integer(&client, &sum).await?, integer(&client, &stored).await?);
+                    Ok((found == wanted).then_some(()))
+                };
                 wait_until("old rows to go", Duration::from_secs(30), there).await
             };
             apply(
@@ -30,7 +35,7 @@ fn expired_rows_go_after_a_load_and_at_the_interval() {
                 "created",
             )
             .await?;
-            becomes(110).await?;
+            becomes((110, 2)).await?;
             for (v, hours) in [(1000, 47), (10_000, 73)] {
                 client
                     .update(&format!(
@@ -38,7 +43,7 @@ fn expired_rows_go_after_a_load_and_at_the_interval() {
                     ))
                     .await?;
             }
-            becomes(1110).await?;
+            becomes((1110, 3)).await?;
         }
         ensure!(integer(&client, "SELECT sum(v) FROM kept").await? == 111);
         cluster.stop().await

@@ -1,4 +1,5 @@
 //! One try at planning and running a query, on one view of the cluster.
+mod datasets;
 mod shared_rows;
 pub(crate) mod sharing;
 
@@ -9,7 +10,7 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     operators,
     plan::{pacing::pace, running::RunningQuery, scan::PlacedPartition},
@@ -33,7 +34,10 @@ use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use parking_lot::Mutex;
 use url::Url;
 
-use self::sharing::{Purpose, Shared, share_with};
+use self::{
+    datasets::OpenSources,
+    sharing::{Purpose, Shared, share_with},
+};
 use crate::{
     catalog::{files, loads::LoadProgress},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
@@ -59,6 +63,7 @@ pub struct Attempt {
     subqueries: Mutex<Duration>,
     /// The load that its write belongs to.
     progress: Option<LoadProgress>,
+    sources: OpenSources,
 }
 
 /// A distributed plan, and what it was made from.
@@ -86,7 +91,8 @@ impl Attempt {
     /// In this session.
     #[must_use]
     pub fn new(session: SessionState, running: RunningQuery) -> Self {
-        Self { session, running, read: Mutex::default(), subqueries: Mutex::default(), progress: None }
+        let sources = OpenSources::default();
+        Self { session, running, read: Mutex::default(), subqueries: Mutex::default(), progress: None, sources }
     }
 
     /// The same attempt, whose write is that of a load.
@@ -180,6 +186,9 @@ impl Attempt {
 
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         gather::check(&plan, &self.session)?;
+        let datasets = datasets::find(&plan)?;
+        let reads_datasets = !datasets.is_empty();
+        let plan = if reads_datasets { self.route_datasets(plan, datasets).await? } else { plan };
         let started = Instant::now();
         let (Shared { plan, .. }, memo) = share_with(self, plan, Purpose::Run, memo.clone()).await;
         let results = Results::of(&plan)?;
@@ -191,6 +200,9 @@ impl Attempt {
             let plan = subqueries::replace(plan, &found.into_iter().zip(values.iter().cloned()).collect())?;
             self.session.optimize(&results.detach(plan)?)
         })?;
+        if reads_datasets {
+            plan = self.fall_back(plan).await?;
+        }
         let phase = CostPhase::of(&self.session, &plan)?;
         let mut costed = None;
         if let Some(phase) = &phase {
@@ -237,7 +249,8 @@ impl Attempt {
 
     /// Says which table and partition an executor's loss concerns, if it is one that this attempt reads.
     pub async fn blame(&self, failure: PlanError) -> PlanError {
-        if failure.error.kind != ErrorKind::Unavailable {
+        let Error { kind, condition, .. } = failure.error;
+        if kind != ErrorKind::Unavailable || condition == Some(Condition::SourceUnavailable) {
             return failure;
         }
         let mut reads = self.read.lock().clone();
@@ -279,9 +292,9 @@ impl Attempt {
         let physical = self.planned_with(plan, memo).await?.physical;
         let context = crate::batch_size::task_context(&self.session, &physical);
         let rows = execute_stream(physical, context)?;
-        let running = self.running.clone();
+        let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
-            let _ = (&running, rows);
+            let _ = (&running, &sources, rows);
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.inspect(held))))
     }

@@ -1,5 +1,6 @@
 //! The catalog `ancho`: the schema `public` with the tables of the replicated state, and `system`.
 pub mod definition;
+pub mod federation;
 pub mod files;
 pub mod loads;
 pub mod published;
@@ -26,7 +27,11 @@ use datafusion::{
 };
 use futures::FutureExt;
 
-use self::{loads::RunningLoads, table::AnchoTable};
+use self::{
+    federation::{DatasetTable, Federation},
+    loads::RunningLoads,
+    table::AnchoTable,
+};
 
 /// Name of the catalog.
 pub const CATALOG: &str = "ancho";
@@ -79,13 +84,15 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
     }
 }
 
-/// Whether a plan reads what can change while the cluster state stays the same: files, or the running loads.
+/// Whether a plan reads what can change while the cluster state stays the same: files, sources, rows that expire, or
+/// the running loads.
 #[must_use]
 pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
     let walk = plan.apply_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
         let is_loads = scan.table_name.schema() == Some(SYSTEM_SCHEMA) && scan.table_name.table() == system::LOADS;
-        Ok(if is_loads || files::is_file_scan(scan) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        let is_outside = is_loads || files::is_file_scan(scan) || DatasetTable::of(scan).is_some();
+        Ok(if is_outside { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
     !matches!(walk, Ok(TreeNodeRecursion::Continue))
 }
@@ -95,19 +102,26 @@ pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
 pub struct AnchoCatalog {
     state: Arc<ClusterState>,
     loads: RunningLoads,
+    federation: Option<Arc<Federation>>,
 }
 
 impl AnchoCatalog {
     /// Of this revision.
     #[must_use]
     pub fn new(state: Arc<ClusterState>) -> Self {
-        Self { state, loads: RunningLoads::default() }
+        Self { state, loads: RunningLoads::default(), federation: None }
     }
 
     /// The same, listing these loads in `system.loads`.
     #[must_use]
     pub fn with_loads(self, loads: RunningLoads) -> Self {
         Self { loads, ..self }
+    }
+
+    /// The same, with datasets that may read their sources.
+    #[must_use]
+    pub fn with_federation(self, federation: Option<Arc<Federation>>) -> Self {
+        Self { federation, ..self }
     }
 }
 
@@ -117,9 +131,10 @@ impl CatalogProvider for AnchoCatalog {
     }
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
+        let tables = |row_ids, federation| TableSchema { state: Arc::clone(&self.state), row_ids, federation };
         match name {
-            DEFAULT_SCHEMA => Some(Arc::new(TableSchema { state: Arc::clone(&self.state), row_ids: false })),
-            ROWS_SCHEMA => Some(Arc::new(TableSchema { state: Arc::clone(&self.state), row_ids: true })),
+            DEFAULT_SCHEMA => Some(Arc::new(tables(false, self.federation.clone()))),
+            ROWS_SCHEMA => Some(Arc::new(tables(true, None))),
             SYSTEM_SCHEMA => Some(Arc::new(SystemSchema { state: Arc::clone(&self.state), loads: self.loads.clone() })),
             _ => None,
         }
@@ -131,6 +146,8 @@ struct TableSchema {
     state: Arc<ClusterState>,
     /// Tables name their rows.
     row_ids: bool,
+    /// `None` for the targets of DML, which are just the stored rows.
+    federation: Option<Arc<Federation>>,
 }
 
 #[async_trait]
@@ -144,6 +161,9 @@ impl SchemaProvider for TableSchema {
         let table = self.state.table(&name).map(|table| self.state.pinned_copy(table).unwrap_or(table));
         if let Some(dataset) = self.state.awaited(&name) {
             return Err(awaited(&name, dataset).into());
+        }
+        if let Some(dataset) = table.and_then(|table| self.federation.as_ref()?.table(&self.state, table)) {
+            return Ok(Some(Arc::new(dataset)));
         }
         let provider = |t: &Arc<Table>| match self.row_ids {
             false => AnchoTable::new(Arc::clone(t)),

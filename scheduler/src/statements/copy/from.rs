@@ -7,9 +7,9 @@ use ancho_common::{
     spec::source::SourceSpec,
 };
 use ancho_connectors::{Columns, connector_for};
-use ancho_control::state::{Table, lookup::existing};
+use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::object_name;
+use ancho_planner::catalog::{federation::writable, object_name};
 use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::{
     catalog::TableProvider,
@@ -36,7 +36,7 @@ impl QueryEngine {
         let planned: Mutex<Option<(SchemaRef, LogicalPlan)>> = Mutex::default();
         let (name, columns, planned) = (&name, &columns, &planned);
         self.write_attempts(|state, attempt| async move {
-            let table = existing(&state, name)?;
+            let table = writable(&state, name)?;
             let known = planned.lock().clone().filter(|(schema, _)| *schema == table.schema.0);
             let plan = match known {
                 Some((_, plan)) => plan,
