@@ -50,7 +50,11 @@ impl Due {
         self.tables.retain(|id, _| wanted.contains_key(id));
         let mut due = Vec::new();
         for (id, (table, policy, trigger)) in wanted {
-            let refreshed_at_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
+            let refreshes = state.refresh_state(&table.name.table);
+            // A refresh that finds nothing new commits nothing.
+            let committed_ms = table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms);
+            let refreshed_at_ms =
+                committed_ms.map(|at| at.max(refreshes.and_then(|all| all.succeeded_ms).unwrap_or(0)));
             let watch =
                 self.tables.entry(id).or_insert(Watch { since: now, refreshed_at_ms, failures: 0, not_before: now });
             // One that has a damaged partition counts for nothing.
@@ -58,6 +62,8 @@ impl Due {
                 state.snapshots.newest(id).filter(|newest| !newest.damaged).map_or(0, |newest| newest.table_version);
             let missing = table.version.saturating_sub(published);
             let is_due = match trigger {
+                // Or its commit and its end would each get a snapshot.
+                Trigger::RefreshComplete if policy.always && refreshes.is_some_and(|all| all.run.is_some()) => false,
                 Trigger::RefreshComplete => {
                     let again = watch.refreshed_at_ms != refreshed_at_ms || watch.failures > 0;
                     refreshed_at_ms.is_some() && (missing > 0 || (policy.always && again && table.version > 0))

@@ -2,7 +2,10 @@
 mod full {
     use std::{fs, time::Duration};
 
-    use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns, wait_until};
+    use ancho_integration::{
+        cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+        run, turns, wait_until,
+    };
     use anyhow::ensure;
     use serde_json::Value;
 
@@ -48,6 +51,49 @@ mod full {
             ensure!(withheld["error_message"].to_string().contains("snapshots_max_shrink"), "{withheld}");
             client.update("CREATE SNAPSHOT OF d").await?;
             status_becomes("Ready").await?;
+
+            let url = format!("'file://{}'", place.display());
+            let reader = format!(
+                "datasets: [{{name: r, from: {url}, params: {{file_format: snapshot}}, \
+                 acceleration: {{snapshots: create_only, snapshots_location: {url}}}}}]"
+            );
+            let reply: Value = serde_json::from_slice(&client.action("ancho.apply", reader).await?)?;
+            ensure!(reply["warnings"].to_string().contains("publishes no snapshots"), "{reply}");
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn always_publishes_after_an_empty_refresh_and_its_time_survives_a_restart() {
+        const WRITTEN: &str = "dataset_acceleration_snapshot_write_timestamp";
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut cluster = ProcessBuilder::default().executors(1).start().await?;
+            let (client, dir) = (cluster.client(0)?, tempfile::tempdir()?);
+            fs::write(dir.path().join("d.csv"), "k\n1\n")?;
+            let path = dir.path().display();
+            let spec = format!(
+                "datasets: [{{name: d, from: 'file://{path}/d.csv', time_column: k, acceleration: {{refresh_mode: append, \
+                 snapshots: enabled, snapshots_creation_policy: always, snapshots_location: 'file://{path}/snapshots'}}}}]"
+            );
+            let published = async |count: usize| {
+                wait_until("a snapshot", PATIENCE, || async {
+                    Ok((client.query("SELECT 1 FROM system.snapshots").await?.rows() >= count).then_some(()))
+                })
+                .await
+            };
+            client.apply(&spec).await?;
+            published(1).await?;
+            client.action("ancho.refresh", r#"{"table": "d"}"#).await?;
+            published(2).await?;
+
+            cluster.kill_scheduler(0)?;
+            cluster.start_scheduler(0)?;
+            cluster.wait_scheduler_ready(0).await?;
+            wait_until("the time of the snapshot", PATIENCE, || async {
+                Ok((cluster.metric(WRITTEN).await? > 0.0).then_some(()))
+            })
+            .await?;
             cluster.stop().await
         });
     }
