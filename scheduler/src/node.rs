@@ -273,6 +273,7 @@ impl Scheduler {
             ancho_common::recorder::install()?;
             snapshot::metrics::describe();
             refresher::metrics::describe();
+            streams::metrics::describe();
         }
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),

@@ -22,8 +22,13 @@ pub async fn in_refresh<T>(dataset: String, id: Uuid, work: impl Future<Output =
 }
 
 fn fenced(command: Command) -> Command {
-    let changes_table =
-        matches!(command, Command::CreateTable(_) | Command::SetParams { .. } | Command::CommitWrite { .. });
+    let changes_table = matches!(
+        command,
+        Command::CreateTable(_)
+            | Command::SetParams { .. }
+            | Command::CommitWrite { .. }
+            | Command::WithPositions { .. }
+    );
     match REFRESH.try_with(Clone::clone) {
         Ok((dataset, id)) if changes_table => Command::InRefresh { dataset, id, command: Box::new(command) },
         _ => command,
