@@ -23,7 +23,7 @@ use datafusion::logical_expr::LogicalPlan;
 
 use super::{
     retry::{until_alone, until_served},
-    write::{WriteKind, Writer, asked_by, scheduler_name},
+    write::{WriteKind, Writer, asked_by, check_not_streamed, scheduler_name},
 };
 use crate::{
     files::{AnnouncedFiles, CallOpener, Purpose},
@@ -206,6 +206,7 @@ impl QueryEngine {
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> PlanResult<u64> {
+        check_not_streamed(table)?;
         let Some(transaction) = &self.within else {
             return self.writer.write(attempt, state, table, input, kind, caller).await;
         };

@@ -274,6 +274,7 @@ impl Scheduler {
             snapshot::metrics::describe();
             refresher::metrics::describe();
             streams::metrics::describe();
+            streams::metrics::describe();
         }
         let frontends = Frontends::start(
             Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),

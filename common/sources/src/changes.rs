@@ -93,6 +93,9 @@ pub trait ChangeSource: Debug + Send + Sync {
     /// Equal for tables whose transactions can span each other.
     fn group(&self) -> Option<String>;
 
+    /// The table as it is now, with the columns that the stream can deliver.
+    async fn describe(&self) -> Result<SourceTableRef>;
+
     /// Has the source keep its changes from now on for `subscriber`, and discards an earlier subscription of that name.
     /// A subscriber is a name of at most 48 lower-case letters, digits and underscores.
     async fn subscribe(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy>;

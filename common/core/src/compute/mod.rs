@@ -74,12 +74,20 @@ impl Compute {
     /// # Errors
     /// No thread can be started.
     pub fn start() -> Result<Self> {
+        Self::start_named("ancho-compute")
+    }
+
+    /// As [`start`](Self::start), for a pool of its own whose threads have this name.
+    ///
+    /// # Errors
+    /// No thread can be started.
+    pub fn start_named(thread_name: &str) -> Result<Self> {
         let network = network();
         let runtime = Builder::new_multi_thread()
             .enable_all()
             .worker_threads(threads())
             .thread_stack_size(STACK_BYTES)
-            .thread_name("ancho-compute")
+            .thread_name(thread_name)
             .on_thread_start(move || NETWORK.set(network.clone()))
             .build()
             .map_err(|e| Error::internal(format!("the threads that compute cannot be started: {e}")))?;

@@ -2,7 +2,11 @@
 //! went wrong with them last is kept for whoever asks.
 use std::sync::Arc;
 
-use ancho_core::{error::Error, snapshot::policy::OnFailure, spec::DatasetSpec};
+use ancho_core::{
+    error::Error,
+    snapshot::policy::OnFailure,
+    spec::{DatasetSpec, acceleration::CHANGES_MODE},
+};
 
 use super::{
     apply::Applied,
@@ -57,6 +61,13 @@ impl Dataset {
 }
 
 impl Table {
+    /// Whether its rows follow the change stream of a remote source.
+    #[must_use]
+    pub fn is_streamed(&self) -> bool {
+        let changes = self.dataset.as_ref().filter(|dataset| dataset.refresh_mode == CHANGES_MODE);
+        changes.is_some_and(|dataset| dataset.spec().is_ok_and(|spec| spec.is_streamed() && spec.refresh().accelerated))
+    }
+
     /// Whether it is loaded from its source again, unasked, when a partition is lost. Never if that would undo a write,
     /// unless it lives in memory, where none is promised to last.
     #[must_use]
@@ -67,6 +78,7 @@ impl Table {
         self.load.is_none()
             && (self.is_published_elsewhere()
                 || self.is_in_memory()
+                || self.is_streamed()
                 || (self.dataset.as_ref().is_some_and(as_loaded) && may()))
     }
 }

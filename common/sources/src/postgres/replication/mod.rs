@@ -40,7 +40,10 @@ use super::{
     connection::{connect, timed},
     table::PostgresTable,
 };
-use crate::changes::{ChangeSource, ChangeStream, Followed, InitialCopy, Position};
+use crate::{
+    changes::{ChangeSource, ChangeStream, Followed, InitialCopy, Position},
+    table::SourceTableRef,
+};
 
 /// The first version whose `pgoutput` sends binary values.
 const OLDEST_VERSION: i32 = 140_000;
@@ -80,6 +83,10 @@ impl ChangeSource for Replication {
     fn group(&self) -> Option<String> {
         let options = ConnectOptions::resolve(&self.remote).ok()?;
         Some(format!("postgres://{}:{}/{}", options.host, options.port, options.database))
+    }
+
+    async fn describe(&self) -> Result<SourceTableRef> {
+        Ok(Arc::new(Box::pin(PostgresTable::open(&self.remote)).await?.without_generated_columns()))
     }
 
     async fn subscribe(&self, subscriber: &str, primary_key: &[String]) -> Result<InitialCopy> {
