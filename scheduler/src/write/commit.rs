@@ -63,7 +63,7 @@ impl Writer {
             };
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
-            let outdated = match propose(&self.node, command).await {
+            let outdated = match propose(&self.node, self.positioned(command)).await {
                 Ok(Outcome::Committed { parts }) => {
                     self.publish(target, sent, &parts).await;
                     return Ok(commit.request.rows);
@@ -102,11 +102,11 @@ impl Writer {
         )))
     }
 
-    /// Commits all that a transaction has staged. `rows` is what the request is remembered with.
+    /// Commits all that a transaction has staged. The `request` of a client is remembered.
     ///
     /// # Errors
     /// As [`write`](Self::write). What was not committed is discarded.
-    pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: WriteRequest) -> Result<()> {
+    pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: Option<WriteRequest>) -> Result<()> {
         let calls = Calls::default();
         let protecting: Vec<_> =
             own.iter_mut().map(|write| self.protect(&calls, &write.target, &mut write.parts)).collect();
@@ -115,8 +115,8 @@ impl Writer {
             return Err(super::transaction::given_up(error));
         }
         for _ in 0..MOST_REBASES {
-            let command = Command::CommitTransaction { parts: own.parts(), request: Some(request.clone()) };
-            let outdated = match propose(&self.node, command).await {
+            let command = Command::CommitTransaction { parts: own.parts(), request: request.clone() };
+            let outdated = match propose(&self.node, self.positioned(command)).await {
                 Ok(Outcome::Committed { parts }) => {
                     join_all(own.iter().map(|write| self.publish(&write.target, &write.sent, &parts))).await;
                     return Ok(());
@@ -134,7 +134,9 @@ impl Writer {
                     return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
                 }
                 // What may have been committed must stay staged: the owners learn the outcome from the state.
-                Err(error) if error.kind == ErrorKind::Unknown => return Err(unknown(&request, &error)),
+                Err(error) if error.kind == ErrorKind::Unknown => {
+                    return Err(request.as_ref().map_or_else(|| error.clone(), |request| unknown(request, &error)));
+                }
                 Err(error) => {
                     self.discard_transaction(own).await;
                     return Err(super::transaction::given_up(error));
@@ -147,6 +149,13 @@ impl Writer {
         }
         self.discard_transaction(own).await;
         Err(Error::conflict("other writes came between; the transaction changed nothing, run it again"))
+    }
+
+    fn positioned(&self, commit: Command) -> Command {
+        if self.positions.is_empty() {
+            return commit;
+        }
+        Command::WithPositions { command: Box::new(commit), positions: self.positions.clone() }
     }
 
     async fn rebase_transaction(&self, own: &mut OwnWrites, outdated: &[CommittedPart]) -> Result<()> {

@@ -12,6 +12,7 @@ mod literal;
 pub mod load;
 pub mod optimize;
 mod owners;
+pub(crate) mod progress;
 mod protect;
 mod staged;
 mod target;
@@ -31,7 +32,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::RaftNode,
-    state::{ClusterState, Dataset, Table, WriteRequest, lookup::still_loading},
+    state::{ClusterState, Dataset, PositionUpdate, Table, WriteRequest, lookup::still_loading},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
@@ -46,6 +47,7 @@ use futures::TryStreamExt;
 use self::{
     assigner::RaftAssigner,
     fitting::Fitting,
+    progress::StreamProgress,
     protect::check_followers,
     staged::Staged,
     target::{based_on, staging, target, target_with},
@@ -53,7 +55,7 @@ use self::{
 };
 
 pub(super) use self::target::planned;
-pub(crate) use self::target::routes;
+pub(crate) use self::target::{check_not_streamed, routes};
 
 /// What kind of write it is.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -121,13 +123,27 @@ struct Commit<'a> {
 pub struct Writer {
     node: RaftNode,
     channels: Channels,
+    /// Source positions that commit with the rows.
+    positions: Vec<PositionUpdate>,
+    streams: Arc<StreamProgress>,
 }
 
 impl Writer {
     /// Through this node and these connections.
     #[must_use]
     pub fn new(node: RaftNode, channels: Channels) -> Self {
-        Self { node, channels }
+        Self { node, channels, positions: Vec::new(), streams: Arc::default() }
+    }
+
+    /// The same, for one write that commits together with these positions, also if it has no rows. The write fails with
+    /// `Conflict` unless the stored positions are the expected ones.
+    pub(crate) fn with_positions(&self, positions: Vec<PositionUpdate>) -> Self {
+        Self { positions, ..self.clone() }
+    }
+
+    /// How far the change streams have come that this scheduler writes.
+    pub(crate) fn streams(&self) -> &Arc<StreamProgress> {
+        &self.streams
     }
 
     /// Writes the rows of `input`, whose columns are the table's in order, or those of the kind's form, and says how many
@@ -462,7 +478,7 @@ impl Writer {
     /// The end of a write that has no part. A request that the client named is remembered all the same: sent again when
     /// there are rows for it, it must not be applied then.
     async fn found_nothing(&self, target: &WriteTarget, commit: &Commit<'_>, caller: &Caller) -> Result<u64> {
-        if !caller.may_repeat() {
+        if !caller.may_repeat() && self.positions.is_empty() {
             return Ok(0);
         }
         let mut nothing = Staged::new(self, target);

@@ -8,3 +8,4 @@ mod postgres;
 mod replication;
 mod scheduling;
 mod settings;
+mod streams;

@@ -1,9 +1,88 @@
 //! Datasets that follow the change stream of a database or a topic.
 //!
-//! * `apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Result<Value>`, async
-//! * `run(engine: Arc<QueryEngine>, compute: Compute)`, async
-//! * `lag(engine: &QueryEngine, table: TableId) -> Option<Duration>`
+//! ```text
+//!   source ─► reader ─► backlog ─► horizon of the group ─► merge ─► stage ─► commit: rows and positions
+//!      ▲                                                                                │
+//!      └────────────────────────────────── confirm ─────────────────────────────────────┘
+//! ```
+//!
+//! Each commit names the position that it continues from, and is rejected if another one is stored. So every change is
+//! applied once, whichever process fails.
+//!
+//! * `applying` – `apply` and `refresh`; `copy` – the initial copy; `columns` – which columns are followed
+//! * `supervisor` – what the leader runs; `subscription` – what a source keeps for a table
+//! * `checkpoint` – what the cluster state holds of a stream
+//! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
+//! * `reader`, `backlog`, `spill` – transactions that are received and not yet committed
+//! * `merge` – one change per key; `stage` – from there to the executors
+mod applying;
+mod backlog;
+mod checkpoint;
+mod columns;
 mod copy;
+mod group;
+mod horizon;
+mod member;
+mod merge;
+pub(crate) mod metrics;
+mod reader;
+mod spill;
+mod stage;
+mod subscription;
 mod supervisor;
 
-pub(crate) use self::{copy::apply, supervisor::run};
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::{
+    clock::now_ms,
+    error::{Error, Result},
+    ids::TableId,
+    source::remote::Remote,
+    spec::DatasetSpec,
+};
+use ancho_sources::changes::ChangeSource;
+
+use self::checkpoint::{Checkpoint, Halt};
+pub(crate) use self::{applying::apply, supervisor::run};
+use crate::context::QueryEngine;
+
+/// A table that follows a change stream.
+struct Streamed {
+    table: TableId,
+    spec: DatasetSpec,
+    source: Arc<dyn ChangeSource>,
+}
+
+/// Why a stream cannot go on.
+#[derive(Debug, Clone)]
+enum Fault {
+    /// It is tried again from its stored position.
+    Failed(Error),
+    /// Only a new initial copy helps.
+    Halted(Halt),
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// The age of the oldest change that is not visible yet. Only the leader knows that; other schedulers give the lag of the
+/// last commit. `None` for a table that follows no stream.
+pub(crate) fn lag(engine: &QueryEngine, table: TableId) -> Option<Duration> {
+    let millis = match engine.writer().streams().get(table) {
+        Some(progress) => progress.behind_since_ms.map_or(0, |since| now_ms().saturating_sub(since)),
+        None => Checkpoint::of(&engine.node().state(), table).filter(|stored| stored.halt.is_none())?.lag_ms,
+    };
+    Some(Duration::from_millis(millis))
+}
+
+fn remote_of(spec: &DatasetSpec) -> Result<&Remote> {
+    spec.source.remote().ok_or_else(|| Error::internal(format!("dataset {} has no change stream", spec.name)))
+}
+
+/// The pause after so many failures in a row.
+fn backoff(failures: u32, first: Duration, longest: Duration) -> Duration {
+    first.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(longest)
+}

@@ -13,13 +13,16 @@
 //!
 //! * [`own`] – what a transaction has staged
 //! * [`open`] – the transactions of a scheduler
+//! * [`stream`] – the transactions that apply change streams
 mod open;
 mod own;
+mod stream;
 
 use ancho_common::error::{Error, ErrorKind};
 
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};
+pub(crate) use stream::StreamTransaction;
 
 /// An error that ends a transaction: what passes by itself helps a later one, not this.
 pub(super) fn given_up(error: Error) -> Error {

@@ -50,7 +50,7 @@ struct Inner {
 }
 
 impl Transaction {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let inner = Inner { touched: Instant::now(), snapshot: None, own: OwnWrites::default(), rows: 0, failed: None };
         Self { id: Uuid::now_v7().to_string(), turn: tokio::sync::Mutex::default(), inner: Mutex::new(inner) }
     }
@@ -106,6 +106,11 @@ impl Transaction {
         inner.rows += rows;
         inner.touched = Instant::now();
         rows
+    }
+
+    /// Hands over what it has staged, to be committed or discarded.
+    pub(super) fn take_writes(&self) -> OwnWrites {
+        std::mem::take(&mut self.inner.lock().own)
     }
 
     /// A statement failed: nothing of the transaction will be applied.
@@ -278,7 +283,7 @@ impl Transactions {
         if own.is_empty() {
             return Ok(());
         }
-        self.writer.commit_transaction(&mut own, asked_by(caller, rows)).await
+        self.writer.commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
     /// Waits until the transactions that are open now have ended. Drivers keep unused ones open, which do not count.

@@ -1,0 +1,250 @@
+//! Change streams under load, changes of the schema and crashes.
+use std::{
+    fs,
+    process::{Child, Stdio},
+    time::Duration,
+};
+
+use ancho_integration::{
+    Client,
+    client::{first_column, single_integer},
+    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    postgres::Postgres,
+    run, turns, wait_until,
+};
+use anyhow::ensure;
+use serde_json::Value;
+
+use super::{DEADLINE, apply, compare, converge, dataset, in_source, refresh, wait_for_slots};
+
+/// The tables of pgbench, with their columns.
+const PGBENCH: [(&str, &str); 4] = [
+    ("pgbench_accounts", "aid, ' ', bid, ' ', abalance"),
+    ("pgbench_branches", "bid, ' ', bbalance"),
+    ("pgbench_tellers", "tid, ' ', bid, ' ', tbalance"),
+    ("pgbench_history", "id, ' ', tid, ' ', bid, ' ', aid, ' ', delta"),
+];
+
+/// A running pgbench.
+struct Load(Child);
+
+impl Load {
+    fn start(postgres: &Postgres) -> anyhow::Result<Self> {
+        let mut command = postgres.command("pgbench");
+        command.args(["--no-vacuum", "--client=2", "--rate=200", "--time=600"]);
+        Ok(Self(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+    }
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+async fn integer(client: &Client, sql: &str) -> anyhow::Result<i64> {
+    single_integer(&client.query(sql).await?)
+}
+
+/// Waits until the status of a dataset has an error with these words, or with `None` has none.
+async fn wait_for_error(client: &Client, name: &str, words: Option<&str>) -> anyhow::Result<()> {
+    wait_until("the status of a dataset", DEADLINE, || async move {
+        let listed: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+        let error = listed.iter().find(|dataset| dataset["name"] == name).and_then(|d| d["error_message"].as_str());
+        let fits = words.map_or(error.is_none(), |words| error.is_some_and(|error| error.contains(words)));
+        ensure!(fits, "{name} shows {error:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Waits until the dataset has a transaction of pgbench that the source did not have at the call.
+async fn wait_for_progress(client: &Client, postgres: &Postgres) -> anyhow::Result<()> {
+    let newest = "SELECT coalesce(max(id), 0) FROM pgbench_history";
+    let before: i64 = in_source(postgres, newest).await?[0].parse()?;
+    wait_until(
+        "newer transactions",
+        DEADLINE,
+        || async move { Ok((integer(client, newest).await? > before).then_some(())) },
+    )
+    .await
+}
+
+fn has_apply_threads(pid: u32) -> anyhow::Result<bool> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    // Linux keeps 15 characters of a name.
+    Ok(threads
+        .filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok())
+        .any(|n| n.trim() == "cdc-apply-worke"))
+}
+
+#[test]
+fn transactions_become_visible_whole_however_large_and_over_tables() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(2).start())?;
+        let client = cluster.client()?;
+        postgres
+            .execute(
+                "CREATE TABLE a (id int, part int, n bigint, body text, PRIMARY KEY (id, part)); \
+                 CREATE TABLE b (id int PRIMARY KEY, n bigint); \
+                 INSERT INTO a VALUES (0, 0, 0, ''); INSERT INTO b VALUES (0, 0)",
+            )
+            .await?;
+        apply(&client, &[dataset(&postgres, "a", "", "partition_by: [part],"), dataset(&postgres, "b", "", "")])
+            .await?;
+        refresh(&client, "a").await?;
+        refresh(&client, "b").await?;
+
+        let transfers = async {
+            for _ in 0..60 {
+                postgres.execute("UPDATE a SET n = n + 1, part = (part + 1) % 3; UPDATE b SET n = n - 1").await?;
+            }
+            // About 80 MB, so two pieces, of which the second deletes and moves rows of the first.
+            postgres
+                .execute(
+                    "INSERT INTO a SELECT i, i % 3, 1, repeat('x', 1600) FROM generate_series(1, 50000) i; \
+                     DELETE FROM a WHERE id BETWEEN 1 AND 5000; UPDATE a SET part = 3 WHERE id BETWEEN 5001 AND 5100; \
+                     UPDATE b SET n = n - 45000",
+                )
+                .await
+        };
+        let reads = async {
+            loop {
+                let both = "SELECT concat(sum(x), ' ', sum(y)) FROM (SELECT n AS x, 0 AS y FROM a UNION ALL SELECT 0, n FROM b) u";
+                let sums = first_column(&client.query(both).await?)?.remove(0);
+                let (a, b) = sums.split_once(' ').unwrap_or_default();
+                ensure!(a.parse::<i64>()? == -b.parse::<i64>()?, "a part of a transaction is visible: {sums}");
+                if a == "45060" {
+                    return anyhow::Ok(());
+                }
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, async { tokio::try_join!(transfers, reads) }).await??;
+        compare(&client, &postgres, "SELECT concat(id, ' ', part, ' ', n, ' ', length(body)) FROM a").await?;
+
+        // Changes of other tables must not pile up in the source.
+        postgres.execute("CREATE TABLE other AS SELECT generate_series(1, 1000) i").await?;
+        let end = in_source(&postgres, "SELECT pg_current_wal_flush_lsn()").await?.remove(0);
+        let behind = format!("SELECT slot_name FROM pg_replication_slots WHERE confirmed_flush_lsn < '{end}'");
+        wait_until("idle slots advance", DEADLINE, || async {
+            Ok(postgres.rows(&behind).await?.is_empty().then_some(()))
+        })
+        .await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
+        let client = cluster.client()?;
+        for table in ["synced", "blocked"] {
+            let create =
+                format!("CREATE TABLE {table} (id int PRIMARY KEY, v text); INSERT INTO {table} VALUES (1, 'a')");
+            postgres.execute(&create).await?;
+        }
+        postgres.execute("CREATE TABLE keyless (v text)").await?;
+        let refused = apply(&client, &[dataset(&postgres, "keyless", "", "")]).await.err();
+        ensure!(refused.is_some_and(|error| error.to_string().contains("needs a key")));
+        let spec = [
+            dataset(&postgres, "synced", "ready_state: on_registration,", ""),
+            dataset(&postgres, "blocked", "on_schema_change: block,", ""),
+        ];
+        ensure!(apply(&client, &spec).await? == ["created", "created"]);
+        refresh(&client, "synced").await?;
+
+        for table in ["synced", "blocked"] {
+            let alter = format!("ALTER TABLE {table} ADD w int DEFAULT 7; INSERT INTO {table} VALUES (2, 'b', 8)");
+            postgres.execute(&alter).await?;
+        }
+        converge(&client, &postgres, "SELECT concat(id, v, w) FROM synced").await?;
+        converge(&client, &postgres, "SELECT concat(id, v) FROM blocked").await?;
+        ensure!(client.query("SELECT * FROM blocked").await?.schema.fields().len() == 2);
+        wait_for_slots(&postgres, 2).await?;
+
+        postgres.execute("ALTER TABLE blocked DROP v; INSERT INTO blocked VALUES (3, 9)").await?;
+        wait_for_error(&client, "blocked", Some("column v is missing")).await?;
+        ensure!(integer(&client, "SELECT count(v) FROM blocked").await? == 2);
+        apply(&client, &[dataset(&postgres, "blocked", "", "")]).await?;
+        converge(&client, &postgres, "SELECT concat(id, ' ', w) FROM blocked").await?;
+        client.update("DROP TABLE blocked").await?;
+        wait_for_slots(&postgres, 1).await?;
+
+        // The stream may take its slot again before it is dropped.
+        let drop_slot = "SELECT pg_terminate_backend(active_pid, 5000) FROM pg_replication_slots; \
+                         SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots";
+        wait_until("the slot is dropped", DEADLINE, || async { postgres.execute(drop_slot).await.map(Some) }).await?;
+        postgres.execute("INSERT INTO synced VALUES (3, 'c', 9)").await?;
+        wait_for_error(&client, "synced", Some("ancho refresh synced")).await?;
+        ensure!(integer(&client, "SELECT count(*) FROM synced").await? == 2);
+        ensure!(refresh(&client, "synced").await? == "refreshed");
+        postgres.execute("DELETE FROM synced WHERE id = 1").await?;
+        converge(&client, &postgres, "SELECT concat(id, v, w) FROM synced").await?;
+        wait_for_error(&client, "synced", None).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn pgbench_arrives_whole_while_executors_the_leader_and_postgres_are_killed() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut postgres = Postgres::start().await?;
+        let initialized = postgres.command("pgbench").args(["--initialize", "--quiet"]).output()?;
+        ensure!(initialized.status.success(), "{}", String::from_utf8_lossy(&initialized.stderr));
+        postgres.execute("ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY").await?;
+        let mut cluster =
+            ProcessBuilder::default().schedulers(3).executors(2).session_ttl(Duration::from_secs(5)).start().await?;
+        let leader = cluster.wait_leader(DEADLINE).await?;
+        let client = cluster.client((leader + 1) % 3)?;
+
+        let load = Load::start(&postgres)?;
+        let spec = PGBENCH.map(|(name, _)| {
+            dataset(
+                &postgres,
+                name,
+                "",
+                if name == "pgbench_accounts" { "partition_by: ['bucket(4, aid)']," } else { "" },
+            )
+        });
+        apply(&client, &spec).await?;
+        wait_for_progress(&client, &postgres).await?;
+        ensure!(cluster.pids().into_iter().any(|pid| has_apply_threads(pid).unwrap_or(false)));
+        let slots = "SELECT slot_name FROM pg_replication_slots ORDER BY 1";
+        let first_slots = in_source(&postgres, slots).await?;
+
+        for executor in 0..2 {
+            cluster.kill_executor(executor)?;
+            cluster.start_executor(executor)?;
+            cluster.wait_executors_ready().await?;
+            wait_for_progress(&client, &postgres).await?;
+        }
+        let leader = cluster.wait_leader(DEADLINE).await?;
+        let client = cluster.client((leader + 1) % 3)?;
+        cluster.kill_scheduler(leader)?;
+        wait_for_progress(&client, &postgres).await?;
+        cluster.start_scheduler(leader)?;
+
+        postgres.kill();
+        drop(load);
+        wait_for_error(&client, "pgbench_tellers", Some("")).await?;
+        ensure!(integer(&client, "SELECT count(*) FROM pgbench_tellers").await? == 10);
+        postgres.restart().await?;
+        let load = Load::start(&postgres)?;
+        wait_for_progress(&client, &postgres).await?;
+        drop(load);
+
+        for (name, columns) in PGBENCH {
+            converge(&client, &postgres, &format!("SELECT concat({columns}) FROM {name}")).await?;
+            wait_for_error(&client, name, None).await?;
+        }
+        let last_slots = in_source(&postgres, slots).await?;
+        ensure!(first_slots.len() == 4 && last_slots == first_slots, "a table was copied again: {last_slots:?}");
+        cluster.stop().await
+    });
+}

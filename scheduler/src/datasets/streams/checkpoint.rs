@@ -1,0 +1,84 @@
+//! What the cluster state holds of a change stream, as the position of its table.
+use ancho_common::{
+    error::{Error, Result},
+    ids::TableId,
+};
+use ancho_control::state::{ClusterState, PositionUpdate};
+use ancho_sources::changes::Position;
+use serde::{Deserialize, Serialize};
+
+/// Longest cause of a halt, in bytes.
+const MAX_CAUSE: usize = 400;
+
+/// How far the committed rows of a table have come.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    token: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) order: Option<u64>,
+    /// The age of the oldest change of the commit.
+    #[serde(default)]
+    pub(super) lag_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) halt: Option<Halt>,
+}
+
+/// Why a stream has ended for good. It is replicated, so that every scheduler knows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Halt {
+    /// The source no longer has all changes. That needs attention, so only a refresh copies the table again.
+    Gap(String),
+    /// The table no longer matches its source, and the leader copies it again.
+    Outdated(String),
+}
+
+impl Checkpoint {
+    pub(super) fn at(position: &Position) -> Self {
+        Self { token: position.token.clone(), order: position.order, lag_ms: 0, halt: None }
+    }
+
+    /// `None` if it is not known which changes the table has: before its first copy, and after a loss or a restore.
+    pub(super) fn of(state: &ClusterState, table: TableId) -> Option<Self> {
+        state.tables.get(&table)?.dataset.as_ref()?.refreshed_at_ms?;
+        serde_json::from_str(state.position(table)?).ok()
+    }
+
+    pub(super) fn position(&self) -> Position {
+        Position { token: self.token.clone(), order: self.order }
+    }
+
+    pub(super) fn halted(self, mut halt: Halt) -> Self {
+        let (Halt::Gap(cause) | Halt::Outdated(cause)) = &mut halt;
+        cause.truncate(cause.floor_char_boundary(MAX_CAUSE));
+        Self { halt: Some(halt), ..self }
+    }
+
+    /// What replaces the stored text `expected` with this.
+    pub(super) fn replacing(&self, table: TableId, expected: Option<String>) -> Result<PositionUpdate> {
+        let token = serde_json::to_string(self).map_err(|e| Error::internal(format!("encoding a position: {e}")))?;
+        Ok(PositionUpdate { table, expected, token })
+    }
+}
+
+/// What the status of a dataset says after a [`Halt::Gap`].
+pub(super) fn gap_error(dataset: &str, cause: &str) -> Error {
+    Error::corrupt(format!("the change stream has stopped: {cause}; `ancho refresh {dataset}` copies the table again"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_is_stable() {
+        let checkpoint = Checkpoint::at(&Position { token: "0/1A".into(), order: Some(26) });
+        let text = |checkpoint: &Checkpoint| checkpoint.replacing(TableId(1), None).unwrap().token;
+        assert_eq!(text(&checkpoint), r#"{"token":"0/1A","order":26,"lag_ms":0}"#);
+        let halted = checkpoint.clone().halted(Halt::Gap("no slot".into()));
+        assert_eq!(text(&halted), r#"{"token":"0/1A","order":26,"lag_ms":0,"halt":{"gap":"no slot"}}"#);
+        assert_eq!(serde_json::from_str::<Checkpoint>(&text(&halted)).unwrap(), halted);
+        let long = checkpoint.halted(Halt::Outdated("€".repeat(200)));
+        assert_eq!(long.halt, Some(Halt::Outdated("€".repeat(133))));
+    }
+}

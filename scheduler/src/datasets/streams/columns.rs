@@ -1,0 +1,47 @@
+//! Which columns of its source a streamed table has.
+use std::sync::Arc;
+
+use ancho_common::{convert::type_name, spec::DatasetSpec};
+use ancho_control::state::Table;
+use ancho_planner::catalog::definition::dataset_schema;
+use ancho_sources::changes::Followed;
+use arrow::datatypes::{Field, Schema, SchemaRef};
+
+use crate::datasets::source::selection;
+
+/// Whether `on_schema_change: block` is declared. A refresh sets `keeps_columns` whatever the declaration says.
+pub(super) fn is_blocking(spec: &DatasetSpec) -> bool {
+    DatasetSpec::from_definition(&spec.definition()).is_ok_and(|declared| declared.keeps_columns)
+}
+
+/// The columns of a new table. All but the key take NULL, since a source can drop `NOT NULL` without a word in its stream.
+pub(super) fn stored(columns: &Schema, key: &[String]) -> SchemaRef {
+    let fields = columns.fields().iter().map(|field| field.as_ref().clone().with_nullable(!key.contains(field.name())));
+    Arc::new(Schema::new(fields.collect::<Vec<Field>>()))
+}
+
+/// The columns of a source that a table is made of, or why the source does not have them.
+pub(super) fn followed(spec: &DatasetSpec, table: &Table, source: &Schema) -> Result<Followed, String> {
+    Ok(Followed {
+        schema: in_source(spec, &table.schema.0, source)?,
+        primary_key: table.primary_key.clone(),
+        all_columns: !is_blocking(spec) && selection(spec).is_none(),
+    })
+}
+
+/// The stored columns with the types of the source, which storing may convert.
+pub(super) fn in_source(spec: &DatasetSpec, stored: &Schema, source: &Schema) -> Result<SchemaRef, String> {
+    let mut fields = Vec::new();
+    for column in stored.fields() {
+        let name = column.name();
+        let field =
+            source.field_with_name(name).map_err(|_| format!("column {name} is missing from the source"))?.clone();
+        let needed = dataset_schema(&Schema::new(vec![field.clone()]), &spec.acceleration.params).ok();
+        if needed.is_none_or(|needed| needed.fields().first().map(|f| f.data_type()) != Some(column.data_type())) {
+            let (was, now) = (type_name(column.data_type()), type_name(field.data_type()));
+            return Err(format!("column {name} is stored as {was}, and the source has {now}"));
+        }
+        fields.push(field);
+    }
+    Ok(Arc::new(Schema::new(fields)))
+}

@@ -1,0 +1,80 @@
+//! Changes of a large source transaction, kept in a temporary file until they are committed.
+use std::{fmt::Display, fs::File, os::unix::fs::FileExt, sync::Arc};
+
+use ancho_common::{
+    error::{Error, Result},
+    machine::spill_limit,
+};
+use ancho_sources::changes::{Changes, Operation, Unchanged};
+use arrow::ipc::{reader::StreamReader, writer::StreamWriter};
+
+/// Which rows are deletes, and the fields of each [`Unchanged`].
+type Header = (Vec<bool>, Vec<(usize, Vec<usize>, Option<usize>)>);
+
+/// A file without a name, which goes when nothing refers to it.
+#[derive(Debug)]
+pub(super) struct SpillFile {
+    file: Arc<File>,
+    length: u64,
+    limit: u64,
+}
+
+/// Changes in a [`SpillFile`].
+#[derive(Debug, Clone)]
+pub(super) struct Spilled {
+    file: Arc<File>,
+    offset: u64,
+    header_length: usize,
+    length: usize,
+}
+
+impl SpillFile {
+    pub(super) fn create() -> Result<Self> {
+        let file = Arc::new(tempfile::tempfile().map_err(failed)?);
+        Ok(Self { file, length: 0, limit: spill_limit(&std::env::temp_dir()) })
+    }
+
+    pub(super) fn append(&mut self, changes: &Changes) -> Result<Spilled> {
+        let header: Header = (
+            changes.operations.iter().map(|operation| *operation == Operation::Delete).collect(),
+            changes.unchanged.iter().map(|u| (u.row, u.columns.clone(), u.old_key_row)).collect(),
+        );
+        let mut bytes = serde_json::to_vec(&header).map_err(failed)?;
+        let header_length = bytes.len();
+        let mut writer = StreamWriter::try_new(&mut bytes, changes.rows.schema_ref()).map_err(failed)?;
+        writer.write(&changes.rows).and_then(|()| writer.finish()).map_err(failed)?;
+        drop(writer);
+        let offset = self.length;
+        self.length += bytes.len() as u64;
+        if self.length > self.limit {
+            return Err(failed(format!("it needs more than {} MiB", self.limit >> 20)));
+        }
+        self.file.write_all_at(&bytes, offset).map_err(failed)?;
+        Ok(Spilled { file: Arc::clone(&self.file), offset, header_length, length: bytes.len() })
+    }
+}
+
+impl Spilled {
+    pub(super) fn read(&self) -> Result<Changes> {
+        let mut bytes = vec![0; self.length];
+        self.file.read_exact_at(&mut bytes, self.offset).map_err(failed)?;
+        let (header, rows) = bytes.split_at(self.header_length);
+        let (deletes, unchanged): Header = serde_json::from_slice(header).map_err(failed)?;
+        let rows =
+            StreamReader::try_new(rows, None).map_err(failed)?.next().ok_or_else(|| failed("rows are missing"))?;
+        let operation = |deletes: bool| if deletes { Operation::Delete } else { Operation::Upsert };
+        Ok(Changes {
+            rows: rows.map_err(failed)?,
+            operations: deletes.into_iter().map(operation).collect(),
+            unchanged: unchanged
+                .into_iter()
+                .map(|(row, columns, old_key_row)| Unchanged { row, columns, old_key_row })
+                .collect(),
+        })
+    }
+}
+
+fn failed(cause: impl Display) -> Error {
+    let directory = std::env::temp_dir();
+    Error::exhausted(format!("a large source transaction cannot be buffered in {}: {cause}", directory.display()))
+}

@@ -1,0 +1,131 @@
+//! Stages a batch of changes on the executors, piece by piece, inside a transaction.
+use std::{cmp::Ordering, sync::Arc};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    plan::row_ids,
+};
+use ancho_control::state::{ClusterState, Table};
+use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
+use ancho_sources::changes::Changes;
+use arrow::array::RecordBatch;
+use datafusion::{
+    common::ScalarValue,
+    datasource::provider_as_source,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident, lit},
+};
+use futures::TryStreamExt;
+
+use super::{
+    Fault,
+    backlog::{Batch, Chunk},
+    checkpoint::Halt,
+    merge::{self, Merged},
+};
+use crate::{context::QueryEngine, datasets::apply::loadable, write::transaction::StreamTransaction};
+
+/// Changes that are merged at once. The executors compare the keys of each piece with those of all earlier ones, so small
+/// pieces would be slow.
+const PIECE_BYTES: usize = 64 << 20;
+/// The most keys that a scan finds through the key index.
+const LOOKUP_KEYS: usize = 2048;
+/// One scan is cheaper than looking up more than one in so many rows.
+const SCAN_SHARE: u64 = 64;
+
+/// Stages a batch in `transaction`.
+pub(super) async fn stage(
+    engine: &QueryEngine,
+    transaction: &StreamTransaction,
+    table: TableId,
+    batch: &Batch,
+) -> Result<(), Fault> {
+    let inside = engine.inside(transaction.transaction());
+    if batch.truncates() {
+        let truncated = inside.attempts(|state, attempt| async move {
+            let table = loadable(&state, table)?;
+            transaction.delete(&attempt, (&state, &table), stored_rows(&table, &[], None)?).await
+        });
+        Box::pin(truncated).await?;
+    }
+    for piece in batch.pieces(PIECE_BYTES) {
+        let piece = piece.as_slice();
+        let staged = inside.attempts(|state, attempt| async move {
+            let table = loadable(&state, table)?;
+            stage_piece(transaction, &attempt, (&state, &table), piece).await
+        });
+        if let Some(cause) = Box::pin(staged).await? {
+            return Err(Fault::Halted(Halt::Outdated(cause)));
+        }
+    }
+    Ok(())
+}
+
+/// Stages changes as one write, or says why they do not fit the stored rows.
+async fn stage_piece(
+    transaction: &StreamTransaction,
+    attempt: &Attempt,
+    (state, table): (&ClusterState, &Arc<Table>),
+    piece: &[&Chunk],
+) -> PlanResult<Option<String>> {
+    let mut merged = match merge_piece(table, piece) {
+        Err(error) if error.kind == ErrorKind::Corrupt => return Ok(Some(error.message)),
+        merged => merged?,
+    };
+    let mut write = transaction.write(state, table)?;
+    write.upsert(&merged.upserts()?).await?;
+    let keys = merged.lookup_keys()?;
+    let scans = keys.num_rows() > LOOKUP_KEYS && keys.num_rows() as u64 > table.rows() / SCAN_SHARE;
+    let step = if scans { keys.num_rows() } else { LOOKUP_KEYS };
+    for first in (0..keys.num_rows()).step_by(step) {
+        let keys = keys.slice(first, step.min(keys.num_rows() - first));
+        let plan = stored_rows(table, merged.lookup_columns(), key_filter(&keys)?)?;
+        // Batch by batch: the values that updates did not send are large.
+        let mut rows = Box::pin(attempt.stream(plan)).await?;
+        while let Some(stored) = rows.try_next().await? {
+            let resolved = merged.resolve(&stored)?;
+            write.upsert(&resolved.upserts).await?;
+            write.delete(&resolved.deleted).await?;
+        }
+    }
+    if merged.lacks_values() {
+        return Ok(Some("an update left out unchanged values of a row that is not stored".to_owned()));
+    }
+    write.finish().await?;
+    Ok(None)
+}
+
+fn merge_piece(table: &Table, piece: &[&Chunk]) -> Result<Merged> {
+    let schema = &table.schema.0;
+    let index = |name: &String| schema.index_of(name).map_err(|e| Error::internal(e.to_string()));
+    let key: Vec<usize> = table.primary_key.iter().map(index).collect::<Result<_>>()?;
+    let chunks: Vec<Changes> = piece.iter().map(|chunk| chunk.load()).collect::<Result<_>>()?;
+    Merged::new(&merge::concat(chunks, schema)?, &key)
+}
+
+/// Some columns of the stored rows, and then their IDs.
+fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
+    let source = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(table))));
+    let mut rows = LogicalPlanBuilder::scan("stored", source, None)?;
+    if let Some(filter) = filter {
+        rows = rows.filter(filter)?;
+    }
+    let own = columns.iter().map(|column| ident(table.schema.0.field(*column).name()));
+    Ok(rows.project(own.chain(row_ids::fields().iter().map(|field| ident(field.name()))))?.build()?)
+}
+
+/// A condition that the rows with these sorted keys satisfy, and perhaps others.
+fn key_filter(keys: &RecordBatch) -> Result<Option<Expr>> {
+    let mut conditions = Vec::new();
+    for (field, column) in keys.schema_ref().fields().iter().zip(keys.columns()) {
+        let value = |row: usize| ScalarValue::try_from_array(column, row);
+        if keys.num_rows() > LOOKUP_KEYS {
+            return Ok(Some(ident(field.name()).between(lit(value(0)?), lit(value(keys.num_rows() - 1)?))));
+        }
+        let mut values = (0..keys.num_rows()).map(value).collect::<datafusion::error::Result<Vec<_>>>()?;
+        values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(Ordering::Equal));
+        values.dedup();
+        conditions.push(ident(field.name()).in_list(values.into_iter().map(lit).collect(), false));
+    }
+    Ok(conditions.into_iter().reduce(Expr::and))
+}

@@ -1,0 +1,248 @@
+//! Keeps the leader's tasks in line with the cluster state: an apply loop for each group of datasets, a copy for each
+//! table that needs one, and a release for each subscription without a table.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use ancho_common::{compute::Compute, error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
+use ancho_control::state::{ClusterState, Dataset, TableName};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::sleep,
+};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{
+    Streamed, backoff,
+    checkpoint::{Checkpoint, Halt, gap_error},
+    copy::copy,
+    group, lag, metrics, remote_of, subscription,
+};
+use crate::{context::QueryEngine, datasets};
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+const THREAD_NAME: &str = "cdc-apply-worker";
+/// Copies that the leader runs at once.
+const CONCURRENT_COPIES: usize = 2;
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// Which datasets share an apply loop.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum GroupKey {
+    Source(String),
+    Alone(TableId),
+}
+
+/// A definition, parsed once.
+struct Known {
+    definition: String,
+    /// `None` for a dataset that follows no stream here.
+    streamed: Option<(GroupKey, Arc<Streamed>)>,
+}
+
+struct RunningGroup {
+    datasets: watch::Sender<Vec<Arc<Streamed>>>,
+    dedicated: bool,
+    task: AbortOnDropHandle<()>,
+}
+
+/// The work of one term. Dropping it ends all of that.
+struct Supervisor {
+    engine: Arc<QueryEngine>,
+    compute: Compute,
+    known: BTreeMap<TableId, Known>,
+    groups: BTreeMap<GroupKey, RunningGroup>,
+    copies: BTreeMap<TableId, AbortOnDropHandle<()>>,
+    copy_turns: Arc<Semaphore>,
+    releases: BTreeMap<String, AbortOnDropHandle<()>>,
+    /// Started with the first stream, so that bulk loads cannot starve the apply loops.
+    pool: Option<Compute>,
+}
+
+/// Follows all streamed datasets while this scheduler leads, for as long as it is polled.
+pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
+    let mut supervisor = None;
+    loop {
+        sleep(LOOK_EVERY).await;
+        let is_leader = engine.node().leadership().borrow().is_leader;
+        if !is_leader {
+            supervisor = None;
+            continue;
+        }
+        let leading = supervisor.get_or_insert_with(|| Supervisor::new(Arc::clone(&engine), compute.clone()));
+        Box::pin(leading.look(&engine.node().state())).await;
+    }
+}
+
+impl Supervisor {
+    fn new(engine: Arc<QueryEngine>, compute: Compute) -> Self {
+        Self {
+            engine,
+            compute,
+            known: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            copies: BTreeMap::new(),
+            copy_turns: Arc::new(Semaphore::new(CONCURRENT_COPIES)),
+            releases: BTreeMap::new(),
+            pool: None,
+        }
+    }
+
+    async fn look(&mut self, state: &ClusterState) {
+        self.read_definitions(state);
+        let mut groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>> = BTreeMap::new();
+        let (mut outdated, mut unexplained) = (BTreeSet::new(), Vec::new());
+        for (key, dataset) in self.known.values().filter_map(|known| known.streamed.as_ref()) {
+            let name = &dataset.spec.name;
+            match Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt) {
+                Some(None) => groups.entry(key.clone()).or_default().push(Arc::clone(dataset)),
+                // An apply clears the error of a dataset that it leaves unchanged.
+                Some(Some(Halt::Gap(cause))) if !state.troubles.contains_key(name) => {
+                    unexplained.push((name.clone(), gap_error(name, &cause)));
+                }
+                Some(Some(Halt::Gap(_))) => {}
+                Some(Some(Halt::Outdated(_))) | None => {
+                    outdated.insert(dataset.table);
+                }
+            }
+            metrics::lag(name, lag(&self.engine, dataset.table));
+        }
+        self.follow(groups);
+        self.copy_again(state, outdated);
+        self.release(state);
+        for (name, error) in unexplained {
+            datasets::note(self.engine.node(), &name, Some(&error)).await;
+        }
+    }
+
+    fn read_definitions(&mut self, state: &ClusterState) {
+        let mut former = std::mem::take(&mut self.known);
+        for table in state.listed().filter(|table| table.load.is_none()) {
+            let Some(dataset) = table.dataset.as_ref().filter(|dataset| dataset.refresh_mode == CHANGES_MODE) else {
+                continue;
+            };
+            let known = former.remove(&table.id).filter(|known| known.definition == dataset.definition);
+            let known = known.unwrap_or_else(|| {
+                let is_followed = table.is_streamed() && table.name == TableName::public(&table.name.table);
+                let streamed = is_followed.then(|| streamed(table.id, dataset)).transpose().unwrap_or_else(|error| {
+                    tracing::error!(dataset = %table.name, %error, "this scheduler cannot follow the dataset's changes");
+                    None
+                });
+                Known { definition: dataset.definition.clone(), streamed }
+            });
+            self.known.insert(table.id, known);
+        }
+        former.values().for_each(Known::forget_lag);
+    }
+
+    fn follow(&mut self, groups: BTreeMap<GroupKey, Vec<Arc<Streamed>>>) {
+        let mut former = std::mem::take(&mut self.groups);
+        for (key, datasets) in groups {
+            let dedicated = datasets.iter().any(|dataset| dataset.spec.refresh().dedicated_thread_pool);
+            let running = match former.remove(&key).filter(|g| g.dedicated == dedicated && !g.task.is_finished()) {
+                Some(running) => {
+                    running.datasets.send_replace(datasets);
+                    running
+                }
+                None => {
+                    let (datasets, listed) = watch::channel(datasets);
+                    let work = group::run(Arc::clone(&self.engine), listed);
+                    let task = AbortOnDropHandle::new(self.threads(dedicated).handle().spawn(work));
+                    RunningGroup { datasets, dedicated, task }
+                }
+            };
+            self.groups.insert(key, running);
+        }
+    }
+
+    fn threads(&mut self, dedicated: bool) -> &Compute {
+        if dedicated && self.pool.is_none() {
+            let started = Compute::start_named(THREAD_NAME);
+            self.pool =
+                started.inspect_err(|error| tracing::warn!(%error, "changes share the threads of queries")).ok();
+        }
+        self.pool.as_ref().filter(|_| dedicated).unwrap_or(&self.compute)
+    }
+
+    fn copy_again(&mut self, state: &ClusterState, outdated: BTreeSet<TableId>) {
+        // A copy that has replaced its table still has to publish and sort its rows.
+        self.copies.retain(|_, task| !task.is_finished());
+        for table in outdated {
+            self.copies.entry(table).or_insert_with(|| {
+                let cause = match Checkpoint::of(state, table).and_then(|checkpoint| checkpoint.halt) {
+                    Some(Halt::Outdated(cause)) => cause,
+                    _ => "it has no position in the change stream".to_owned(),
+                };
+                let work = keep_copying(Arc::clone(&self.engine), table, cause, Arc::clone(&self.copy_turns));
+                AbortOnDropHandle::new(self.compute.handle().spawn(work))
+            });
+        }
+    }
+
+    fn release(&mut self, state: &ClusterState) {
+        self.releases.retain(|_, task| !task.is_finished());
+        for (subscriber, subscription) in state.subscriptions() {
+            if subscription::is_abandoned(state, subscriber) && !self.releases.contains_key(subscriber) {
+                let work = subscription::release(Arc::clone(&self.engine), subscriber.clone(), subscription.clone());
+                self.releases.insert(subscriber.clone(), AbortOnDropHandle::new(tokio::spawn(work)));
+            }
+        }
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        self.known.values().for_each(Known::forget_lag);
+    }
+}
+
+impl Known {
+    fn forget_lag(&self) {
+        if let Some((_, dataset)) = &self.streamed {
+            metrics::lag(&dataset.spec.name, None);
+        }
+    }
+}
+
+fn streamed(table: TableId, dataset: &Dataset) -> Result<(GroupKey, Arc<Streamed>)> {
+    let spec = dataset.spec()?;
+    let source = ancho_sources::changes(remote_of(&spec)?)?;
+    let key = source.group().map_or(GroupKey::Alone(table), GroupKey::Source);
+    Ok((key, Arc::new(Streamed { table, spec, source })))
+}
+
+/// Copies a table until it is replaced or dropped.
+async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turns: Arc<Semaphore>) {
+    let (mut failures, mut pause) = (0_u32, Duration::ZERO);
+    // The definition of the last attempt. A new one is tried at once.
+    let mut tried: Option<Dataset> = None;
+    loop {
+        let state = engine.node().state();
+        let Some(table) = state.tables.get(&id) else { return };
+        let is_replaced = state.tables.values().any(|other| other.load.is_some_and(|load| load.replaces == Some(id)));
+        let waits = is_replaced || (!pause.is_zero() && table.dataset == tried);
+        let Some(spec) = table.dataset.as_ref().filter(|_| !waits).and_then(|dataset| dataset.spec().ok()) else {
+            sleep(LOOK_EVERY).await;
+            pause = pause.saturating_sub(LOOK_EVERY);
+            continue;
+        };
+        let turn = turns.acquire().await;
+        if engine.node().state().tables.get(&id).is_none_or(|now| now.dataset != table.dataset) {
+            continue;
+        }
+        tracing::info!(dataset = spec.name, cause, "copying the dataset from its source");
+        let copied = Box::pin(copy(&engine, &spec, Some(table))).await;
+        drop(turn);
+        if copied.is_err() && !engine.node().state().tables.contains_key(&id) {
+            return;
+        }
+        datasets::note(engine.node(), &spec.name, copied.as_ref().err()).await;
+        let Err(error) = copied else { return };
+        failures = failures.saturating_add(1);
+        (pause, tried) = (backoff(failures, FIRST_PAUSE, LONGEST_PAUSE), table.dataset.clone());
+        tracing::warn!(dataset = spec.name, %error, ?pause, "the dataset could not be copied yet");
+    }
+}

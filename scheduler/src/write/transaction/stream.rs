@@ -1,0 +1,169 @@
+//! A transaction that applies changes of sources to any number of tables, and commits with their positions.
+//!
+//! No client can name it, so it is not listed with the open transactions and has no time limit.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    compute::network,
+    error::Result,
+    plan::{
+        changes::{KeyRule, WriteForm},
+        router::RowRouter,
+        write::WriteTarget,
+    },
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, PositionUpdate, Table},
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{attempt::Attempt, refusal::PlanResult};
+use arrow::array::RecordBatch;
+use datafusion::logical_expr::LogicalPlan;
+
+use super::{OwnWrite, Transaction};
+use crate::write::{
+    WriteKind, Writer, add_report,
+    assigner::RaftAssigner,
+    fitting::Fitting,
+    protect::check_followers,
+    scheduler_name,
+    staged::Staged,
+    target::{routes, target_with},
+};
+
+/// Rows that are routed at once.
+const BATCH_ROWS: usize = 8192;
+
+/// See the module. Dropped before its commit, it discards what it has staged.
+pub(crate) struct StreamTransaction {
+    writer: Writer,
+    transaction: Arc<Transaction>,
+}
+
+/// One write of a [`StreamTransaction`]. It must not both upsert and delete a key.
+pub(crate) struct ChangeWrite<'a> {
+    owner: &'a StreamTransaction,
+    table: &'a Table,
+    target: Arc<WriteTarget>,
+    router: RowRouter,
+    staged: Staged,
+}
+
+impl StreamTransaction {
+    pub(crate) fn new(writer: &Writer) -> Self {
+        Self { writer: writer.clone(), transaction: Arc::new(Transaction::new()) }
+    }
+
+    /// Queries that run inside this see what is staged so far.
+    pub(crate) fn transaction(&self) -> &Arc<Transaction> {
+        &self.transaction
+    }
+
+    /// Begins a write on top of the finished ones. `state` and `table` are as the transaction sees them.
+    ///
+    /// # Errors
+    /// `Unavailable` while a partition takes no writes.
+    pub(crate) fn write<'a>(&'a self, state: &ClusterState, table: &'a Table) -> Result<ChangeWrite<'a>> {
+        let writer = &self.writer;
+        let target = new_target(state, table, WriteForm::Changes)?;
+        let assigner = Arc::new(RaftAssigner::new(writer.node.clone()));
+        let router = RowRouter::try_new(Arc::clone(&target), assigner, writer.channels.clone())?;
+        let router = router.called_by(scheduler_name(&writer.node));
+        Ok(ChangeWrite { owner: self, table, staged: Staged::new(writer, &target), target, router })
+    }
+
+    /// Deletes the rows whose IDs a plan returns.
+    ///
+    /// # Errors
+    /// As [`Writer::write_within`].
+    pub(crate) async fn delete(
+        &self,
+        attempt: &Attempt,
+        (state, table): (&ClusterState, &Table),
+        row_ids: LogicalPlan,
+    ) -> PlanResult<()> {
+        let caller = Caller::default();
+        let target = || new_target(state, table, WriteForm::Deletes);
+        let (target, staged, sent) = self.writer.stage(attempt, row_ids, target, &caller).await?;
+        let own = self.transaction.staged();
+        self.keep(self.writer.end_within(target, sent, (table, own.as_ref()), &caller, staged).await?);
+        Ok(())
+    }
+
+    /// Makes all writes visible and stores the positions, or does neither.
+    ///
+    /// # Errors
+    /// `Conflict` if a stored position is not the expected one; otherwise as [`Writer::commit_transaction`].
+    pub(crate) async fn commit(self, positions: Vec<PositionUpdate>) -> Result<()> {
+        let mut own = self.transaction.take_writes();
+        if own.is_empty() {
+            return propose(&self.writer.node, Command::SetPositions { positions }).await.map(drop);
+        }
+        // Without a request ID: several commits a second would push those of clients out of the state.
+        self.writer.with_positions(positions).commit_transaction(&mut own, None).await
+    }
+
+    fn keep(&self, write: Option<OwnWrite>) {
+        if let Some(write) = write {
+            self.transaction.staged_more(write);
+        }
+    }
+}
+
+impl Drop for StreamTransaction {
+    fn drop(&mut self) {
+        let mut own = self.transaction.take_writes();
+        if !own.is_empty()
+            && let Some(runtime) = network()
+        {
+            // Not on the current threads, which end with the leader's term.
+            let writer = self.writer.clone();
+            runtime.spawn(async move { writer.discard_transaction(&mut own).await });
+        }
+    }
+}
+
+impl ChangeWrite<'_> {
+    /// Adds rows, which replace those with the same key.
+    ///
+    /// # Errors
+    /// A row does not fit the table, or an owner refuses it.
+    pub(crate) async fn upsert(&mut self, rows: &RecordBatch) -> Result<()> {
+        let fitting = Fitting::new(&self.target.table, rows.schema_ref(), &self.target.schema)?;
+        for first in (0..rows.num_rows()).step_by(BATCH_ROWS) {
+            let fitted = fitting.fit(&rows.slice(first, BATCH_ROWS.min(rows.num_rows() - first)))?;
+            self.router.push(&fitted).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes stored rows, which have the columns of row IDs among theirs.
+    ///
+    /// # Errors
+    /// An owner refuses them.
+    pub(crate) async fn delete(&mut self, stored: &RecordBatch) -> Result<()> {
+        self.router.delete(stored, false).await
+    }
+
+    /// Makes the write a part of the transaction.
+    ///
+    /// # Errors
+    /// As [`Writer::write_within`].
+    pub(crate) async fn finish(self) -> Result<()> {
+        let Self { owner, table, target, router, staged } = self;
+        let mut sent = BTreeMap::new();
+        add_report(&mut sent, router.finish().await?)?;
+        let (own, caller) = (owner.transaction.staged(), Caller::default());
+        owner.keep(owner.writer.end_within(target, sent, (table, own.as_ref()), &caller, staged).await?);
+        Ok(())
+    }
+}
+
+/// The order of the source decides which row of a key stays, whatever the table's time column says.
+fn new_target(state: &ClusterState, table: &Table, form: WriteForm) -> Result<Arc<WriteTarget>> {
+    let routes = routes(state, table)?;
+    check_followers(state, table)?;
+    let target = target_with(table, WriteKind::Change(form), routes);
+    Ok(Arc::new(WriteTarget { key_rule: KeyRule::LastArrival, ..target }))
+}
