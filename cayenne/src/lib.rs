@@ -78,7 +78,7 @@ pub use compaction::{
 };
 pub use error::{Error, Place, Result};
 pub use failpoint::{Failpoints, Outcome, Step};
-pub use format::session::Compression;
+pub use format::session::{Compression, use_refresh_encoders};
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
 pub use options::compaction::CompactionOptions;

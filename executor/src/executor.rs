@@ -198,7 +198,9 @@ impl Executor {
 fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let host = Arc::clone(&running.host) as Arc<dyn ScanHost>;
     let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
-    let (runtime, compute) = (resources.of_queries()?, Compute::start().map_err(stopped)?);
+    let runtime = resources.of_queries()?;
+    let compute = Compute::start_with_refresh_hook(cayenne::use_refresh_encoders).map_err(stopped)?;
+    let ingest = OnCompute::new(running.ingest.clone().into_server(), compute.clone()).refreshes_only();
     let scans = OnCompute::new(StableScanService::server(Arc::clone(&host), Arc::clone(&runtime)), compute.clone());
     let scans = scans.tracked_by(running.task_calls.clone());
     let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
@@ -206,7 +208,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
-    let routes = Routes::new(running.ingest.clone().into_server()).add_service(statistics);
+    let routes = Routes::new(ingest).add_service(statistics);
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 

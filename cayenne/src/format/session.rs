@@ -1,5 +1,6 @@
 //! The Vortex sessions of this process: registries of encodings plus the place where work runs.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::{Arc, LazyLock};
 
@@ -25,14 +26,28 @@ static READ: LazyLock<VortexSession> = LazyLock::new(|| pinned(library_default()
 
 static ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| Arc::new(BlockingPoolEncoder(None)));
 
-static BOUNDED_ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| {
-    // Only its blocking threads are used. A runtime without drivers has nothing that could fail.
-    let threads = Builder::new_current_thread().max_blocking_threads(cores()).thread_name("encoder").build().ok();
-    Arc::new(BlockingPoolEncoder(threads))
-});
+static BOUNDED_ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| bounded_encoder("encoder"));
+static REFRESH_ENCODER: LazyLock<Arc<dyn Executor>> = LazyLock::new(|| bounded_encoder("refresh-encoder"));
 
 static WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&ENCODER));
 static BOUNDED_WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&BOUNDED_ENCODER));
+static REFRESH_WRITE: LazyLock<VortexSession> = LazyLock::new(|| session_on(&REFRESH_ENCODER));
+
+thread_local! {
+    static USES_REFRESH_ENCODERS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Files that this thread begins are encoded by a pool of their own. Encoder threads inherit the priority of the thread that
+/// starts them, so one with a low priority must not share them with other writes.
+pub fn use_refresh_encoders() {
+    USES_REFRESH_ENCODERS.set(true);
+}
+
+fn bounded_encoder(thread_name: &str) -> Arc<dyn Executor> {
+    // Only its blocking threads are used. A runtime without drivers has nothing that could fail.
+    let threads = Builder::new_current_thread().max_blocking_threads(cores()).thread_name(thread_name).build().ok();
+    Arc::new(BlockingPoolEncoder(threads))
+}
 
 fn session_on(executor: &Arc<dyn Executor>) -> VortexSession {
     pinned(library_default()).with_handle(Handle::new(Arc::downgrade(executor)))
@@ -61,7 +76,7 @@ pub(crate) fn write_session() -> &'static VortexSession {
 /// As [`write_session`], on one thread per core for all files together. Every column of every open file would otherwise have
 /// threads of its own, each with a block half encoded and with what the allocator keeps for it.
 pub(crate) fn bounded_write_session() -> &'static VortexSession {
-    &BOUNDED_WRITE
+    if USES_REFRESH_ENCODERS.get() { &REFRESH_WRITE } else { &BOUNDED_WRITE }
 }
 
 /// Cores that this process may use.

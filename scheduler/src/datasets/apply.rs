@@ -33,7 +33,7 @@ use super::{
     load::Load,
     mirror::policy_of,
     origin::Origin,
-    retention,
+    pool, retention,
     selection::Times,
     source::{Source, effective, mismatch, selection},
 };
@@ -92,6 +92,11 @@ impl<'a> Applier<'a> {
 
     /// Brings a dataset in line with its declaration; with `refresh`, its rows are loaded also if that has not changed.
     pub(crate) async fn dataset(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
+        let (engine, own) = (self.engine.clone(), spec.clone());
+        pool::run(spec, Box::pin(async move { Applier::new(&engine).reconcile(&own, refresh).await })).await
+    }
+
+    async fn reconcile(&self, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
         if spec.source.is_published() {
             return self.mirror(spec, false).await;
         }

@@ -1,5 +1,5 @@
 //! Datasets that mirror what another cluster publishes are looked at, by the leader, and brought to the snapshot that they should
-//! show.
+//! show: at their interval, and when an S3 event names their head.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -19,6 +19,8 @@ use tokio::{
 use super::{
     mirror::mirrored_if_current,
     mirrors::{Look, Mirrors},
+    notifications::Listeners,
+    pool,
 };
 use crate::{context::QueryEngine, datasets};
 
@@ -30,6 +32,7 @@ const AT_ONCE: usize = 4;
 /// Looks at them for as long as it is polled; rows are planned and moved on `compute`.
 pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
     let mut mirrors = Mirrors::default();
+    let (mut listeners, mut events) = Listeners::new();
     let mut waiting: Vec<Look> = Vec::new();
     let mut running: JoinSet<(Look, Result<Option<ObjectVersion>>)> = JoinSet::new();
     let mut term = None;
@@ -38,6 +41,7 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
     loop {
         tokio::select! {
             _ = ticker.tick() => {}
+            Some(changed) = events.recv() => mirrors.notify(&changed),
             Some(ended) = running.join_next() => match ended {
                 Ok((look, found)) => {
                     if let Err(error) = &found {
@@ -60,6 +64,7 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
                 mirrors.ended(&look, Err(()), Instant::now());
             }
         }
+        listeners.keep(&mirrors.queues());
         while running.len() < AT_ONCE && !waiting.is_empty() {
             let look = waiting.remove(0);
             let (engine, wanted) = (Arc::clone(&engine), look.clone());
@@ -74,7 +79,7 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
 }
 
 /// Looks at the head of a dataset, and brings its table to the snapshot that it should show if the head is another one.
-async fn looked(engine: &QueryEngine, look: &Look) -> Result<Option<ObjectVersion>> {
+async fn looked(engine: &Arc<QueryEngine>, look: &Look) -> Result<Option<ObjectVersion>> {
     let name = TableName::of_dataset(&look.name);
     let store = SnapshotLocation::of(&look.spec.source).map_err(Error::invalid)?.open()?;
     let key = names::head(&names::dataset_folder(&name.table));
@@ -85,7 +90,9 @@ async fn looked(engine: &QueryEngine, look: &Look) -> Result<Option<ObjectVersio
             Err(Error::not_found(format!("{}: {key} is gone; table {name} keeps the rows that it has", store.place())))
         }
         Found::Other(_, version) => {
-            let done = mirrored_if_current(engine, &look.spec).await?;
+            let (engine, spec) = (Arc::clone(engine), look.spec.clone());
+            let load = Box::pin(async move { mirrored_if_current(&engine, &spec).await });
+            let done = pool::run(&look.spec, load).await?;
             // One that still waits is looked at again whatever the head says.
             Ok(Some(version).filter(|_| done.is_some_and(|done| done["action"] != "waiting")))
         }

@@ -4,8 +4,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{snapshot::store::ObjectVersion, spec::DatasetSpec};
-use ancho_control::state::ClusterState;
+use ancho_common::{
+    snapshot::{SnapshotLocation, events::S3Object, names, store::ObjectVersion},
+    source::S3Options,
+    spec::DatasetSpec,
+};
+use ancho_control::state::{ClusterState, TableName};
 use tokio::time::Instant;
 
 /// The first pause after a failure; it doubles, and is never longer than the dataset's own.
@@ -22,6 +26,14 @@ pub struct Look {
     pub known: Option<ObjectVersion>,
 }
 
+/// An SQS queue of S3 events, and the bucket whose credentials reach it.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct QueueAccess {
+    pub(super) url: String,
+    pub(super) bucket: String,
+    pub(super) options: S3Options,
+}
+
 /// What is known of these datasets.
 #[derive(Debug, Default)]
 pub struct Mirrors {
@@ -36,6 +48,24 @@ struct Watch {
     known: Option<ObjectVersion>,
     next: Instant,
     failures: u32,
+    /// The object that changes when a snapshot is published or pinned, if it is in S3.
+    head: Option<S3Object>,
+    queue: Option<QueueAccess>,
+    /// An event has named the head since the last check began.
+    notified: bool,
+}
+
+impl Watch {
+    fn new(definition: String, spec: DatasetSpec, now: Instant) -> Self {
+        let key = names::head(&names::dataset_folder(&TableName::of_dataset(&spec.name).table));
+        let head = SnapshotLocation::of(&spec.source).ok().and_then(|location| location.s3_object(&key));
+        let queue = spec.refresh().s3_queue_url.zip(head.as_ref()).map(|(url, head)| QueueAccess {
+            url,
+            bucket: head.bucket.clone(),
+            options: spec.source.s3.clone().unwrap_or_default(),
+        });
+        Self { definition, spec, known: None, next: now, failures: 0, head, queue, notified: false }
+    }
 }
 
 impl Mirrors {
@@ -57,11 +87,11 @@ impl Mirrors {
                 if spec.source.remote().is_some() {
                     continue;
                 }
-                let watch = Watch { definition: definition.clone(), spec, known: None, next: now, failures: 0 };
-                self.watches.insert(name.clone(), watch);
+                self.watches.insert(name.clone(), Watch::new(definition.clone(), spec, now));
             }
-            let Some(watch) = self.watches.get(name) else { continue };
-            if now >= watch.next && self.running.insert(name.clone()) {
+            let Some(watch) = self.watches.get_mut(name) else { continue };
+            if (watch.notified || now >= watch.next) && self.running.insert(name.clone()) {
+                watch.notified = false;
                 due.push(Look { name: name.clone(), spec: watch.spec.clone(), known: watch.known.clone() });
             }
         }
@@ -87,6 +117,22 @@ impl Mirrors {
         watch.next = now + pause;
     }
 
+    /// The queues that the mirrors name, by URL. Mirrors that share one get the credentials of the first by name.
+    pub(super) fn queues(&self) -> BTreeMap<&str, &QueueAccess> {
+        let mut queues = BTreeMap::new();
+        for queue in self.watches.values().filter_map(|watch| watch.queue.as_ref()) {
+            queues.entry(queue.url.as_str()).or_insert(queue);
+        }
+        queues
+    }
+
+    /// Makes the mirrors due whose head has changed. A check that runs may have read the former head, so another follows it.
+    pub(super) fn notify(&mut self, changed: &[S3Object]) {
+        for watch in self.watches.values_mut() {
+            watch.notified |= watch.head.as_ref().is_some_and(|head| changed.contains(head));
+        }
+    }
+
     /// Forgets everything but what is running: another leader saw what this one did not.
     pub fn clear(&mut self) {
         self.watches.clear();
@@ -96,7 +142,7 @@ impl Mirrors {
 #[cfg(test)]
 mod tests {
     use ancho_common::{ids::RequestId, spec::ClusterSpec};
-    use ancho_control::state::{Awaited, Command, Request, TableName};
+    use ancho_control::state::{Awaited, Command, Request};
 
     use super::*;
 
@@ -137,6 +183,33 @@ mod tests {
         assert!(mirrors.sweep(&state, at(now)).is_empty(), "it is being looked at");
         mirrors.ended(&look, Ok(None), at(now));
         assert_eq!(mirrors.sweep(&state, at(now)).len(), 1);
+    }
+
+    #[test]
+    fn an_event_for_its_head_makes_a_mirror_due_also_during_a_check() {
+        let yaml = "datasets: [{from: 's3://b/p/', name: t, \
+                    params: {file_format: snapshot, s3_queue_url: 'http://127.0.0.1:1/7/events'}}]";
+        let (mut state, mut mirrors, now) = (ClusterState::default(), Mirrors::default(), Instant::now());
+        wait_for(&mut state, &ClusterSpec::parse(yaml).unwrap().datasets.remove(0));
+        let object = |bucket: &str, key: &str| S3Object { bucket: bucket.into(), key: format!("p/v1/{key}") };
+        let look = mirrors.sweep(&state, now).pop().unwrap();
+        assert_eq!(mirrors.queues()["http://127.0.0.1:1/7/events"].bucket, "b");
+
+        mirrors.notify(&[object("b", "dataset=t/metadata.json")]);
+        assert!(mirrors.sweep(&state, now).is_empty(), "the first check runs");
+        mirrors.ended(&look, Ok(None), now);
+        assert_eq!(mirrors.sweep(&state, now).len(), 1);
+        mirrors.ended(&look, Ok(None), now);
+
+        mirrors.notify(&[
+            object("other", "dataset=t/metadata.json"),
+            object("b", "dataset=t2/metadata.json"),
+            object("b", "dataset=t/files/1.vortex"),
+        ]);
+        assert!(mirrors.sweep(&state, now).is_empty());
+        assert_eq!(mirrors.sweep(&state, now + Duration::from_secs(3600)).len(), 1, "it is still polled");
+        mirrors.clear();
+        assert!(mirrors.queues().is_empty());
     }
 
     #[test]

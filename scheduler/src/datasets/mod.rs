@@ -4,14 +4,17 @@
 //! * `decision` – which of these; `load`: one commit of rows; `selection`: which rows; `checkpoint`: what the last load saw
 //! * `origin` – the state of a source; `source`: its files and columns; `column_types`: the types that they declare
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
-//! * `federation` – their sources as queries read them
-//! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones
+//! * `federation` – their sources as queries read them; `caching`: the responses that those keep
+//! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
+//!   and `notifications` receives the S3 events that announce them
+//! * `pool` – the threads that loads run on
 //! * `pinning` – datasets that show an older snapshot
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
 //! * `streams` – datasets that follow a change stream
 //! * [`reloading`] – datasets that lost a partition
 mod append;
 pub mod apply;
+mod caching;
 mod cdc;
 mod checkpoint;
 mod column_types;
@@ -21,8 +24,10 @@ mod load;
 pub mod mirror;
 pub mod mirroring;
 mod mirrors;
+mod notifications;
 mod origin;
 pub mod pinning;
+mod pool;
 pub(crate) mod refresher;
 pub mod reloading;
 pub mod retention;
@@ -48,17 +53,18 @@ pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
     let lacking = shown.partitions.values().find(|p| p.version > 0 && state.serving_owner(p).is_none());
     let error = lacking.map(|partition| format!("Not served: {}", unserved(state, shown, partition).message));
     let error = error.or_else(|| state.troubles.get(&table.name.to_string()).cloned());
-    let status = match (&error, table.load) {
+    let is_loading = table.load.is_some() || refresher::status::waits_for_append(state, shown);
+    let status = match (&error, is_loading) {
         (Some(_), _) => "Error",
-        (None, Some(_)) => "Initializing",
-        (None, None) => "Ready",
+        (None, true) => "Initializing",
+        (None, false) => "Ready",
     };
     let dataset = table.dataset.as_ref();
     let refreshed = dataset.and_then(|dataset| timestamp_ms_to_datetime(dataset.refreshed_at_ms?.try_into().ok()?));
     json!({
         "name": table.name.to_string(),
         "from": dataset.map(|dataset| &dataset.from),
-        "ready": lacking.is_none() && table.load.is_none(),
+        "ready": lacking.is_none() && !is_loading,
         "status": status,
         "error_message": error,
         "last_refresh": refreshed.map(|at| at.and_utc().to_rfc3339()),

@@ -8,7 +8,8 @@
 //! * the *compute* runtime: planning, tasks of plans, the streams between them.
 //!
 //! What computes needs the network, too: connections that are made on a compute thread are driven by the network
-//! runtime, which [`network`] finds.
+//! runtime, which [`network`] finds. Bulk refreshes of datasets have a third runtime, [`refresh`].
+pub mod refresh;
 mod service;
 
 use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
@@ -16,11 +17,14 @@ use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::refresh::Pool;
 pub use self::service::{OnCompute, end_of_call};
 use crate::error::{Error, Result};
 
 /// Stack of a thread that may plan a query, in bytes: planning recurses with the depth of the statement.
 pub const STACK_BYTES: usize = 16 << 20;
+
+const THREAD_NAME: &str = "ancho-compute";
 
 thread_local! {
     /// The network runtime of a compute thread's process.
@@ -48,6 +52,7 @@ pub async fn on_network<T>(connecting: impl Future<Output = T>) -> T {
 #[derive(Clone)]
 pub struct Compute {
     handle: Handle,
+    refresh: Arc<Pool>,
     _runtime: Arc<Owned>,
 }
 
@@ -74,7 +79,7 @@ impl Compute {
     /// # Errors
     /// No thread can be started.
     pub fn start() -> Result<Self> {
-        Self::start_named("ancho-compute")
+        Self::start_named(THREAD_NAME)
     }
 
     /// As [`start`](Self::start), for a pool of its own whose threads have this name.
@@ -82,16 +87,22 @@ impl Compute {
     /// # Errors
     /// No thread can be started.
     pub fn start_named(thread_name: &str) -> Result<Self> {
-        let network = network();
-        let runtime = Builder::new_multi_thread()
-            .enable_all()
-            .worker_threads(threads())
-            .thread_stack_size(STACK_BYTES)
-            .thread_name(thread_name)
-            .on_thread_start(move || NETWORK.set(network.clone()))
-            .build()
-            .map_err(|e| Error::internal(format!("the threads that compute cannot be started: {e}")))?;
-        Ok(Self { handle: runtime.handle().clone(), _runtime: Arc::new(Owned(Some(runtime))) })
+        Self::start_with(thread_name, || {})
+    }
+
+    /// As [`start`](Self::start). Each thread of its [`refresh`] pool first calls `on_refresh_thread`.
+    ///
+    /// # Errors
+    /// No thread can be started.
+    pub fn start_with_refresh_hook(on_refresh_thread: fn()) -> Result<Self> {
+        Self::start_with(THREAD_NAME, on_refresh_thread)
+    }
+
+    fn start_with(thread_name: &str, on_refresh_thread: fn()) -> Result<Self> {
+        let refresh = Pool::new(network(), on_refresh_thread);
+        let pool = Arc::downgrade(&refresh);
+        let (handle, runtime) = start_runtime(thread_name, network(), move || Pool::attach(pool.clone()))?;
+        Ok(Self { handle, refresh, _runtime: Arc::new(runtime) })
     }
 
     /// The runtime, to start tasks on.
@@ -109,13 +120,40 @@ impl Compute {
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let task = AbortOnDropHandle::new(self.handle.spawn(work));
-        async move {
-            match task.await {
-                Ok(outcome) => outcome,
-                Err(ended) if ended.is_panic() => Err(Error::internal(format!("a task ended abnormally: {ended}"))),
-                Err(_) => Err(Error::unavailable("this process is ending; try again")),
-            }
+        run_on(&self.handle, work)
+    }
+}
+
+fn start_runtime(
+    thread_name: &str,
+    network: Option<Handle>,
+    on_thread_start: impl Fn() + Send + Sync + 'static,
+) -> Result<(Handle, Owned)> {
+    let runtime = Builder::new_multi_thread()
+        .enable_all()
+        .worker_threads(threads())
+        .thread_stack_size(STACK_BYTES)
+        .thread_name(thread_name)
+        .on_thread_start(move || {
+            NETWORK.set(network.clone());
+            on_thread_start();
+        })
+        .build()
+        .map_err(|e| Error::internal(format!("the threads that compute cannot be started: {e}")))?;
+    Ok((runtime.handle().clone(), Owned(Some(runtime))))
+}
+
+fn run_on<T, F>(handle: &Handle, work: F) -> impl Future<Output = Result<T>> + Send + use<T, F>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T>> + Send + 'static,
+{
+    let task = AbortOnDropHandle::new(handle.spawn(work));
+    async move {
+        match task.await {
+            Ok(outcome) => outcome,
+            Err(ended) if ended.is_panic() => Err(Error::internal(format!("a task ended abnormally: {ended}"))),
+            Err(_) => Err(Error::unavailable("this process is ending; try again")),
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio_util::{
 };
 use tonic::{Status, body::Body, codegen::Service, server::NamedService};
 
-use super::Compute;
+use super::{Compute, refresh, run_on};
 
 tokio::task_local! {
     static CALL: CancellationToken;
@@ -28,18 +28,26 @@ pub fn end_of_call() -> Option<CancellationToken> {
 }
 
 /// Runs the calls of `S` on the compute runtime, and with them whatever tasks they start. Messages are read from and
-/// written to the connection on the network runtime. A call whose client goes away is ended.
+/// written to the connection on the network runtime. A call whose client goes away is ended. The calls of a
+/// [`refresh`] run on its pool.
 #[derive(Debug, Clone)]
 pub struct OnCompute<S> {
     inner: S,
     compute: Compute,
     calls: Option<TaskTracker>,
+    refreshes_only: bool,
 }
 
 impl<S> OnCompute<S> {
     /// The service, there.
     pub fn new(inner: S, compute: Compute) -> Self {
-        Self { inner, compute, calls: None }
+        Self { inner, compute, calls: None, refreshes_only: false }
+    }
+
+    /// The same for the calls of refreshes. The others stay on the network runtime.
+    #[must_use]
+    pub fn refreshes_only(self) -> Self {
+        Self { refreshes_only: true, ..self }
     }
 
     /// The same, with each call counted in `calls` until it is over.
@@ -71,12 +79,18 @@ where
         // The one that was polled ready is the one to call.
         let other = self.inner.clone();
         let mut ready = mem::replace(&mut self.inner, other);
+        let is_refresh = refresh::is_marked(request.headers());
+        if self.refreshes_only && !is_refresh {
+            return Box::pin(ready.call(request));
+        }
+        let pool = if is_refresh { self.compute.refresh.handle() } else { None };
         let over = CancellationToken::new();
         let guard = (over.clone().drop_guard(), self.calls.as_ref().map(TaskTracker::token));
-        let work = self.compute.run(CALL.scope(over, async move {
+        let call = CALL.scope(over, async move {
             let Ok(response) = ready.call(request).await;
             Ok(response)
-        }));
+        });
+        let work = run_on(pool.unwrap_or(self.compute.handle()), call);
         Box::pin(async move {
             Ok(match work.await {
                 Ok(response) => response.map(|body| Body::new(Answer { body, _guard: guard })),

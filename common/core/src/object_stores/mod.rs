@@ -6,6 +6,7 @@ mod new_file;
 mod s3;
 mod single_deletes;
 mod source_file;
+mod sqs;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -22,7 +23,12 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use url::{Position, Url};
 
-pub use self::{errors::store_error, new_file::NewFile, source_file::SourceFile};
+pub use self::{
+    errors::store_error,
+    new_file::NewFile,
+    source_file::SourceFile,
+    sqs::{Queue, QueueMessage},
+};
 pub(crate) use self::{s3::bucket_builder, single_deletes::with_single_deletes};
 use crate::{
     compute::network,

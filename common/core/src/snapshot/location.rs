@@ -8,7 +8,7 @@ use object_store::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::store::SnapshotStore;
+use super::{events::S3Object, store::SnapshotStore};
 use crate::{
     error::{Error, Result},
     object_stores::{bucket_builder, with_single_deletes},
@@ -85,6 +85,15 @@ impl SnapshotLocation {
             Location::Remote(_) => self.place.clone(),
         };
         Self { place, s3: self.s3.clone() }
+    }
+
+    /// The object with this key in the location; `None` unless that is in S3.
+    #[must_use]
+    pub fn s3_object(&self, key: &str) -> Option<S3Object> {
+        match self.below(key).place {
+            Location::S3 { bucket, key } => Some(S3Object { bucket, key }),
+            Location::File(_) | Location::Cloud(_) | Location::Remote(_) => None,
+        }
     }
 
     /// Opens it. Nothing is asked of the store yet.

@@ -20,8 +20,10 @@
 //! * [`store`] – objects of a location, with conditional writes on S3 and in folders
 //! * `folder` – a folder as a store
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
+//! * [`events`] – the objects that S3 event notifications name; pure
 //! * [`probe`] – whether a store keeps the conditions of writes
 pub mod change;
+pub mod events;
 mod folder;
 pub mod head;
 pub mod location;

@@ -1,7 +1,7 @@
 //! Calls to the workers of a query. Their transport errors name both ends, and their tasks are kept alive.
 use std::sync::Arc;
 
-use ancho_core::error::Error;
+use ancho_core::{compute::refresh, error::Error};
 use arrow::record_batch::RecordBatch;
 use async_trait::async_trait;
 use datafusion::{
@@ -104,6 +104,7 @@ impl WorkerChannel for Callee {
         context: &Arc<TaskContext>,
     ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
         NodeName(self.url.clone()).write_to(&mut headers);
+        refresh::mark(&mut headers);
         let named = self.naming(context);
         let tasks = keep_alive::tasks(&request)?;
         let messages = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
@@ -115,11 +116,12 @@ impl WorkerChannel for Callee {
 
     async fn execute_task(
         &mut self,
-        headers: HeaderMap,
+        mut headers: HeaderMap,
         request: ExecuteTaskRequest,
         metrics: ExecutionPlanMetricsSet,
         context: &Arc<TaskContext>,
     ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
+        refresh::mark(&mut headers);
         let named = self.naming(context);
         let mut streams = Vec::new();
         for request in calls_for(request, context.session_config()) {

@@ -8,6 +8,7 @@ use std::{
 };
 
 use ancho_core::{
+    compute::refresh,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
@@ -24,8 +25,10 @@ use arrow::{
 };
 use async_trait::async_trait;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
+use http::HeaderMap;
 use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, metadata::MetadataMap};
 
 use super::{channels::Channels, write::WriteTarget};
 
@@ -332,8 +335,11 @@ impl RowRouter {
         let first = StageRequest { body: Some(Body::Header(header)) };
         sender.send(first).await.map_err(|_| Error::internal("a new channel is closed"))?;
         let (caller, url) = (self.caller.clone(), route.url.clone());
+        let (mut request, mut headers) = (Request::new(ReceiverStream::new(receiver)), HeaderMap::new());
+        refresh::mark(&mut headers);
+        *request.metadata_mut() = MetadataMap::from_headers(headers);
         let call = tokio::spawn(async move {
-            let reply = client.stage(ReceiverStream::new(receiver)).await;
+            let reply = client.stage(request).await;
             Ok(reply.map_err(|status| Error::of_call(&caller, &url, status))?.into_inner())
         });
         Ok(Connection { sender, call, rows: 0 })

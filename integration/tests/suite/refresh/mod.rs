@@ -2,10 +2,13 @@
 //!
 //! The tests in submodules named `full` run only in `make test-full`.
 mod federation;
+mod http;
 mod lake;
 mod loads;
 mod postgres;
 mod replication;
 mod scheduling;
 mod settings;
+mod snapshots;
 mod streams;
+mod threads;

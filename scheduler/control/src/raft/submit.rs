@@ -3,6 +3,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::RequestId,
 };
+use futures::future::BoxFuture;
 use uuid::Uuid;
 
 use crate::{
@@ -19,6 +20,15 @@ tokio::task_local! {
 /// cancelled refresh cannot commit, however late its scheduler learns of that. Tasks that it spawns are not covered.
 pub async fn in_refresh<T>(dataset: String, id: Uuid, work: impl Future<Output = T>) -> T {
     REFRESH.scope((dataset, id), work).await
+}
+
+/// `work` as a part of the refresh that this task runs, if any, so that another task can run it.
+#[must_use]
+pub fn in_current_refresh<T: 'static>(work: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+    match REFRESH.try_with(Clone::clone) {
+        Ok(refresh) => Box::pin(REFRESH.scope(refresh, work)),
+        Err(_) => work,
+    }
 }
 
 fn fenced(command: Command) -> Command {

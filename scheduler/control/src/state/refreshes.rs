@@ -45,7 +45,8 @@ pub struct RefreshState {
     pub succeeded_ms: Option<u64>,
     /// The latest attempt, unless it succeeded or a request came after it.
     pub unfinished: Option<RefreshRecord>,
-    /// It appends, and has only the rows of the snapshot that it was bootstrapped from.
+    /// It appends, and has only the rows of the snapshot that it was bootstrapped from. This ends when an append
+    /// succeeds, fails for good or is cancelled.
     pub bootstrapped: bool,
     /// Replaces the declared `refresh_sql`.
     pub refresh_sql: Option<String>,
@@ -270,6 +271,8 @@ impl RefreshState {
         if let RefreshEnd::Failed { message, .. } = &mut record.end {
             message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
         }
+        // The snapshot may be all that is left of the source.
+        self.bootstrapped &= !matches!(record.end, RefreshEnd::Failed { transient: false, .. });
         match record.end {
             RefreshEnd::Succeeded { .. } => {
                 (self.succeeded_ms, self.unfinished, self.bootstrapped) = (Some(record.ended_ms), None, false);
@@ -304,6 +307,14 @@ impl ClusterState {
     /// The same for all datasets, by name.
     pub fn refresh_states(&self) -> impl Iterator<Item = (&str, &RefreshState)> {
         self.refreshes.datasets.iter().map(|(name, state)| (name.as_str(), state.as_ref()))
+    }
+
+    /// Whether a table has only the rows of a snapshot, which are not served until its first append.
+    #[must_use]
+    pub fn awaits_first_append(&self, table: &Table) -> bool {
+        table.dataset.as_ref().is_some_and(|dataset| dataset.served.is_some() && dataset.refresh_mode == "append")
+            && table.name.schema == "public"
+            && self.refresh_state(&table.name.table).is_some_and(|state| state.bootstrapped)
     }
 
     /// The `refresh_sql` that was set at run time. A blank one removes the declared one.
@@ -370,7 +381,7 @@ impl ClusterState {
             RefreshStep::Cancel => {
                 let state = self.refreshes.of(dataset);
                 state.end_run(RefreshEnd::Cancelled, now_ms);
-                state.requested = None;
+                (state.requested, state.bootstrapped) = (None, false);
                 if let Some(unfinished) = &mut state.unfinished {
                     unfinished.end = RefreshEnd::Cancelled;
                 }

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use super::Attempt;
 use crate::{
     catalog::{
-        federation::{DatasetTable, Route, SOURCE_SCHEMA},
+        federation::{DatasetTable, Route, SOURCE_SCHEMA, not_ready},
         table::AnchoTable,
     },
     refusal::PlanResult,
@@ -83,6 +83,7 @@ impl Attempt {
             for (scan, dataset) in scans {
                 let rows = match dataset.route {
                     Route::Source => self.source_rows(&scan, &dataset).await?.build()?,
+                    Route::NotReady => return Err(not_ready(&dataset.table).into()),
                     Route::Stored => self.unexpired(reading(&scan, stored(&dataset)), &dataset)?,
                     Route::StoredOrSource => {
                         let undecided = Arc::new(DatasetTable { expires: false, ..dataset.clone() });

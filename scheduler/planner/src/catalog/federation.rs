@@ -63,6 +63,8 @@ pub(crate) enum Route {
     /// The source, if no stored row passes the scan's filters.
     StoredOrSource,
     Source,
+    /// Nowhere yet: the stored rows are those of a snapshot, and the first append is still to come.
+    NotReady,
 }
 
 /// What a spec says about queries.
@@ -92,10 +94,13 @@ impl Policy {
         })
     }
 
-    fn route(&self, table: &Table) -> Route {
+    fn route(&self, state: &ClusterState, table: &Table) -> Route {
+        let is_stale = state.awaits_first_append(table);
         let is_loaded = table.dataset.as_ref().is_some_and(|dataset| dataset.refreshed_at_ms.is_some());
-        if !self.stores_rows || (self.is_ready_before_load && !is_loaded) {
+        if !self.stores_rows || (self.is_ready_before_load && (is_stale || !is_loaded)) {
             Route::Source
+        } else if is_stale {
+            Route::NotReady
         } else if self.falls_back {
             Route::StoredOrSource
         } else {
@@ -128,13 +133,25 @@ pub fn check_stores_rows(table: &Table) -> Result<()> {
 /// As [`existing`] and [`check_stores_rows`]; `Unavailable` while queries read the source and would not see the change.
 pub fn writable(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
     let table = existing(state, name)?;
-    if let Some(policy) = Policy::of(&table).filter(|policy| policy.route(&table) == Route::Source) {
+    if state.awaits_first_append(&table) {
+        return Err(not_ready(&table));
+    }
+    if let Some(policy) = Policy::of(&table).filter(|policy| policy.route(state, &table) == Route::Source) {
         policy.check_stores_rows(&table)?;
         return Err(Error::unavailable(format!(
             "dataset {name} stores no rows until its first load ends, so it can only be queried; try again"
         )));
     }
     Ok(table)
+}
+
+/// The error for [`Route::NotReady`]. Statements are tried again while they may wait.
+pub(crate) fn not_ready(table: &Table) -> Error {
+    Error::unavailable(format!(
+        "dataset {0} was restored from a snapshot and is not ready until its first append ends; try again, or run \
+         `ancho refresh --cancel {0}` to serve the snapshot as it is",
+        table.name
+    ))
 }
 
 /// The sources of a scheduler's datasets, and their policies. A definition is parsed once.
@@ -155,7 +172,7 @@ impl Federation {
     /// `None` if queries read just the stored rows.
     pub(super) fn table(&self, state: &ClusterState, table: &Arc<Table>) -> Option<DatasetTable> {
         let policy = self.policy(state, table)?;
-        let route = policy.route(table);
+        let route = policy.route(state, table);
         (route != Route::Stored || policy.expires).then(|| DatasetTable {
             schema: if route == Route::Stored { Arc::clone(&table.schema.0) } else { nullable(&table.schema.0) },
             table: Arc::clone(table),

@@ -7,7 +7,7 @@ use ancho_common::{
 };
 use ancho_control::{
     refresh::{self, Declared, Policy},
-    state::ClusterState,
+    state::{ClusterState, Table},
 };
 use ancho_frontend::service::DATASET_REASON;
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
@@ -66,16 +66,19 @@ pub(crate) fn fields(engine: &QueryEngine, state: &ClusterState) -> BTreeMap<Str
 /// Why datasets are not ready. A failed refresh is no reason, since the stored rows are still served.
 pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
     let reason = |dataset: &Declared<'_>| {
-        if dataset.table.is_none() {
+        let Some(table) = dataset.table else {
             return Some(if dataset.is_loading { "is being loaded" } else { "waits for its source" });
-        }
-        dataset.refreshes.filter(|known| known.bootstrapped)?;
-        let spec = DatasetSpec::from_definition(dataset.definition).ok()?;
-        let waits = spec.time_column.is_some() && spec.refresh().ready_state == ReadyState::OnLoad;
-        waits.then_some("has not been refreshed since it was restored from a snapshot")
+        };
+        waits_for_append(state, table).then_some("has not been refreshed since it was restored from a snapshot")
     };
     let all = refresh::datasets(state);
     all.iter().filter_map(|dataset| Some(format!("{DATASET_REASON}{} {}", dataset.name, reason(dataset)?))).collect()
+}
+
+/// Whether queries wait for the first append after a bootstrap. With the other ready states they read the source.
+pub(crate) fn waits_for_append(state: &ClusterState, table: &Table) -> bool {
+    let spec = || table.dataset.as_ref()?.spec().ok();
+    state.awaits_first_append(table) && spec().is_some_and(|spec| spec.refresh().ready_state == ReadyState::OnLoad)
 }
 
 fn rfc3339(at_ms: u64) -> Option<String> {

@@ -1,0 +1,14 @@
+//! Moves the load of a dataset to the low-priority threads of refreshes.
+use ancho_common::{compute::refresh, error::Result, spec::DatasetSpec};
+use ancho_control::raft::submit::in_current_refresh;
+use futures::future::BoxFuture;
+
+/// Runs `work` there, unless the dataset has `dedicated_thread_pool: disabled`. Dropping the future ends it.
+///
+/// Not for work that queries wait for, such as the reload of a lost partition.
+pub(super) async fn run<T: Send + 'static>(spec: &DatasetSpec, work: BoxFuture<'static, Result<T>>) -> Result<T> {
+    if !spec.refresh().dedicated_thread_pool {
+        return work.await;
+    }
+    refresh::run(in_current_refresh(work)).await
+}
