@@ -107,6 +107,9 @@ reasons=""
 exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
     need libfaketime "lets the clocks of single processes jump in the tests"
 exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source of the tests of PostgreSQL datasets"
+# The core packages have no system service.
+exists /usr/sbin/mariadbd || need mariadb-server-core "the source of the tests of MySQL datasets"
+have my_print_defaults || need mariadb-client-core "sets up that server's data directory"
 have openssl || need openssl "makes the certificates of the tests with TLS"
 have curl || need curl "runs the examples of the manual"
 have tc || exists /usr/sbin/tc /sbin/tc || need iproute2 "cuts and slows down links between nodes in the tests"

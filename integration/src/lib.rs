@@ -6,6 +6,7 @@
 //! * [`corpus`], [`reference`](mod@reference), [`judge`](mod@judge) – comparison with DataFusion, kept for compatibility
 //! * [`object_store`](mod@object_store) – a real S3 server on the loopback address
 //! * [`store_proxy`] – the same server, failing in chosen ways
+//! * [`mysql`] – a real MariaDB server on the loopback address
 //! * [`postgres`] – a real PostgreSQL server on the loopback address
 //! * [`gate`], [`wait`], [`ports`], [`turns`], [`runtime`], [`sources`] – the small things
 //!
@@ -16,6 +17,7 @@ pub mod corpus;
 pub mod gate;
 pub mod history;
 pub mod judge;
+pub mod mysql;
 pub mod object_store;
 pub mod ports;
 pub mod postgres;

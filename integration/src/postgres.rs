@@ -237,7 +237,7 @@ fn install() -> anyhow::Result<PathBuf> {
     newest().context("PostgreSQL is not in /usr/lib/postgresql: install Debian's package `postgresql`")
 }
 
-fn succeed(command: &mut Command) -> anyhow::Result<()> {
+pub(crate) fn succeed(command: &mut Command) -> anyhow::Result<()> {
     let output = command.output().with_context(|| format!("run {command:?}"))?;
     ensure!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())

@@ -5,6 +5,7 @@ mod federation;
 mod http;
 mod lake;
 mod loads;
+mod mysql;
 mod postgres;
 mod replication;
 mod scheduling;

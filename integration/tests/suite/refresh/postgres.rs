@@ -1,5 +1,5 @@
 //! Datasets from a real PostgreSQL server, by full and append refreshes.
-mod full;
+pub(super) mod full;
 mod types;
 
 use ancho_integration::{client::first_column, cluster::in_process::ClusterBuilder, postgres::Postgres, run, turns};
@@ -10,7 +10,7 @@ use arrow::{
 };
 
 /// The values of a column as text.
-fn texts(batches: &[RecordBatch], column: usize) -> anyhow::Result<Vec<String>> {
+pub(super) fn texts(batches: &[RecordBatch], column: usize) -> anyhow::Result<Vec<String>> {
     let (options, mut texts) = (FormatOptions::default().with_null("NULL"), Vec::new());
     for batch in batches {
         let values = ArrayFormatter::try_new(batch.column(column).as_ref(), &options)?;

@@ -35,34 +35,34 @@ fn remote(postgres: &Postgres, table: &str, more: &[(&str, &str)]) -> Remote {
 }
 
 /// An open table, whose scans return all columns.
-struct Source {
+pub(crate) struct Source {
     remote: Remote,
-    table: SourceTableRef,
+    pub(crate) table: SourceTableRef,
 }
 
 impl Source {
-    async fn open(remote: Remote) -> Result<Self> {
+    pub(crate) async fn open(remote: Remote) -> Result<Self> {
         Ok(Self { table: ancho_sources::open(&remote).await?, remote })
     }
 
-    async fn splits(&self, filters: &[Expr], limit: Option<usize>) -> Result<Vec<Bytes>> {
+    pub(crate) async fn splits(&self, filters: &[Expr], limit: Option<usize>) -> Result<Vec<Bytes>> {
         let projection: Vec<usize> = (0..self.table.schema().fields().len()).collect();
         self.table.splits(ScanRequest { projection: &projection, filters, limit, parallelism: 4 }).await
     }
 
-    async fn read(&self, splits: Vec<Bytes>) -> Result<Vec<RecordBatch>> {
+    pub(crate) async fn read(&self, splits: Vec<Bytes>) -> Result<Vec<RecordBatch>> {
         let read = |split| async move {
             ancho_sources::read(&self.remote, split, self.table.schema(), 1000).await?.try_collect::<Vec<_>>().await
         };
         Ok(futures::future::try_join_all(splits.into_iter().map(read)).await?.concat())
     }
 
-    async fn scan(&self, filters: &[Expr]) -> Result<Vec<RecordBatch>> {
+    pub(crate) async fn scan(&self, filters: &[Expr]) -> Result<Vec<RecordBatch>> {
         self.read(self.splits(filters, None).await?).await
     }
 
     /// A condition in the form that the planner gives it.
-    fn filter(&self, sql: &str) -> anyhow::Result<Expr> {
+    pub(crate) fn filter(&self, sql: &str) -> anyhow::Result<Expr> {
         let schema = DFSchema::try_from(self.table.schema())?;
         let simplifier = ExprSimplifier::new(SimplifyContext::builder().with_schema(Arc::new(schema.clone())).build());
         let parsed = SessionContext::new().parse_sql_expr(sql, &schema)?;
@@ -70,7 +70,7 @@ impl Source {
     }
 }
 
-async fn scan(remote: Remote) -> Result<Vec<RecordBatch>> {
+pub(crate) async fn scan(remote: Remote) -> Result<Vec<RecordBatch>> {
     Source::open(remote).await?.scan(&[]).await
 }
 

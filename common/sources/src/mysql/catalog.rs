@@ -1,0 +1,74 @@
+//! The columns, key and size of a table or view.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    source::remote::{Remote, mysql::table_name},
+};
+use arrow::datatypes::{Field, Schema, SchemaRef};
+
+use super::{
+    connection::{Connection, text_at},
+    quote,
+    types::MysqlType,
+};
+use crate::table::UnsupportedColumn;
+
+#[derive(Debug)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) mysql_type: MysqlType,
+    pub(super) nullable: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Description {
+    /// Quoted, and with the database if `from` names one.
+    pub(super) name: String,
+    /// Those that can be read.
+    pub(super) columns: Vec<Column>,
+    pub(super) unsupported: Vec<UnsupportedColumn>,
+    pub(super) primary_key: Vec<String>,
+    pub(super) estimated_rows: Option<u64>,
+}
+
+impl Description {
+    /// All columns are nullable: zero dates may become NULL.
+    pub(super) fn schema(&self) -> SchemaRef {
+        let fields = self.columns.iter().map(|column| Field::new(&column.name, column.mysql_type.data_type(), true));
+        Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+    }
+}
+
+pub(super) async fn describe(connection: &mut Connection, remote: &Remote) -> Result<Description> {
+    let (database, table) = table_name(remote)?;
+    let name = match &database {
+        Some(database) => format!("{}.{}", quote::identifier(database), quote::identifier(&table)),
+        None => quote::identifier(&table),
+    };
+
+    // Unlike `information_schema`, this tells a missing table from missing privileges.
+    let (mut columns, mut unsupported) = (Vec::new(), Vec::new());
+    for row in connection.rows(format!("SHOW FULL COLUMNS FROM {name}")).await? {
+        let (Some(column), Some(declared)) = (text_at(&row, 0), text_at(&row, 1)) else {
+            return Err(Error::invalid(format!("MySQL described a column of {name} without a name or type")));
+        };
+        let nullable = text_at(&row, 3) != Some("NO");
+        match MysqlType::parse(declared, text_at(&row, 2)) {
+            Some(mysql_type) => columns.push(Column { name: column.to_owned(), mysql_type, nullable }),
+            None => unsupported.push(UnsupportedColumn { name: column.to_owned(), source_type: declared.to_owned() }),
+        }
+    }
+
+    let key = connection.rows(format!("SHOW KEYS FROM {name} WHERE Key_name = 'PRIMARY'")).await?;
+    let primary_key = key.iter().filter_map(|row| text_at(row, 4)).map(str::to_owned).collect();
+
+    let size = format!(
+        "SELECT TABLE_ROWS FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+        database.as_deref().map_or_else(|| "DATABASE()".to_owned(), quote::text),
+        quote::text(&table)
+    );
+    let size = connection.rows(size).await?;
+    let estimated_rows = size.first().and_then(|row| text_at(row, 0)?.parse::<u64>().ok()).filter(|rows| *rows > 0);
+    Ok(Description { name, columns, unsupported, primary_key, estimated_rows })
+}

@@ -1,0 +1,2 @@
+//! Datasets from a real MariaDB server.
+mod full;
