@@ -99,6 +99,10 @@ install_missing() {
     return 1
 }
 
+if [ "${1:-}" = postgres ]; then    # for `make bench-refresh`
+    exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source that the benchmark copies and follows"
+fi
+
 install_missing
 [ "${1:-}" = tests ] || exit 0
 

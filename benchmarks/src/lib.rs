@@ -10,6 +10,8 @@
 //! * [`scale_out`]: CPU time by the number of executors;
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`load`]: how fast files load, next to DuckDB;
+//! * [`refresh`]: how fast and how fresh a dataset's copy of its source is;
+//! * [`postgres`]: a PostgreSQL server of one's own, also used by the end-to-end tests;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 
 pub mod compare;
@@ -18,7 +20,9 @@ pub mod events;
 mod generator;
 pub mod load;
 mod peer;
+pub mod postgres;
 pub mod python;
+pub mod refresh;
 pub mod runner;
 pub mod scale_out;
 pub mod storage;

@@ -1,4 +1,4 @@
-//! `ancho bench events` and `ancho bench scale-out` from the outside, on clusters of processes.
+//! `ancho bench events`, `scale-out` and `refresh` from the outside, on clusters of processes.
 use std::{fs, path::Path, process::Command};
 
 use serde_json::Value;
@@ -7,7 +7,7 @@ use serde_json::Value;
 fn bench(dir: &Path, arguments: &str) -> (String, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     command.arg("bench").args(arguments.split(' '));
-    command.args("--scale 0.001 --buckets 2 --warmup 0 --repeat 1 --json report.json --data-dir data".split(' '));
+    command.args("--scale 0.001 --buckets 2 --repeat 1 --json report.json --data-dir data".split(' '));
     let output = command.current_dir(dir).env_remove("RUST_LOG").output().expect("the binary starts");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -18,7 +18,8 @@ fn bench(dir: &Path, arguments: &str) -> (String, Value) {
 #[test]
 fn events_are_verified_charted_and_run_by_concurrent_clients() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (text, report) = bench(dir.path(), "events --queries 2,11,17 --verify --clients 2 --chart chart.svg");
+    let (text, report) =
+        bench(dir.path(), "events --warmup 0 --queries 2,11,17 --verify --clients 2 --chart chart.svg");
     assert!(text.contains("events: 3 passed, 0 failed\n") && text.ends_with("clients: passed\n"), "{text}");
     assert_eq!(report["verified_against"], "answers of duckdb");
     assert_eq!(report["queries"][0]["results"][0]["rows"], 15);
@@ -31,7 +32,7 @@ fn events_are_verified_charted_and_run_by_concurrent_clients() {
 #[test]
 fn all_events_queries_agree_on_ancho_duckdb_and_clickhouse() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (text, report) = bench(dir.path(), "events --verify --peers duckdb,clickhouse --clients 2");
+    let (text, report) = bench(dir.path(), "events --warmup 0 --verify --peers duckdb,clickhouse --clients 2");
     assert!(text.contains("events: 20 passed, 0 failed\n"), "{text}");
     assert_eq!(report["summaries"][1]["peer"], "clickhouse", "{text}");
     assert_eq!(report["summaries"][1]["queries"], 20, "{text}");
@@ -42,10 +43,32 @@ fn all_events_queries_agree_on_ancho_duckdb_and_clickhouse() {
 #[test]
 fn scale_out_reads_the_cpu_time_of_every_node() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (text, report) = bench(dir.path(), "scale-out --executors 1,2 --queries 1,3,9");
+    let (text, report) = bench(dir.path(), "scale-out --warmup 0 --executors 1,2 --queries 1,3,9");
     assert!(text.contains("scale-out: CPU time on 1 ÷ on 2 executors: "), "{text}");
     for (cluster, nodes) in [(0, 2), (1, 3)] {
         let seconds = report["clusters"][cluster]["queries"][2]["node_seconds"].as_array();
         assert_eq!(seconds.map(Vec::len), Some(nodes), "{report}");
     }
+}
+
+#[cfg(all(target_os = "linux", feature = "postgres"))]
+#[test]
+fn refresh_measures_copies_lag_and_idle_appends() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench(dir.path(), "refresh --rate 1000 --duration 2s");
+    assert!(text.ends_with("refresh: all row counts and checksums are equal\n"), "{text}");
+    assert_eq!(report["copy"]["rows"], 3000);
+    for side in ["psql_seconds", "full_seconds", "changes_seconds"] {
+        assert_eq!(report["copy"][side].as_array().map(Vec::len), Some(1), "{report}");
+    }
+    let stream = &report["stream"];
+    assert_eq!(stream["changed_rows"], 2000);
+    assert_eq!(stream["markers"], 100);
+    assert!(stream["lag_p99_ms"].is_number(), "{report}");
+    assert_eq!(stream["memory"][2]["name"], "scheduler-1");
+    assert_eq!(report["appends_without_reads"], serde_json::json!(["parquet", "csv"]));
+    let measures = report["measures"].as_array().expect("measures");
+    let aims: Vec<f64> = measures.iter().filter_map(|measure| measure["aim"].as_f64()).collect();
+    assert_eq!(aims, [0.7, 0.7, 0.95, 1.0, 1.1]);
+    assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
 }

@@ -3,6 +3,7 @@ mod events;
 mod load;
 mod peers;
 mod recovery;
+mod refresh;
 mod scale_out;
 mod storage;
 mod suite;
@@ -50,6 +51,8 @@ pub enum BenchCommand {
     Events(events::Args),
     /// CPU time of TPC-H and the busiest node's share, on 1, 2, 4 and 8 executors
     ScaleOut(scale_out::Args),
+    /// The initial copy of a PostgreSQL table beside psql, the lag of its changes, and appends with nothing new
+    Refresh(refresh::Args),
 }
 
 /// Systems to run the same queries on.
@@ -95,6 +98,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::ScaleOut(args) => scale_out::run(args).await,
         BenchCommand::Load(args) => load::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
+        BenchCommand::Refresh(args) => Box::pin(refresh::run(args)).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
             storage::run(args, &dir).await
