@@ -1,6 +1,7 @@
 # The commands of the project. `make demo` is the first one to try, `make test` the second.
 #
 #   make demo     build, then show a cluster that answers the 22 queries of TPC-H   (DEMO_ARGS="--executors 4")
+#                 It and `make build` leave out the database, Kafka and lake connectors (CONNECTORS=all, or postgres,delta)
 #   make test     all tests, of the long series a sample                            (TEST_ARGS="snapshots::")
 #   make test-crate    the tests of one crate, without building the binary          (CRATE=ancho-sql)
 #   make test-full     the same with the long series in full
@@ -14,6 +15,7 @@
 #   make bench-events  event analytics, the same way                                (SCALE=1 EXECUTORS=2)
 #   make bench-scale-out  CPU time of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
 #   make bench-clients    TPC-H from concurrent clients, against the peers          (CLIENTS=8 PEERS=duckdb)
+#   make bench-refresh    the copy of a PostgreSQL table, and the lag of its changes (SCALE=1 RATE=5000 DURATION=2m)
 #   make docs     rewrite the generated parts of the manual
 #   make check    what a change must pass: format and lints of Rust and Python
 #   make fmt      format the code
@@ -29,6 +31,10 @@ TEST_PROFILE := $(or $(PROFILE),gate)
 PROFILE ?= quick
 ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
+# Of postgres, mysql, kafka, delta and iceberg, `make build` has `all`, `none` or a list. Tests and releases have all.
+CONNECTORS ?= $(if $(filter quick,$(PROFILE)),none,all)
+FEATURES = $(if $(filter all,$(CONNECTORS)),,--no-default-features $(addprefix --features=,$(filter-out none,$(CONNECTORS))))
+
 # The tests are compiled by clippy, where it is installed, so that the lints need no build of their own (.ci/clippy).
 ifeq ($(TEST_PROFILE),gate)
 TEST_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
@@ -42,10 +48,12 @@ SCALE ?= 1
 EXECUTORS ?= 2
 CLIENTS ?= 8
 PEERS ?= duckdb
+RATE ?= 5000
+DURATION ?= 2m
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-refresh check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -59,7 +67,7 @@ build: setup
 	  echo "Building Ancho for the first time: about 15 minutes on 2 cores (the query engine is large)."; \
 	  echo "Later builds take seconds. The result stays in $(CARGO_TARGET_DIR)."; \
 	fi
-	cargo build --locked --workspace --bin ancho --profile $(PROFILE)
+	cargo build --locked --workspace --bin ancho --profile $(PROFILE) $(FEATURES)
 
 demo: build
 	@"$(ANCHO)" demo $(DEMO_ARGS)
@@ -71,8 +79,9 @@ build-tests: setup-tests
 test: build-tests
 	.ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
+# With `ancho-features` and all features, the dependencies are those that `make test` builds.
 test-crate: setup-tests
-	cargo nextest run --locked --package $(CRATE) --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
+	cargo nextest run --locked --package $(CRATE) --package ancho-features --all-features --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
 test-full: build-tests
 	ANCHO_GATE=full .ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
@@ -129,6 +138,10 @@ bench-scale-out: release
 
 bench-clients: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) --peers $(PEERS) --clients $(CLIENTS)
+
+bench-refresh: release
+	@sh deploy/setup.sh postgres
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench refresh --scale $(SCALE) --executors $(EXECUTORS) --rate $(RATE) --duration $(DURATION)
 
 check: fmt-check lint
 
