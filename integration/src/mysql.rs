@@ -6,12 +6,13 @@ use std::{
     time::Duration,
 };
 
+use ancho_benchmarks::postgres::succeed;
 use anyhow::{Context, ensure};
 use mysql_async::{Conn, OptsBuilder, Row, prelude::Queryable};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use crate::{ports::free_port, postgres::succeed, turns::scratch_dir, wait::wait_until};
+use crate::{ports::free_port, turns::scratch_dir, wait::wait_until};
 
 const SERVER: &str = "/usr/sbin/mariadbd";
 
