@@ -207,7 +207,7 @@ impl Scheduler {
         let self_url = Url::parse(&internal_url).map_err(|e| Error::invalid(format!("{internal_url}: {e}")))?;
         let sessions =
             Sessions::try_new(&parts, || tasks_here.to_local_worker_context(self_url.clone()), options.streams)?;
-        let sessions = sessions.federating(Arc::new(federation::Connectors));
+        let sessions = sessions.federating(Arc::new(federation::Connectors::default()));
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();

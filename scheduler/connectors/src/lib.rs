@@ -12,7 +12,7 @@ pub use self::connector::{Columns, Connector};
 /// The connector that reads a source.
 #[must_use]
 pub fn connector_for(source: &SourceSpec) -> Box<dyn Connector + '_> {
-    match source.remote() {
+    match source.remote_table() {
         Some(source) => Box::new(remote::RemoteConnector(source)),
         None => Box::new(file::Files(source)),
     }

@@ -87,7 +87,9 @@ impl Request<'_> {
             return Ok(Change::Blocked);
         }
         if !self.loads() {
-            return Ok(match (alike, same) {
+            // Cached responses belong to the table, so a new one empties the cache of every scheduler.
+            let empties_cache = spec.refresh().caching.is_some() && (self.refresh || !same);
+            return Ok(match (alike && !empties_cache, same) {
                 (false, _) => Change::Replaced,
                 (true, false) => Change::Adjusted,
                 (true, true) => Change::Unchanged,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::source_scan::source_error,
+    source::remote::RemoteKind,
     spec::{DatasetSpec, LAST_MODIFIED},
     table_options::UnsupportedTypeAction,
 };
@@ -17,16 +18,19 @@ use ancho_planner::catalog::{
     definition::{dataset_schema, with_storable_types},
     federation::DatasetSources,
 };
+use ancho_sources::http::Api;
 use arrow::datatypes::Schema;
 use chrono::{DateTime, Utc};
 use datafusion::{catalog::TableProvider, execution::SessionState, logical_expr::Expr};
 use futures::future::BoxFuture;
 
-use super::{column_types, retention, source::mismatch};
+use super::{caching::Responses, column_types, retention, source::mismatch};
 
 /// Opens sources through the connectors.
-#[derive(Debug)]
-pub(crate) struct Connectors;
+#[derive(Debug, Default)]
+pub(crate) struct Connectors {
+    responses: Responses,
+}
 
 impl DatasetSources for Connectors {
     fn open<'a>(
@@ -36,7 +40,13 @@ impl DatasetSources for Connectors {
         table: &'a Table,
     ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
         Box::pin(async move {
-            let opened = match spec.source.remote() {
+            let cache = spec.refresh().caching.map(|policy| self.responses.of(table, policy));
+            let opened = match spec.source.remote_table() {
+                // Without its health probe, which is for loads.
+                Some(from) if from.kind == RemoteKind::Http => Api::of(from).map(|api| match cache {
+                    Some(cache) => cache.api(api),
+                    None => remote::provider(from, Arc::new(api)),
+                }),
                 Some(from) => Box::pin(ancho_sources::open(from)).await.map(|source| remote::provider(from, source)),
                 // The rows of a change log are not those of the table.
                 None if spec.follows_changes() => {
@@ -45,7 +55,14 @@ impl DatasetSources for Connectors {
                         table.name
                     )));
                 }
-                None => Box::pin(open_files(session, spec, table)).await,
+                None => match cache {
+                    Some(cache) => {
+                        let (session, spec, table) = (Arc::new(session.clone()), spec.clone(), table.clone());
+                        let reader = Arc::clone(&session);
+                        cache.file(reader, Box::pin(async move { open_files(&session, &spec, &table).await })).await
+                    }
+                    None => Box::pin(open_files(session, spec, table)).await,
+                },
             };
             let source =
                 opened.and_then(|source| check_columns(spec, &table.schema.0, &source.schema()).map(|()| source));

@@ -17,7 +17,7 @@ impl Origin {
     /// # Errors
     /// The source cannot be reached, or does not exist.
     pub(super) async fn of(engine: &QueryEngine, spec: &DatasetSpec) -> Result<Self> {
-        match spec.source.remote() {
+        match spec.source.remote_table() {
             Some(remote) => Ok(Self::Remote(remote.kind, Box::pin(ancho_sources::open(remote)).await?)),
             None => engine.attempts(|_, _| async move { Ok(Self::Files(Listing::of(&spec.source).await?)) }).await,
         }

@@ -2,8 +2,8 @@
 use url::Url;
 
 use super::{
-    FileFormat, Location, Secret, SourceSpec,
-    remote::{Remote, RemoteKind, postgres},
+    FileFormat, Location, Secret, SourceSpec, http_file,
+    remote::{Remote, RemoteKind, http, mysql, postgres},
 };
 use crate::fields::{Fields, Problems, string_map};
 
@@ -30,7 +30,7 @@ impl RemoteKind {
 }
 
 impl SourceSpec {
-    /// The source, unless it consists of files.
+    /// The source, unless it consists of files in a file system or object store.
     #[must_use]
     pub fn remote(&self) -> Option<&Remote> {
         match &self.from {
@@ -39,12 +39,17 @@ impl SourceSpec {
         }
     }
 
+    /// The same without a file at a URL, whose columns are found as those of other files are.
+    #[must_use]
+    pub fn remote_table(&self) -> Option<&Remote> {
+        self.remote().filter(|_| self.format == FileFormat::Remote)
+    }
+
     /// Reads `from`, `params` and `columns` of a dataset.
     pub(crate) fn read_any(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
         let from = dataset.get("from").and_then(|(_, from)| from.as_str()).unwrap_or_default().trim();
         if let Some(kind) = RemoteKind::of(from) {
-            let remote = read_remote(dataset, kind, from, problems)?;
-            return Some(Self { from: Location::Remote(remote), format: FileFormat::Remote, s3: None });
+            return read_remote(dataset, kind, from, problems);
         }
         let Some(connector) = other_connector(from) else { return Self::read(dataset, problems) };
         let _ = (dataset.get("params"), dataset.get("columns"));
@@ -63,14 +68,21 @@ fn other_connector(from: &str) -> Option<&str> {
     (is_name && is_prefix).then_some(name)
 }
 
-fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems: &mut Problems) -> Option<Remote> {
-    if let Some((path, _)) = dataset.get("columns") {
-        problems.add(&path, "column types can be declared for files only: remove it");
-    }
+fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems: &mut Problems) -> Option<SourceSpec> {
     let params = string_map(dataset, "params", problems);
     let bytes = from.len() + params.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
     let params = params.into_iter().map(|(name, value)| (name, Secret::new(value))).collect();
-    let remote = Remote { kind, from: from.to_owned(), params };
+    let mut remote = Remote { kind, from: from.to_owned(), params };
+    let file = if kind == RemoteKind::Http { http::file_path(&remote) } else { None };
+    let format = match file {
+        Some(path) => http_file::read(dataset, &mut remote, path, problems),
+        None => {
+            if let Some((path, _)) = dataset.get("columns") {
+                problems.add(&path, "column types can be declared for files only: remove it");
+            }
+            Some(FileFormat::Remote)
+        }
+    };
     // These messages do not repeat `from`, which may contain a password.
     let is_url_based = matches!(kind, RemoteKind::DeltaLake | RemoteKind::Iceberg | RemoteKind::Http);
     let refusal = if bytes > MAX_BYTES {
@@ -84,15 +96,15 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
             let path = problem.param.map_or_else(|| dataset.path("from"), |name| dataset.path("params").key(&name));
             problems.add(&path, problem.message);
         }
-        let is_ignored = |name: &&String| kind == RemoteKind::Postgres && super::remote::postgres::is_ignored(name);
+        let is_ignored = |name: &&String| match kind {
+            RemoteKind::Postgres => postgres::is_ignored(name),
+            RemoteKind::Mysql => mysql::is_ignored(name),
+            _ => false,
+        };
         for name in remote.params.keys().filter(is_ignored) {
-            let warning = "has no effect: Ancho manages connections and replication slots itself";
-            problems.warn(&dataset.path("params").key(name), warning);
-        }
-        for name in remote.params.keys().filter(|name| kind == RemoteKind::Postgres && postgres::is_ignored(name)) {
             problems.warn(&dataset.path("params").key(name), "it has no effect in Ancho");
         }
-        return Some(remote);
+        return Some(SourceSpec { from: Location::Remote(remote), format: format?, s3: None });
     };
     problems.add(&dataset.path("from"), refusal);
     None

@@ -4,6 +4,7 @@ mod columns;
 mod connector;
 mod format;
 mod format_params;
+mod http_file;
 mod location;
 mod options;
 pub(crate) mod prefix;
@@ -77,7 +78,7 @@ impl SourceSpec {
         self.format == FileFormat::Snapshot
     }
 
-    /// How its files are read; `None` for snapshots and remote sources.
+    /// How its files are read; `None` for snapshots and remote tables.
     #[must_use]
     pub fn read_options(&self) -> Option<ReadOptions> {
         self.format.options()

@@ -75,5 +75,6 @@ fn read_caching(path: &KeyPath, value: &Value, mode: &str, params: &mut Params, 
         let time = keys.checked(key, unused.as_deref(), |text| check_duration(text, Duration::ZERO));
         keys.store(key, time);
     }
+    keys.word(stored::CACHING_STALE_IF_ERROR, &["disabled", "enabled"], unused.as_deref());
     fields.finish_with_warnings(problems);
 }

@@ -73,6 +73,8 @@ pub struct RefreshSql {
 pub struct Caching {
     pub ttl: Duration,
     pub stale_while_revalidate: Duration,
+    /// An expired response is served if fetching it again fails transiently.
+    pub stale_if_error: bool,
 }
 
 /// The checked settings, with their defaults. [`DatasetSpec::refresh`] gives them.
@@ -150,6 +152,7 @@ impl DatasetSpec {
             caching: (acceleration.refresh_mode == CACHING_MODE).then(|| Caching {
                 ttl: time(stored::CACHING_TTL).unwrap_or(DEFAULT_CACHING_TTL),
                 stale_while_revalidate: time(stored::CACHING_STALE).unwrap_or_default(),
+                stale_if_error: text(stored::CACHING_STALE_IF_ERROR).is_some(),
             }),
             dedicated_thread_pool: text(stored::THREAD_POOL).is_none(),
             sync_columns: text(stored::ON_SCHEMA_CHANGE) == Some("sync_all_columns"),

@@ -132,7 +132,7 @@ impl Keys<'_, '_> {
     }
 
     /// Stores one of these words, unless it is the first, which is the default.
-    fn word(&mut self, key: &'static str, words: &[&'static str], unused: Option<&str>) {
+    pub(super) fn word(&mut self, key: &'static str, words: &[&'static str], unused: Option<&str>) {
         let word = self.fields.one_of(key, words, self.problems).filter(|word| *word != words[0]);
         let word = word.filter(|_| self.is_used(key, unused));
         stored::set(self.params, key, word);

@@ -165,7 +165,8 @@ fn remote_sources_have_their_modes() {
     }
     assert!(read(&yaml("postgres:orders", "", "refresh_mode: changes")).0.is_streamed());
     let (cache, _) = read(&yaml("http://127.0.0.1:1/a.csv", "", "refresh_mode: caching, params: {caching_ttl: 2m}"));
-    assert_eq!(cache.refresh().caching, Some(Caching { ttl: minutes(2), stale_while_revalidate: Duration::ZERO }));
+    let caching = Caching { ttl: minutes(2), stale_while_revalidate: Duration::ZERO, stale_if_error: false };
+    assert_eq!(cache.refresh().caching, Some(caching));
     let (direct, _) = read("datasets: [{name: t, from: 'postgres:orders'}]");
     assert!(!direct.refresh().accelerated && direct.table_params().is_empty());
 }

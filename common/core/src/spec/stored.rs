@@ -27,6 +27,7 @@ pub(super) const RETENTION_SQL: &str = "retention_sql";
 pub(super) const RETENTION_INTERVAL: &str = "retention_check_interval";
 pub(super) const CACHING_TTL: &str = "caching_ttl";
 pub(super) const CACHING_STALE: &str = "caching_stale_while_revalidate_ttl";
+pub(super) const CACHING_STALE_IF_ERROR: &str = "caching_stale_if_error";
 pub(super) const THREAD_POOL: &str = "dedicated_thread_pool";
 pub(super) const ON_SCHEMA_CHANGE: &str = "on_schema_change";
 pub(super) const QUEUE_URL: &str = "s3_queue_url";

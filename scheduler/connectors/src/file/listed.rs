@@ -1,7 +1,9 @@
 //! Files that are listed but not read yet, so that a refresh can tell first whether any has changed.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, object_stores::open_store, source::SourceSpec, spec::LAST_MODIFIED};
+use ancho_common::{
+    error::Result, object_stores::open_store, plan::source_scan::source_error, source::SourceSpec, spec::LAST_MODIFIED,
+};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use chrono::{DateTime, SecondsFormat, Utc};
 use datafusion::catalog::TableProvider;
@@ -24,6 +26,10 @@ impl Listing {
     /// # Errors
     /// As [`list`].
     pub async fn of(source: &SourceSpec) -> Result<Self> {
+        if let Some(remote) = source.remote() {
+            let (store, file) = ancho_sources::http::file::open(remote).await?;
+            return Ok(Self { source: source.clone(), store, files: vec![file] });
+        }
         let store = open_store(source)?;
         let files = list(store.as_ref(), source).await?;
         Ok(Self { source: source.clone(), store, files })
@@ -47,7 +53,8 @@ impl Listing {
     /// # Errors
     /// As [`Connector::open`](crate::Connector::open).
     pub async fn open(&self, columns: Columns) -> Result<Arc<dyn TableProvider>> {
-        let table = inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, columns).await?;
+        let table = inspect_files(&self.source, Arc::clone(&self.store), self.files.clone(), true, columns).await;
+        let table = table.map_err(|error| if self.source.remote().is_some() { source_error(error) } else { error })?;
         Ok(Arc::new(table))
     }
 }

@@ -1,6 +1,7 @@
 //! Files as a source: they are listed, inspected, merged into one schema and scanned as a table.
 pub mod csv_format;
 mod hive;
+mod http;
 mod listed;
 mod listing;
 mod merge;
@@ -59,7 +60,7 @@ pub(crate) struct Files<'a>(pub &'a SourceSpec);
 
 impl Connector for Files<'_> {
     fn open<'a>(&'a self, _: &'a SessionState, columns: Columns) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
-        Box::pin(async move { Ok(Arc::new(open(self.0, columns).await?) as Arc<dyn TableProvider>) })
+        Box::pin(async move { Listing::of(self.0).await?.open(columns).await })
     }
 }
 

@@ -10,7 +10,7 @@ use ancho_common::{
     files::parquet,
     object_stores::SourceFile,
     plan::file_scan::{ColumnMapping, FileOrigin, FileScanExec, ScanFile, directory_value},
-    source::Format,
+    source::{Format, Location},
 };
 use arrow::{
     array::{Array, AsArray, BooleanArray, RecordBatch},
@@ -26,6 +26,8 @@ use datafusion::{
 };
 use futures::future::try_join_all;
 use object_store::ObjectStore;
+
+use super::http;
 
 /// Parquet footers read at the same time.
 const AT_ONCE: usize = 16;
@@ -149,7 +151,7 @@ impl TableProvider for FileTable {
         let projection = projection.cloned().unwrap_or_else(|| (0..self.schema.fields().len()).collect());
         let schema = Arc::new(self.schema.project(&projection)?);
         let columns: Vec<Option<usize>> = projection.into_iter().map(Some).collect();
-        let Self { origin, schema, mappings, mut files, .. } = self.select(schema, &columns);
+        let Self { origin, store, schema, mappings, mut files, unsupported } = self.select(schema, &columns);
         if let Some(passed) = self.matching_directories(session, filters) {
             for (index, file) in files.iter_mut().enumerate() {
                 if passed.is_null(index) || !passed.value(index) {
@@ -173,6 +175,10 @@ impl TableProvider for FileTable {
         }
         // The limit counts rows that passed the filters.
         let limit = limit.filter(|_| filters.is_empty());
+        if let Location::Remote(remote) = origin.from.clone() {
+            let table = Self { origin, store, schema, mappings, files, unsupported };
+            return Ok(Box::pin(http::scan(remote, table, session.config(), limit)).await?);
+        }
         Ok(Arc::new(FileScanExec::new(origin, schema, mappings, &files, session.config().target_partitions(), limit)))
     }
 }

@@ -35,7 +35,7 @@ use object_store::ObjectStore;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    read::directory_value,
+    read::{directory_value, rows as file_rows},
     work::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
 };
 

@@ -36,7 +36,10 @@ enum Values {
 }
 
 /// Reads the splits one after the other.
-pub(super) fn rows(
+///
+/// # Errors
+/// As [`directory_value`].
+pub fn rows(
     source: SourceFile,
     file: &ScanFile,
     mapping: &[Option<usize>],

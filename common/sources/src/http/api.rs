@@ -1,0 +1,137 @@
+//! An API as a table: filters on the request columns choose the requests, and their responses are the rows.
+use std::sync::Arc;
+
+use ancho_common::{
+    clock::now_ms,
+    error::Result,
+    plan::source_scan::source_error,
+    source::remote::{
+        Remote,
+        http::{Options, Request},
+    },
+};
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::SchemaRef,
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+
+use super::{
+    Split,
+    body::Limits,
+    client::{Call, Client, Response},
+    filters, rows,
+};
+use crate::{
+    Batches,
+    table::{ScanRequest, SourceTable},
+};
+
+const DEFAULT_MAX_BYTES: u64 = 16 << 20;
+
+/// A response is held in memory, whatever `max_response_bytes` says.
+const MAX_BYTES: u64 = 256 << 20;
+
+/// See the module.
+#[derive(Debug, Clone)]
+pub struct Api(Arc<Options>);
+
+impl Api {
+    /// It does not contact the server.
+    ///
+    /// # Errors
+    /// `Invalid` if the parameters are wrong.
+    pub fn of(remote: &Remote) -> Result<Self> {
+        Ok(Self(Arc::new(Options::of(remote)?)))
+    }
+
+    /// How many requests of one scan may run at once.
+    #[must_use]
+    pub fn concurrency(&self) -> usize {
+        self.0.max_concurrent_requests
+    }
+
+    /// The requests that the filters of a scan choose, each once.
+    ///
+    /// # Errors
+    /// `Invalid` if the dataset does not allow one of them, or so many.
+    pub fn requests(&self, filters: &[Expr]) -> Result<Vec<Request>> {
+        let requests = filters::requests(filters)?;
+        self.0.requests.check(&requests)?;
+        Ok(requests)
+    }
+
+    /// The rows for one of [`requests`](Self::requests), with all columns. Only a status of 2xx gives rows.
+    #[must_use]
+    pub fn fetch(&self, request: Request, batch_rows: usize) -> BoxFuture<'static, Result<Vec<RecordBatch>>> {
+        let api = self.clone();
+        Box::pin(async move {
+            let Response { status, body, .. } = api.send(&request).await?;
+            let (body, now) = (body.into_bytes()?, now_ms());
+            let contents = rows::contents(&body, api.0.is_text).map_err(|error| error.context(&api.name(&request)))?;
+            let batches = contents.chunks(batch_rows.max(1));
+            batches.map(|contents| rows::batch(&request, contents, status.as_u16(), now)).collect()
+        })
+    }
+
+    pub(super) async fn probe(&self) -> Result<()> {
+        let Some(path) = &self.0.health_probe else { return Ok(()) };
+        let request = Request { path: path.clone(), ..Request::default() };
+        self.send(&request).await.map(drop).map_err(|error| error.context("health_probe"))
+    }
+
+    /// One request after the other.
+    pub(super) fn read(self, requests: Vec<Request>, schema: SchemaRef, batch_rows: usize) -> Batches {
+        let responses = stream::iter(requests).then(move |request| self.fetch(request, batch_rows));
+        let batches = responses.map_ok(|batches| stream::iter(batches.into_iter().map(Result::<RecordBatch>::Ok)));
+        batches.try_flatten().map(move |batch: Result<RecordBatch>| projected(&batch?, &schema)).boxed()
+    }
+
+    async fn send(&self, request: &Request) -> Result<Response> {
+        let client = Client::new(&self.0)?;
+        let url = request.url(&client.base)?;
+        let total = self.0.max_response_bytes.unwrap_or(DEFAULT_MAX_BYTES).min(MAX_BYTES);
+        let limits = Limits { in_memory: total, total };
+        let call = Call { url: &url, body: &request.body, range: None, version: None, limits };
+        client.fetch(&call).await.map_err(|error| source_error(error.context(&self.name(request))))
+    }
+
+    /// The URL without its query.
+    fn name(&self, request: &Request) -> String {
+        format!("{}{}", self.0.url.as_str().trim_end_matches('/'), request.path)
+    }
+}
+
+fn projected(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
+    let mut columns = Vec::new();
+    for field in schema.fields() {
+        columns.push(Arc::clone(batch.column(batch.schema_ref().index_of(field.name())?)));
+    }
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
+}
+
+#[async_trait]
+impl SourceTable for Api {
+    fn schema(&self) -> SchemaRef {
+        rows::schema()
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        if filters::uses_request_column(filter) {
+            TableProviderFilterPushDown::Inexact
+        } else {
+            TableProviderFilterPushDown::Unsupported
+        }
+    }
+
+    async fn splits(&self, request: ScanRequest<'_>) -> Result<Vec<Bytes>> {
+        let requests = self.requests(request.filters)?;
+        let splits = self.concurrency().min(request.parallelism).max(1);
+        let groups = requests.chunks(requests.len().div_ceil(splits).max(1));
+        groups.map(|group| Split::Requests(group.to_vec()).encode(&[])).collect()
+    }
+}
