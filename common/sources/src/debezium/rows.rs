@@ -1,0 +1,215 @@
+//! Collects change events into batches of the followed columns.
+use std::{
+    collections::HashMap,
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+};
+
+use ancho_common::error::{Error, Result};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema, SchemaRef},
+};
+use datafusion::common::ScalarValue;
+
+use super::{
+    message::{self, Change, LogPosition, Op, Row},
+    schema::Columns,
+    value,
+};
+use crate::changes::{Changes, Followed, Operation, Unchanged};
+
+const BATCH_BYTES: usize = 2 << 20;
+/// The size of [`Rows::seen`].
+const FILTER_BYTES: usize = 16 << 20;
+
+/// A delete whose row may go on under another key.
+#[derive(Debug, Clone, Copy)]
+struct Moved {
+    row: usize,
+    was_seen: bool,
+}
+
+/// See the module.
+pub(super) struct Rows {
+    schema: SchemaRef,
+    key: Vec<usize>,
+    values: Vec<Vec<ScalarValue>>,
+    operations: Vec<Operation>,
+    unchanged: Vec<Unchanged>,
+    bytes: usize,
+    /// The deletes of key changes whose create has not come yet.
+    moved: HashMap<LogPosition, Moved>,
+    /// A Bloom filter of all keys, until the first commit of a table. An update that leaves out values of an unknown row
+    /// would otherwise make the table read the topic again and again.
+    seen: Option<Vec<u8>>,
+}
+
+impl Rows {
+    /// `is_new` says that the table has no rows yet.
+    pub(super) fn new(followed: &Followed, is_new: bool) -> Result<Self> {
+        let index = |name: &String| followed.schema.index_of(name).map_err(|e| Error::internal(e.to_string()));
+        let fields = followed.schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
+        Ok(Self {
+            schema: Arc::new(Schema::new(fields.collect::<Vec<Field>>())),
+            key: followed.primary_key.iter().map(index).collect::<Result<_>>()?,
+            values: vec![Vec::new(); followed.schema.fields().len()],
+            operations: Vec::new(),
+            unchanged: Vec::new(),
+            bytes: 0,
+            moved: HashMap::new(),
+            seen: is_new.then(|| vec![0; FILTER_BYTES]),
+        })
+    }
+
+    /// Adds a create, an update or a delete. `columns` are those of its schema.
+    pub(super) fn change(&mut self, change: &Change, columns: &Columns) -> Result<()> {
+        if change.op == Op::Delete {
+            return self.delete(change, columns);
+        }
+        let after = change.after.as_ref().ok_or_else(|| Error::invalid("the event has no row `after`"))?;
+        let key = self.key_of(after, columns)?.ok_or_else(|| Error::invalid("the row's primary key has a NULL"))?;
+        let moved = match &change.before {
+            Some(before) if change.op == Op::Update => {
+                self.key_of(before, columns)?.filter(|old| *old != key).map(|old| self.push_delete(old))
+            }
+            _ if change.changes_key => self.moved.remove(&change.log_position),
+            _ => None,
+        };
+        let continues = change.op == Op::Update || change.changes_key;
+        let (mut cells, mut kept) = (Vec::with_capacity(self.values.len()), Vec::new());
+        for (index, field) in self.schema.fields().iter().enumerate() {
+            let sent = columns.encoding(field.name()).zip(after.get(field.name()));
+            let is_kept = continues
+                && !self.key.contains(&index)
+                && sent.is_some_and(|(encoding, json)| value::is_placeholder(encoding, json.get()));
+            kept.extend(is_kept.then_some(index));
+            cells.push(if is_kept { null(field)? } else { cell(field, after, columns)? });
+        }
+        if let Some(first) = kept.first() {
+            let is_known = moved.map_or_else(|| change.op == Op::Update && self.has_seen(&key), |old| old.was_seen);
+            if !is_known {
+                return Err(Error::invalid(format!(
+                    "the event leaves out the unchanged value of column {}, and the topic has no earlier one; set \
+                     REPLICA IDENTITY FULL on the table and take a new snapshot",
+                    self.schema.field(*first).name()
+                )));
+            }
+            let old_key_row = moved.map(|old| old.row);
+            self.unchanged.push(Unchanged { row: self.operations.len(), columns: kept, old_key_row });
+        }
+        if let Some(seen) = &mut self.seen {
+            let (byte, bit) = filter_bit(&key);
+            seen[byte] |= bit;
+        }
+        self.push(Operation::Upsert, cells);
+        Ok(())
+    }
+
+    /// Deletes the row of a message key, if that has the columns of the primary key.
+    pub(super) fn tombstone(&mut self, key: &[u8]) -> Result<()> {
+        if let Some(key) = self.message_key(key)? {
+            self.push_delete(key);
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, change: &Change, columns: &Columns) -> Result<()> {
+        let key = match (&change.before, &change.key) {
+            (Some(before), _) => self.key_of(before, columns)?,
+            (None, Some(key)) => self.message_key(key)?,
+            (None, None) => None,
+        };
+        let lacking = || Error::invalid("the delete lacks the primary key; set REPLICA IDENTITY FULL on the table");
+        let moved = self.push_delete(key.ok_or_else(lacking)?);
+        if change.changes_key {
+            self.moved.insert(change.log_position, moved);
+        }
+        Ok(())
+    }
+
+    fn message_key(&self, key: &[u8]) -> Result<Option<Vec<ScalarValue>>> {
+        let (schema, row) = message::key(key)?;
+        self.key_of(&row, &Columns::of_key(&schema)?)
+    }
+
+    /// `None` if a part of the key is missing.
+    fn key_of(&self, row: &Row, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
+        let key = self.key.iter().map(|index| cell(self.schema.field(*index), row, columns));
+        let key = key.collect::<Result<Vec<_>>>()?;
+        Ok((!key.iter().any(ScalarValue::is_null)).then_some(key))
+    }
+
+    fn has_seen(&self, key: &[ScalarValue]) -> bool {
+        self.seen.as_ref().is_none_or(|seen| {
+            let (byte, bit) = filter_bit(key);
+            seen[byte] & bit != 0
+        })
+    }
+
+    fn push_delete(&mut self, key: Vec<ScalarValue>) -> Moved {
+        let moved = Moved { row: self.operations.len(), was_seen: self.has_seen(&key) };
+        let mut cells: Vec<_> = self.schema.fields().iter().map(|f| null(f).unwrap_or(ScalarValue::Null)).collect();
+        for (index, value) in self.key.iter().zip(key) {
+            cells[*index] = value;
+        }
+        self.push(Operation::Delete, cells);
+        moved
+    }
+
+    fn push(&mut self, operation: Operation, cells: Vec<ScalarValue>) {
+        for (column, cell) in self.values.iter_mut().zip(cells) {
+            self.bytes += cell.size();
+            column.push(cell);
+        }
+        self.operations.push(operation);
+    }
+
+    /// Both halves of a key change belong in one batch, so it grows for a while to wait for the second.
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= if self.moved.is_empty() { BATCH_BYTES } else { 4 * BATCH_BYTES }
+    }
+
+    /// The table has rows from now on.
+    pub(super) fn committed(&mut self) {
+        self.seen = None;
+    }
+
+    /// The changes since the last call, if there are any.
+    pub(super) fn take(&mut self) -> Result<Option<Changes>> {
+        if self.operations.is_empty() {
+            return Ok(None);
+        }
+        let failed = |cause: String| Error::internal(format!("building a batch of changes: {cause}"));
+        let mut arrays = Vec::new();
+        for column in &mut self.values {
+            arrays.push(ScalarValue::iter_to_array(std::mem::take(column)).map_err(|e| failed(e.to_string()))?);
+        }
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), arrays).map_err(|e| failed(e.to_string()))?;
+        self.bytes = 0;
+        self.moved.clear();
+        let (operations, unchanged) = (std::mem::take(&mut self.operations), std::mem::take(&mut self.unchanged));
+        Ok(Some(Changes { rows, operations, unchanged }))
+    }
+}
+
+fn filter_bit(key: &[ScalarValue]) -> (usize, u8) {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    let hash = hasher.finish();
+    ((hash >> 3) as usize % FILTER_BYTES, 1 << (hash & 7))
+}
+
+fn null(field: &Field) -> Result<ScalarValue> {
+    ScalarValue::try_new_null(field.data_type()).map_err(|e| Error::internal(e.to_string()))
+}
+
+/// The value of a column; NULL in a message from before the column was added.
+fn cell(field: &Field, row: &Row, columns: &Columns) -> Result<ScalarValue> {
+    let Some(json) = row.get(field.name()).filter(|json| json.get() != "null") else { return null(field) };
+    let decoded = columns.encoding(field.name()).and_then(|encoding| value::decode(encoding, json.get()));
+    decoded.and_then(|decoded| value::convert(decoded, field.data_type())).ok_or_else(|| {
+        let (name, to) = (field.name(), field.data_type());
+        Error::invalid(format!("column {name}: the value is malformed, or {to} cannot hold it exactly"))
+    })
+}

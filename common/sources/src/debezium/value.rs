@@ -1,0 +1,132 @@
+//! JSON values as Arrow values: exactly, or not at all.
+use arrow::datatypes::{DataType, TimeUnit, i256};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use chrono::DateTime;
+use datafusion::common::ScalarValue;
+use serde::Deserialize;
+use serde_json::{Value, value::RawValue};
+
+use super::schema::Encoding;
+
+/// What Debezium sends for a large value that an update did not change.
+const PLACEHOLDER: &str = "__debezium_unavailable_value";
+/// Its forms as text, as bytes, and in an array of UUIDs.
+const PLACEHOLDERS: [&str; 3] =
+    [PLACEHOLDER, "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==", "b68a35a7-17ad-35b3-af2a-ae46edb4545a"];
+const MICROS_PER_DAY: i64 = 86_400_000_000;
+
+#[derive(Deserialize)]
+struct VariableScale {
+    scale: i32,
+    value: String,
+}
+
+/// Whether a value stands for one that was not sent.
+pub(super) fn is_placeholder(encoding: &Encoding, json: &str) -> bool {
+    let text = json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    match encoding {
+        Encoding::Text => text == Some(PLACEHOLDER),
+        Encoding::Bytes => text == Some(PLACEHOLDERS[1]),
+        Encoding::Array(_) if json.len() < 256 => match serde_json::from_str::<Vec<Value>>(json).as_deref() {
+            Ok([Value::String(text)]) => PLACEHOLDERS.contains(&text.as_str()),
+            Ok(items) => items.iter().map(Value::as_u64).eq(PLACEHOLDER.bytes().map(|byte| Some(u64::from(byte)))),
+            Err(_) => false,
+        },
+        _ => false,
+    }
+}
+
+/// A value of the encoding's own type; `None` if it is malformed or does not fit.
+pub(super) fn decode(encoding: &Encoding, json: &str) -> Option<ScalarValue> {
+    if json == "null" {
+        return ScalarValue::try_new_null(&encoding.data_type()).ok();
+    }
+    let text = || serde_json::from_str::<String>(json).ok();
+    Some(match encoding {
+        Encoding::Boolean => ScalarValue::Boolean(Some(json.parse().ok()?)),
+        Encoding::Int8 => ScalarValue::Int8(Some(json.parse().ok()?)),
+        Encoding::Int16 => ScalarValue::Int16(Some(json.parse().ok()?)),
+        Encoding::Int32 => ScalarValue::Int32(Some(json.parse().ok()?)),
+        Encoding::Int64 => ScalarValue::Int64(Some(json.parse().ok()?)),
+        // NaN and the infinities are strings.
+        Encoding::Float32 => ScalarValue::Float32(Some(json.trim_matches('"').parse().ok()?)),
+        Encoding::Float64 => ScalarValue::Float64(Some(json.trim_matches('"').parse().ok()?)),
+        Encoding::Text => ScalarValue::Utf8(Some(text()?)),
+        Encoding::Bytes => ScalarValue::Binary(Some(STANDARD.decode(text()?).ok()?)),
+        Encoding::Date => {
+            let days: i32 = json.parse().ok()?;
+            DateTime::from_timestamp(i64::from(days) * 86_400, 0).map(|_| ScalarValue::Date32(Some(days)))?
+        }
+        Encoding::Time(unit) => time(*unit, json.parse().ok()?)?,
+        Encoding::Timestamp(unit) => timestamp(*unit, json.parse().ok()?)?,
+        Encoding::ZonedTimestamp => {
+            let instant = DateTime::parse_from_rfc3339(&text()?).ok()?;
+            let micros = instant.timestamp_subsec_nanos().is_multiple_of(1000).then(|| instant.timestamp_micros())?;
+            ScalarValue::TimestampMicrosecond(Some(micros), Some("UTC".into()))
+        }
+        Encoding::Decimal { scale, .. } => decimal(&text()?, i32::from(*scale), &encoding.data_type())?,
+        Encoding::VariableScaleDecimal => {
+            let number: VariableScale = serde_json::from_str(json).ok()?;
+            decimal(&number.value, number.scale, &encoding.data_type())?
+        }
+        Encoding::Array(item) => {
+            let items: Vec<&RawValue> = serde_json::from_str(json).ok()?;
+            let values = items.iter().map(|value| decode(item, value.get())).collect::<Option<Vec<_>>>()?;
+            ScalarValue::List(ScalarValue::new_list_nullable(&values, &item.data_type()))
+        }
+    })
+}
+
+/// A value of a message with an older schema, in the type that its column has now.
+pub(super) fn convert(value: ScalarValue, to: &DataType) -> Option<ScalarValue> {
+    if value.is_null() {
+        return ScalarValue::try_new_null(to).ok();
+    }
+    let from = value.data_type();
+    if from == *to {
+        return Some(value);
+    }
+    value.cast_to(to).ok().filter(|converted| converted.cast_to(&from).is_ok_and(|back| back == value))
+}
+
+fn time(unit: TimeUnit, count: i64) -> Option<ScalarValue> {
+    let (micros, value) = match unit {
+        TimeUnit::Nanosecond => (count.div_euclid(1000), ScalarValue::Time64Nanosecond(Some(count))),
+        TimeUnit::Microsecond => (count, ScalarValue::Time64Microsecond(Some(count))),
+        _ => (count.checked_mul(1000)?, ScalarValue::Time64Microsecond(count.checked_mul(1000))),
+    };
+    (0..MICROS_PER_DAY).contains(&micros).then_some(value)
+}
+
+/// PostgreSQL's infinities come as counts that no calendar has.
+fn timestamp(unit: TimeUnit, count: i64) -> Option<ScalarValue> {
+    match unit {
+        TimeUnit::Nanosecond => Some(ScalarValue::TimestampNanosecond(Some(count), None)),
+        TimeUnit::Microsecond => {
+            DateTime::from_timestamp_micros(count).map(|_| ScalarValue::TimestampMicrosecond(Some(count), None))
+        }
+        _ => DateTime::from_timestamp_millis(count).map(|_| ScalarValue::TimestampMillisecond(Some(count), None)),
+    }
+}
+
+/// `unscaled` is a big-endian two's complement in Base64.
+fn decimal(unscaled: &str, scale: i32, to: &DataType) -> Option<ScalarValue> {
+    let (DataType::Decimal128(precision, places) | DataType::Decimal256(precision, places)) = *to else { return None };
+    let bytes = STANDARD.decode(unscaled).ok()?;
+    let mut wide = [if *bytes.first()? < 0x80 { 0_u8 } else { 0xff }; 32];
+    wide[32_usize.checked_sub(bytes.len())?..].copy_from_slice(&bytes);
+    let (number, shift) = (i256::from_be_bytes(wide), i32::from(places).checked_sub(scale)?);
+    let factor = i256::from_i128(10).checked_pow(shift.unsigned_abs())?;
+    let number = if shift >= 0 {
+        number.checked_mul(factor)?
+    } else {
+        number.checked_div(factor).filter(|_| number.checked_rem(factor) == Some(i256::ZERO))?
+    };
+    if number.checked_abs()? >= i256::from_i128(10).checked_pow(u32::from(precision))? {
+        return None;
+    }
+    Some(match to {
+        DataType::Decimal128(..) => ScalarValue::Decimal128(Some(number.to_i128()?), precision, places),
+        _ => ScalarValue::Decimal256(Some(number), precision, places),
+    })
+}
