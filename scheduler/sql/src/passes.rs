@@ -25,14 +25,14 @@ use datafusion::{
 
 use crate::{
     ast::{
-        calls, case_in_values, casts, clauses, duplicate_columns, forms, inner_values, join_using, named_windows,
-        row_values, time_forms,
+        calls, case_in_values, casts, clauses, duplicate_columns, forms, grouping_sets, inner_values, join_using,
+        named_windows, row_values, time_forms,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
     },
     limits,
-    logical::{intervals, misplaced, parameters, set_ops, unsupported},
+    logical::{equal_sets, intervals, misplaced, parameters, set_ops, unsupported},
     parse::{positions, precedence},
 };
 
@@ -78,7 +78,10 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("sort_keys", Pass::Bound(separate_sort_keys)),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    // After the others, which would work on each copy of a key.
+    ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
     ("limit_plan", Pass::Plan(limits::admit_plan)),
+    ("equal_sets", Pass::Plan(|plan| Ok(equal_sets::normalize(plan)?))),
     ("misplaced_aggregates", Pass::Plan(|plan| misplaced::check(&plan).map(|()| plan))),
     ("subquery_order", Pass::Plan(|plan| Ok(subquery_order::drop_unobserved(plan)?))),
     ("time_parameters", Pass::Plan(|plan| Ok(parameters::points_in_time(plan)?))),

@@ -6,6 +6,7 @@ pub mod clauses;
 pub mod duplicate_columns;
 pub mod file_calls;
 pub mod forms;
+pub(crate) mod grouping_sets;
 pub mod inner_values;
 pub mod join_using;
 pub mod named_windows;

@@ -1,4 +1,5 @@
 //! Rewrites and checks of logical plans.
+pub(crate) mod equal_sets;
 pub mod intervals;
 pub mod misplaced;
 pub mod parameters;
