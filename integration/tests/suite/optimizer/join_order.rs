@@ -61,6 +61,15 @@ async fn true_rows_stand_beside_the_estimates(client: &Client) -> anyhow::Result
     Ok(())
 }
 
+async fn keys_of_using_are_shown_by_their_names(client: &Client) -> anyhow::Result<()> {
+    let sql = "WITH w AS (SELECT a, count(*) c FROM fact GROUP BY a) SELECT * FROM w x JOIN w y USING (c)";
+    for row in ["join_estimates", "distributed_plan_with_metrics"] {
+        let text = analyzed(client, "", sql, row).await?;
+        ensure!(text.contains("Join") && !text.contains('\u{2063}') && !text.contains("cU1"), "{text}");
+    }
+    Ok(())
+}
+
 #[test]
 fn joins_follow_the_estimates() {
     run(async {
@@ -71,6 +80,7 @@ fn joins_follow_the_estimates() {
         the_selective_dimension_is_joined_first(&client).await?;
         the_smaller_input_is_the_build_side(&client).await?;
         true_rows_stand_beside_the_estimates(&client).await?;
+        keys_of_using_are_shown_by_their_names(&client).await?;
         cluster.stop().await
     });
 }

@@ -1,6 +1,7 @@
 //! The distributed plan as text, with or without what it took.
 mod estimates;
 mod metrics;
+mod names;
 
 use std::{
     sync::Arc,
@@ -43,7 +44,7 @@ pub fn schema() -> SchemaRef {
 
 fn rows(parts: &[(&str, String)]) -> Result<RecordBatch> {
     let kinds: ArrayRef = Arc::new(StringArray::from_iter_values(parts.iter().map(|p| p.0)));
-    let plans: ArrayRef = Arc::new(StringArray::from_iter_values(parts.iter().map(|p| p.1.as_str())));
+    let plans: ArrayRef = Arc::new(StringArray::from_iter_values(parts.iter().map(|p| names::unmarked(&p.1))));
     RecordBatch::try_new(schema(), vec![kinds, plans]).map_err(|e| Error::internal(e.to_string()))
 }
 
