@@ -8,6 +8,7 @@
 //! * [`store_proxy`] – the same server, failing in chosen ways
 //! * [`mysql`] – a real MariaDB server on the loopback address
 //! * [`postgres`] – a real PostgreSQL server on the loopback address
+//! * [`kafka`] – a mock Kafka broker on the loopback address
 //! * [`gate`], [`wait`], [`ports`], [`turns`], [`runtime`], [`sources`] – the small things
 //!
 //! The tests themselves are one binary, `tests/suite`, with a module for each subject.
@@ -17,6 +18,7 @@ pub mod corpus;
 pub mod gate;
 pub mod history;
 pub mod judge;
+pub mod kafka;
 pub mod mysql;
 pub mod object_store;
 pub mod ports;

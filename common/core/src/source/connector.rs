@@ -99,6 +99,7 @@ fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems:
         let is_ignored = |name: &&String| match kind {
             RemoteKind::Postgres => postgres::is_ignored(name),
             RemoteKind::Mysql => mysql::is_ignored(name),
+            RemoteKind::Debezium => super::remote::debezium::is_ignored(name),
             _ => false,
         };
         for name in remote.params.keys().filter(is_ignored) {

@@ -165,7 +165,12 @@ fn classify(error: &KafkaError) -> Error {
         _ => {
             // The client keeps only the text of why it could not connect to each broker.
             let text = error.to_string();
-            let refusals = ["Sasl handshake failed: API error", "Sasl session error", "invalid peer certificate"];
+            let refusals = [
+                "Sasl handshake failed: API error",
+                "Sasl session error",
+                "unsupported sasl mechanism",
+                "invalid peer certificate",
+            ];
             let is_refusal = refusals.iter().any(|refusal| text.contains(refusal));
             if is_refusal { Error::invalid(text) } else { Error::unavailable(text) }
         }

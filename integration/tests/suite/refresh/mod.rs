@@ -1,6 +1,7 @@
 //! Datasets that stay fresh: schedules, remote sources and change streams.
 //!
 //! The tests in submodules named `full` run only in `make test-full`.
+mod debezium;
 mod federation;
 mod http;
 mod lake;

@@ -1,0 +1,101 @@
+//! A Kafka broker on the loopback address: librdkafka's mock cluster, run by `python/kafka_broker`.
+//!
+//! It speaks the real protocol, but neither compacts topics nor adds partitions to them.
+use std::{path::Path, process::Stdio, time::Duration};
+
+use ancho_benchmarks::python::PythonEnv;
+use anyhow::{Context, Result, ensure};
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
+    process::{Child, ChildStdin, ChildStdout, Command},
+    time::timeout,
+};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// A message to produce.
+#[derive(Debug, Clone, Serialize)]
+pub struct Message {
+    pub topic: String,
+    pub partition: i32,
+    pub key: Option<String>,
+    /// `None` makes a tombstone.
+    pub value: Option<String>,
+    pub headers: serde_json::Map<String, Value>,
+}
+
+/// A running broker. Dropping it ends the process.
+pub struct Kafka {
+    address: String,
+    commands: ChildStdin,
+    replies: Lines<BufReader<ChildStdout>>,
+    _process: Child,
+}
+
+impl Kafka {
+    /// The only user of a broker with TLS.
+    pub const USER: &str = "ancho";
+    /// That user's password.
+    pub const PASSWORD: &str = "open-sesame";
+
+    /// Starts a broker. With `certificate`, it writes its certificate there and requires TLS and SASL PLAIN.
+    ///
+    /// # Errors
+    /// The Python package cannot be installed, or the broker does not start.
+    pub async fn start(certificate: Option<&Path>) -> Result<Self> {
+        let requirements = include_str!("../python/kafka_broker/requirements.txt");
+        let env = tokio::task::spawn_blocking(move || PythonEnv::ensure_cached("kafka", requirements)).await??;
+        let mut command = Command::new(env.python);
+        command.args(["-B", "-m", "kafka_broker"]).args(certificate);
+        command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("python"));
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let commands = process.stdin.take().context("the broker has no input")?;
+        let mut replies = BufReader::new(process.stdout.take().context("the broker has no output")?).lines();
+        let address = timeout(DEADLINE, replies.next_line()).await??.context("the broker did not start")?;
+        Ok(Self { address, commands, replies, _process: process })
+    }
+
+    /// Its `host:port`.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Creates a topic.
+    ///
+    /// # Errors
+    /// The broker failed, as for the other commands.
+    pub async fn create(&mut self, topic: &str, partitions: u32) -> Result<()> {
+        self.run(json!({"command": "create", "topic": topic, "partitions": partitions})).await
+    }
+
+    /// Deletes a topic.
+    pub async fn delete(&mut self, topic: &str) -> Result<()> {
+        self.run(json!({"command": "delete", "topic": topic})).await
+    }
+
+    /// Removes the messages before an offset, as retention does.
+    pub async fn trim(&mut self, topic: &str, partition: i32, before: i64) -> Result<()> {
+        self.run(json!({"command": "trim", "topic": topic, "partition": partition, "before": before})).await
+    }
+
+    /// Sends messages in their order, and waits until the broker has them.
+    pub async fn produce(&mut self, messages: &[Message]) -> Result<()> {
+        self.run(json!({"command": "produce", "messages": messages})).await
+    }
+
+    /// Sends messages in a Kafka transaction, and aborts it.
+    pub async fn produce_aborted(&mut self, messages: &[Message]) -> Result<()> {
+        self.run(json!({"command": "produce", "messages": messages, "abort": true})).await
+    }
+
+    async fn run(&mut self, command: Value) -> Result<()> {
+        self.commands.write_all(format!("{command}\n").as_bytes()).await?;
+        self.commands.flush().await?;
+        let reply = timeout(DEADLINE, self.replies.next_line()).await??;
+        ensure!(reply.as_deref() == Some("ok"), "the broker failed at {}", command["command"]);
+        Ok(())
+    }
+}
