@@ -258,10 +258,11 @@ impl Scheduler {
         tasks.push(tokio::spawn(async move {
             let _ = stopped.run_until_cancelled(duties).await;
         }));
-        let refreshing = futures::future::join4(
+        let refreshing = futures::future::join5(
             refresher::announce(node.clone(), started),
             refresher::run(Arc::clone(&engine), compute.clone(), refresh_concurrency),
             refresher::metrics::run(Arc::clone(&engine)),
+            refresher::lag::record(Arc::clone(&engine)),
             streams::run(Arc::clone(&engine), compute.clone()),
         );
         let refreshing = stop.clone().run_until_cancelled_owned(refreshing);
@@ -273,7 +274,6 @@ impl Scheduler {
             ancho_common::recorder::install()?;
             snapshot::metrics::describe();
             refresher::metrics::describe();
-            streams::metrics::describe();
             streams::metrics::describe();
         }
         let frontends = Frontends::start(

@@ -126,8 +126,8 @@ fn table(state: &ClusterState, table: &Table) -> Value {
     })
 }
 
-/// A node is ready when it knows a leader, an executor is up, every partition with rows is served, and every dataset
-/// can be queried.
+/// A node is ready when it knows a leader, an executor is up, every partition with rows is served, and no dataset
+/// holds it back.
 #[must_use]
 pub fn readiness(node: &RaftNode) -> Readiness {
     let mut reasons = Vec::new();

@@ -60,6 +60,6 @@ impl Processes {
     /// It does not answer.
     pub async fn scheduler_is_ready(&self, scheduler: usize) -> anyhow::Result<bool> {
         let (address, port) = self.http_address(scheduler);
-        Ok(tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready")).await??.0 == 200)
+        Ok(tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready?scope=node")).await??.0 == 200)
     }
 }

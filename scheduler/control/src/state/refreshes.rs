@@ -50,6 +50,8 @@ pub struct RefreshState {
     pub bootstrapped: bool,
     /// Replaces the declared `refresh_sql`.
     pub refresh_sql: Option<String>,
+    /// The time of the oldest change of its stream that is not visible, while the stream is far behind.
+    pub behind_since_ms: Option<u64>,
     /// The latest attempts, oldest first.
     pub history: VecDeque<RefreshRecord>,
 }
@@ -207,6 +209,11 @@ pub enum RefreshStep {
     Override {
         /// Checked by the proposer.
         refresh_sql: String,
+    },
+    /// Its change stream has fallen behind, or has caught up.
+    Behind {
+        /// As the leader measures it.
+        since_ms: Option<u64>,
     },
     /// A spec was applied.
     Applied {
@@ -392,6 +399,7 @@ impl ClusterState {
                 state.refresh_sql = Some(refresh_sql);
                 state.request(Trigger::RefreshSql, now_ms);
             }
+            RefreshStep::Behind { since_ms } => self.refreshes.of(dataset).behind_since_ms = since_ms,
             RefreshStep::Applied { id, took_ms, end } => {
                 let state = self.refreshes.of(dataset);
                 state.run.take_if(|run| run.attempt.id == id);

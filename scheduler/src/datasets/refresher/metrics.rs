@@ -11,8 +11,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use ancho_common::error::Error;
 use ancho_control::refresh;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
+use tokio::time::Instant;
 
-use super::{Specs, status::Freshness};
+use super::{Specs, millis, status::Freshness};
 use crate::context::QueryEngine;
 
 const LAST: &str = "dataset_acceleration_last_refresh_unix_time_ms";
@@ -33,13 +34,20 @@ pub(crate) fn describe() {
 /// Keeps the gauges current for as long as it is polled.
 pub(crate) async fn run(engine: Arc<QueryEngine>) {
     let (mut specs, mut shown) = (Specs::default(), BTreeSet::new());
+    let mut last_led = Instant::now();
     loop {
         tokio::time::sleep(UPDATE_EVERY).await;
+        if engine.node().leadership().borrow().leader_id.is_some() {
+            last_led = Instant::now();
+        }
+        // Without a leader, nobody follows the change streams or records their lag.
+        let stalled_ms = millis(last_led.elapsed());
         let state = engine.node().state();
         let all = refresh::datasets(&state);
         let former = std::mem::take(&mut shown);
         for (dataset, spec, policy) in specs.of(&all) {
             let Freshness { last_refresh_ms, next_refresh_ms, lag_ms } = Freshness::of(&engine, &dataset, spec, policy);
+            let lag_ms = lag_ms.map(|lag| lag.max(stalled_ms));
             for (metric, value) in [(LAST, last_refresh_ms), (NEXT, next_refresh_ms), (LAG, lag_ms)] {
                 if let Some(value) = value {
                     gauge!(metric, "dataset" => dataset.name.to_owned()).set(value as f64);

@@ -5,10 +5,11 @@
 //! * `requests` – a refresh on demand, a cancel, an override of `refresh_sql`
 //! * `applying` – what an apply means for refreshes; `claim` – the entry of an attempt that a client waits for
 //! * `startup` – tells the cluster that this scheduler has started
-//! * `status`, `metrics` – what users and probes see
+//! * `status`, `metrics` – what users and probes see; `lag` – how far change streams are behind
 mod applying;
 mod attempt;
 mod claim;
+pub(crate) mod lag;
 mod leader;
 pub(crate) mod metrics;
 pub(crate) mod requests;

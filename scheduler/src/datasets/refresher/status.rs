@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     clock::now_ms,
+    release::ClusterVersion,
     spec::{DatasetSpec, refresh::ReadyState},
 };
 use ancho_control::{
@@ -13,8 +14,8 @@ use ancho_frontend::service::DATASET_REASON;
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use serde_json::{Value, json};
 
-use super::{Specs, millis};
-use crate::{context::QueryEngine, datasets::streams};
+use super::{Specs, lag};
+use crate::context::QueryEngine;
 
 /// Times are milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +35,7 @@ impl Freshness {
         if let Some(table) = dataset.table.filter(|_| spec.is_streamed()) {
             let commits = table.partitions.values().filter_map(|partition| partition.commits.last());
             last_refresh_ms = last_refresh_ms.max(commits.map(|commit| commit.at_ms).max());
-            measured = streams::lag(engine, table.id).map(millis);
+            measured = lag::of(engine, dataset, table);
         }
         let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
         let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
@@ -65,14 +66,20 @@ pub(crate) fn fields(engine: &QueryEngine, state: &ClusterState) -> BTreeMap<Str
 
 /// Why datasets are not ready. A failed refresh is no reason, since the stored rows are still served.
 pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
-    let reason = |dataset: &Declared<'_>| {
-        let Some(table) = dataset.table else {
-            return Some(if dataset.is_loading { "is being loaded" } else { "waits for its source" });
+    let mut reasons = Vec::new();
+    for dataset in refresh::datasets(state) {
+        let reason = match dataset.table {
+            None if dataset.is_loading => "is being loaded",
+            None => "waits for its source",
+            Some(table) if waits_for_append(state, table) => "has not been refreshed since it was restored",
+            Some(_) => continue,
         };
-        waits_for_append(state, table).then_some("has not been refreshed since it was restored from a snapshot")
-    };
-    let all = refresh::datasets(state);
-    all.iter().filter_map(|dataset| Some(format!("{DATASET_REASON}{} {}", dataset.name, reason(dataset)?))).collect()
+        // Probes that were set up for release 0.1.0 must not start to fail because of the datasets that it accepted.
+        if DatasetSpec::from_definition(dataset.definition).is_ok_and(|spec| spec.since() > ClusterVersion::V1) {
+            reasons.push(format!("{DATASET_REASON}{} {reason}", dataset.name));
+        }
+    }
+    reasons
 }
 
 /// Whether queries wait for the first append after a bootstrap. With the other ready states they read the source.

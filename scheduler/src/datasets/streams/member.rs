@@ -65,13 +65,16 @@ impl Member {
     pub(super) fn new(engine: Arc<QueryEngine>, dataset: Arc<Streamed>, horizon: u64) -> Self {
         let stored = Checkpoint::of(&engine.node().state(), dataset.table);
         let order = stored.and_then(|stored| stored.order).unwrap_or(0);
+        // The lag goes on from what an earlier leader recorded.
+        let behind_since_ms =
+            engine.node().state().refresh_state(&dataset.spec.name).and_then(|known| known.behind_since_ms);
         let now = Instant::now();
         Self {
             engine,
             dataset,
             in_step: order >= horizon,
             connection: None,
-            progress: Progress { order, behind_since_ms: None },
+            progress: Progress { order, behind_since_ms },
             failures: 0,
             retry_at: now,
             shows_error: true,

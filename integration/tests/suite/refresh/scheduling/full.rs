@@ -1,5 +1,5 @@
 //! Refreshes over changes of leader, restarts, and a source that is slow or away.
-use std::fs;
+use std::{fs, ops::Range};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
@@ -144,4 +144,38 @@ fn refreshes_wait_for_their_source_and_their_turn_and_can_be_cancelled() {
         becomes(&client, "SELECT min(a.v) + min(b.v) FROM a, b", 4).await?;
         cluster.stop().await
     });
+}
+
+#[test]
+fn every_scheduler_shows_the_lag_of_a_stalled_stream() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut postgres = Postgres::start().await?;
+        postgres.execute("CREATE TABLE source (v int PRIMARY KEY); INSERT INTO source VALUES (1)").await?;
+        let cluster = ProcessBuilder::default().schedulers(3).executors(1).start().await?;
+        let spec = format!(
+            "datasets: [{{from: 'postgres:source', name: s, params: {}, \
+             acceleration: {{enabled: true, refresh_mode: changes}}}}]",
+            postgres.params()
+        );
+        cluster.client(0)?.apply(&spec).await?;
+        postgres.kill();
+        lag_comes_into(&cluster, 3000..u64::MAX).await?;
+        postgres.restart().await?;
+        lag_comes_into(&cluster, 0..1000).await?;
+        cluster.stop().await
+    });
+}
+
+async fn lag_comes_into(cluster: &Processes, wanted: Range<u64>) -> anyhow::Result<()> {
+    for scheduler in 0..3 {
+        let at = address(cluster, scheduler);
+        wait_until("the lag", PATIENCE, || async {
+            let found = status(&at, "s").await?;
+            ensure!(found["lag_ms"].as_u64().is_some_and(|lag| wanted.contains(&lag)), "{found}");
+            Ok(Some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }
