@@ -1,7 +1,7 @@
 //! Reads and checks the keys behind [`RefreshOptions`](super::RefreshOptions), and stores those that have an effect.
 use std::time::Duration;
 
-use chrono::Utc;
+use chrono::DateTime;
 use croner::Cron;
 
 use super::{
@@ -164,7 +164,9 @@ fn check_cron(text: &str) -> Result<(), String> {
         return Err(format!("the expression has {} bytes, and the limit is {MAX_CRON_BYTES}", text.len()));
     }
     let cron: Cron = text.parse().map_err(|e| format!("`{text}` is not a cron expression: {e}"))?;
-    cron.find_next_occurrence(&Utc::now(), false).map(drop).map_err(|_| format!("`{text}` matches no future time"))
+    let now = i64::try_from(crate::clock::now_ms() / 1000).ok().and_then(|now| DateTime::from_timestamp(now, 0));
+    let now = now.unwrap_or_default();
+    cron.find_next_occurrence(&now, false).map(drop).map_err(|_| format!("`{text}` matches no future time"))
 }
 
 /// Checks `refresh_sql` against the rest of its dataset.
