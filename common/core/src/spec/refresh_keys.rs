@@ -10,7 +10,10 @@ use super::{
     statements::{check_predicate, split_select},
     stored::{self, Params, check_duration},
 };
-use crate::fields::{Fields, Problems};
+use crate::{
+    clock::now_ms,
+    fields::{Fields, Problems},
+};
 
 const CHECK_INTERVAL: &str = "refresh_check_interval";
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);

@@ -235,6 +235,13 @@ fn the_runtime_section_sets_defaults_and_warns_of_the_rest() {
 }
 
 #[test]
+fn authentication_and_tls_are_refused() {
+    let problems = refusal("runtime: {auth: {api_key: {keys: [hunter2]}}, tls: {enabled: true}}\ndatasets: []");
+    assert!(problems.starts_with("runtime.auth: authentication is not supported"), "{problems}");
+    assert!(problems.contains("\nruntime.tls: TLS is not supported") && !problems.contains("hunter2"), "{problems}");
+}
+
+#[test]
 fn change_streams_are_snapshotted_by_time_or_by_batches() {
     let trigger = |keys: &str| {
         let (spec, _) = read(&yaml("debezium:orders", "", &format!("snapshots: enabled, {keys}")));

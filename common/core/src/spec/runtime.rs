@@ -2,6 +2,12 @@
 use super::{refresh_keys::READY_STATES, snapshots::Defaults, stored};
 use crate::fields::{Fields, Problems};
 
+/// Refused, since with only a warning the user would believe that the cluster is protected.
+const SECURITY_KEYS: [(&str, &str); 2] = [
+    ("auth", "authentication is not supported, so the cluster would accept every client: remove it"),
+    ("tls", "TLS is not supported on the cluster's ports, so connections would not be encrypted: remove it"),
+];
+
 /// What a spec says about all its datasets.
 #[derive(Debug, Default)]
 pub(super) struct Runtime {
@@ -23,6 +29,11 @@ impl Runtime {
                 let pool = params.one_of(stored::THREAD_POOL, &["sql_engine", "enabled", "disabled"], problems);
                 runtime.shares_threads = pool == Some("disabled");
                 params.finish_with_warnings(problems);
+            }
+            for (key, problem) in SECURITY_KEYS {
+                if let Some((path, _)) = fields.get(key) {
+                    problems.add(&path, problem);
+                }
             }
             fields.finish_with_warnings(problems);
         }

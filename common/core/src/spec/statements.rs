@@ -135,7 +135,7 @@ impl<'a> Table<'a> {
         };
         let (mut kept, mut after_dot) = (Vec::new(), false);
         while let Some(first) = tokens.first() {
-            let qualifier = match tokens {
+            let qualifier: usize = match tokens {
                 _ if after_dot => 0,
                 [schema, dot, table, next, ..]
                     if names(schema, "public") && dot.text == "." && is_table(table, next) =>

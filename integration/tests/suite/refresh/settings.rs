@@ -3,6 +3,7 @@ mod full {
     use std::{fs, time::Duration};
 
     use ancho_integration::{
+        Client,
         cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
         run, turns, wait_until,
     };
@@ -10,6 +11,22 @@ mod full {
     use serde_json::Value;
 
     const PATIENCE: Duration = Duration::from_secs(60);
+
+    async fn wait_for_snapshots(client: &Client, count: usize) -> anyhow::Result<()> {
+        wait_until("a snapshot", PATIENCE, || async {
+            Ok((client.query("SELECT 1 FROM system.snapshots").await?.rows() >= count).then_some(()))
+        })
+        .await
+    }
+
+    /// The dataset `d`, once it has this status.
+    async fn wait_for_status(client: &Client, status: &str) -> anyhow::Result<Value> {
+        wait_until("the status", PATIENCE, || async {
+            let all: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
+            Ok(all.into_iter().find(|dataset| dataset["name"] == "d" && dataset["status"] == status))
+        })
+        .await
+    }
 
     #[test]
     fn apply_warns_and_a_withheld_snapshot_shows_in_the_status() {
@@ -32,25 +49,14 @@ mod full {
 
             let keys = format!("snapshots: enabled, snapshots_location: 'file://{}'", place.display());
             client.apply(&spec("d", &keys)).await?;
-            wait_until("the first snapshot", PATIENCE, || async {
-                let listed = client.query("SELECT 1 FROM system.snapshots").await?;
-                Ok((listed.rows() > 0).then_some(()))
-            })
-            .await?;
-            let status_becomes = async |status: &str| {
-                wait_until("the status", PATIENCE, || async {
-                    let all: Vec<Value> = serde_json::from_slice(&client.action("ancho.datasets", "").await?)?;
-                    Ok(all.into_iter().find(|dataset| dataset["name"] == "d" && dataset["status"] == status))
-                })
-                .await
-            };
+            wait_for_snapshots(&client, 1).await?;
             fs::write(&file, "k\n1\n")?;
             client.action("ancho.refresh", r#"{"table": "d"}"#).await?;
-            let withheld = status_becomes("Error").await?;
+            let withheld = wait_for_status(&client, "Error").await?;
             ensure!(withheld["ready"] == true, "{withheld}");
             ensure!(withheld["error_message"].to_string().contains("snapshots_max_shrink"), "{withheld}");
             client.update("CREATE SNAPSHOT OF d").await?;
-            status_becomes("Ready").await?;
+            wait_for_status(&client, "Ready").await?;
 
             let url = format!("'file://{}'", place.display());
             let reader = format!(
@@ -76,16 +82,10 @@ mod full {
                 "datasets: [{{name: d, from: 'file://{path}/d.csv', time_column: k, acceleration: {{refresh_mode: append, \
                  snapshots: enabled, snapshots_creation_policy: always, snapshots_location: 'file://{path}/snapshots'}}}}]"
             );
-            let published = async |count: usize| {
-                wait_until("a snapshot", PATIENCE, || async {
-                    Ok((client.query("SELECT 1 FROM system.snapshots").await?.rows() >= count).then_some(()))
-                })
-                .await
-            };
             client.apply(&spec).await?;
-            published(1).await?;
+            wait_for_snapshots(&client, 1).await?;
             client.action("ancho.refresh", r#"{"table": "d"}"#).await?;
-            published(2).await?;
+            wait_for_snapshots(&client, 2).await?;
 
             cluster.kill_scheduler(0)?;
             cluster.start_scheduler(0)?;

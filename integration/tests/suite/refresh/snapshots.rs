@@ -39,6 +39,12 @@ mod full {
         Ok(all.iter().find(|dataset| dataset["name"] == table).context("it is not listed")?["ready"] == true)
     }
 
+    async fn publish_one_more(writer: &Client) -> anyhow::Result<()> {
+        writer.update("INSERT INTO t VALUES (1)").await?;
+        writer.update("CREATE SNAPSHOT OF t").await?;
+        Ok(())
+    }
+
     /// A stand-in for SQS, which the S3 server of the tests lacks.
     #[derive(Default)]
     struct Queue {
@@ -113,14 +119,10 @@ mod full {
                     S3Server::KEY
                 )
             };
-            let publish_one_more = async || {
-                writer.update("INSERT INTO t VALUES (1)").await?;
-                writer.update("CREATE SNAPSHOT OF t").await
-            };
             writer
                 .update(&format!("CREATE TABLE t (k BIGINT) WITH (snapshots_location = 's3://{bucket}/pub')"))
                 .await?;
-            publish_one_more().await?;
+            publish_one_more(&writer).await?;
             reader.apply(&mirror("1h")).await?;
             ensure!(count(&reader, "t").await? == 1);
 
@@ -130,7 +132,7 @@ mod full {
             let bridged = json!({ "source": "aws.s3", "detail": entity("pub/v1/dataset=t/metadata.json") });
             // The leader's first check may find the second snapshot by itself.
             for (rows, event) in (2..).zip([&direct, &through_sns, &bridged, &direct]) {
-                publish_one_more().await?;
+                publish_one_more(&writer).await?;
                 let sent = [(format!("event-{rows}"), event.to_string()), (format!("other-{rows}"), "text".to_owned())];
                 queue.lock().unwrap().messages.extend(sent);
                 wait_for_count(&reader, "t", rows).await?;
@@ -141,7 +143,7 @@ mod full {
             queue.lock().unwrap().failures = usize::MAX;
             reader.apply(&mirror("1s")).await?;
             for rows in [6, 7] {
-                publish_one_more().await?;
+                publish_one_more(&writer).await?;
                 wait_for_count(&reader, "t", rows).await?;
             }
             reading.stop().await.and(publishing.stop().await)

@@ -187,8 +187,7 @@ pub fn table_name(remote: &Remote) -> Result<Vec<String>> {
 /// Whether `key` tunes a connection pool or a replication slot, which Ancho manages itself. It is accepted with a warning.
 #[must_use]
 pub fn is_ignored(key: &str) -> bool {
-    matches!(key, "connection_pool_min_idle" | "pg_connection_pool_min_idle")
-        || key.starts_with("pg_replication_")
+    matches!(key, "connection_pool_min_idle" | "pg_connection_pool_min_idle") || key.starts_with("pg_replication_")
 }
 
 /// What is wrong with the declaration.
