@@ -7,6 +7,13 @@ pub fn parse(text: &str) -> Option<Duration> {
     parse_with(text, &["", "ms", "s", "m", "h", "d"], false)
 }
 
+/// As [`parse`], and also longer forms such as `1h 30m` or `2weeks`.
+pub(crate) fn parse_long(text: &str) -> Option<Duration> {
+    // humantime panics on a sum just beyond `Duration::MAX`, which these limits keep out of reach.
+    let is_short = text.len() <= 64 && text.split(char::is_alphabetic).all(|number| number.trim().len() <= 10);
+    parse(text).or_else(|| humantime::parse_duration(is_short.then_some(text.trim())?).ok())
+}
+
 /// Reads one number, whole unless `fractions` is set, and one of `units`: humantime's names, or `""` for seconds.
 #[must_use]
 pub fn parse_with(text: &str, units: &[&str], fractions: bool) -> Option<Duration> {
@@ -29,6 +36,12 @@ pub fn parse_with(text: &str, units: &[&str], fractions: bool) -> Option<Duratio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn longer_forms_add_up_and_do_not_overflow() {
+        assert_eq!(parse_long("1h 30m"), Some(Duration::from_secs(5400)));
+        assert_eq!(parse_long("18446744073709551615s 1000000000ns"), None);
+    }
 
     #[test]
     fn units_are_understood_and_anything_else_is_refused() {

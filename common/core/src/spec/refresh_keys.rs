@@ -167,7 +167,7 @@ fn check_cron(text: &str) -> Result<(), String> {
         return Err(format!("the expression has {} bytes, and the limit is {MAX_CRON_BYTES}", text.len()));
     }
     let cron: Cron = text.parse().map_err(|e| format!("`{text}` is not a cron expression: {e}"))?;
-    let now = i64::try_from(crate::clock::now_ms() / 1000).ok().and_then(|now| DateTime::from_timestamp(now, 0));
+    let now = i64::try_from(now_ms() / 1000).ok().and_then(|now| DateTime::from_timestamp(now, 0));
     let now = now.unwrap_or_default();
     cron.find_next_occurrence(&now, false).map(drop).map_err(|_| format!("`{text}` matches no future time"))
 }

@@ -53,7 +53,7 @@ pub(super) fn set(params: &mut Params, key: &str, value: Option<&str>) {
 
 /// Reads `90s`, and longer forms such as `1h 30m` or `2weeks`.
 pub(super) fn parse_duration(text: &str) -> Option<Duration> {
-    duration::parse(text).or_else(|| humantime::parse_duration(text.trim()).ok()).filter(|time| *time <= LONGEST)
+    duration::parse_long(text).filter(|time| *time <= LONGEST)
 }
 
 pub(super) fn check_duration(text: &str, shortest: Duration) -> Result<(), String> {

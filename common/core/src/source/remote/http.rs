@@ -226,8 +226,8 @@ fn as_written(value: &Secret) -> String {
 }
 
 fn time(text: &str) -> Result<Duration, String> {
-    let time = duration::parse(text).or_else(|| humantime::parse_duration(text).ok());
-    time.filter(|time| !time.is_zero() && *time <= LONGEST_TIME)
+    duration::parse_long(text)
+        .filter(|time| !time.is_zero() && *time <= LONGEST_TIME)
         .ok_or_else(|| "write a duration from 1ms to 1d, for example 30s".to_owned())
 }
 
