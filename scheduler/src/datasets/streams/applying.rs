@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     checkpoint::Checkpoint,
     copy::{copy, new_table},
-    remote_of,
+    is_being_copied, remote_of,
 };
 use crate::{
     context::QueryEngine,
@@ -89,9 +89,11 @@ async fn catch_up(engine: &QueryEngine, spec: &DatasetSpec, name: &TableName) ->
         match reached(engine, &state, &table) {
             Some(order) if order >= end => return Ok(done(spec, "followed", table.rows())),
             Some(_) if last_fine.elapsed() < BROKEN_AFTER => {}
+            // A second copy would only compete with it.
+            _ if is_being_copied(&state, table.id) => last_fine = Instant::now(),
             _ => match Box::pin(copy(engine, spec, Some(&table))).await {
                 // The leader's copy came first.
-                Err(_) if !exists(engine, &table) => last_fine = Instant::now(),
+                Err(_) if has_successor(&engine.node().state(), &table) => last_fine = Instant::now(),
                 copied => return Ok(done(spec, "refreshed", copied?)),
             },
         }
@@ -112,6 +114,6 @@ fn reached(engine: &QueryEngine, state: &ClusterState, table: &Table) -> Option<
     is_served.then_some(stored.order.max(live).unwrap_or(0))
 }
 
-fn exists(engine: &QueryEngine, table: &Table) -> bool {
-    engine.node().state().tables.contains_key(&table.id)
+fn has_successor(state: &ClusterState, table: &Table) -> bool {
+    !state.tables.contains_key(&table.id) || is_being_copied(state, table.id)
 }

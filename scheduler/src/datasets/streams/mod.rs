@@ -40,6 +40,7 @@ use ancho_common::{
     source::remote::Remote,
     spec::DatasetSpec,
 };
+use ancho_control::state::ClusterState;
 use ancho_sources::changes::ChangeSource;
 
 use self::checkpoint::{Checkpoint, Halt};
@@ -80,6 +81,11 @@ pub(crate) fn lag(engine: &QueryEngine, table: TableId) -> Option<Duration> {
 
 fn remote_of(spec: &DatasetSpec) -> Result<&Remote> {
     spec.source.remote().ok_or_else(|| Error::internal(format!("dataset {} has no change stream", spec.name)))
+}
+
+/// Whether a copy that will replace the table is being loaded.
+fn is_being_copied(state: &ClusterState, table: TableId) -> bool {
+    state.tables.values().any(|other| other.load.is_some_and(|load| load.replaces == Some(table)))
 }
 
 /// The pause after so many failures in a row.

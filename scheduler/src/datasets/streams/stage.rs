@@ -43,7 +43,7 @@ pub(super) async fn stage(
     let inside = engine.inside(transaction.transaction());
     if batch.truncates() {
         let truncated = inside.attempts(|state, attempt| async move {
-            let table = loadable(&state, table)?;
+            let table = unless_replaced(engine, &state, table)?;
             transaction.delete(&attempt, (&state, &table), stored_rows(&table, &[], None)?).await
         });
         Box::pin(truncated).await?;
@@ -51,7 +51,7 @@ pub(super) async fn stage(
     for piece in batch.pieces(PIECE_BYTES) {
         let piece = piece.as_slice();
         let staged = inside.attempts(|state, attempt| async move {
-            let table = loadable(&state, table)?;
+            let table = unless_replaced(engine, &state, table)?;
             stage_piece(transaction, &attempt, (&state, &table), piece).await
         });
         if let Some(cause) = Box::pin(staged).await? {
@@ -59,6 +59,12 @@ pub(super) async fn stage(
         }
     }
     Ok(())
+}
+
+/// The table in the transaction's snapshot. Once it is replaced, waiting for its owners would only hold up the group.
+fn unless_replaced(engine: &QueryEngine, snapshot: &ClusterState, table: TableId) -> Result<Arc<Table>> {
+    loadable(&engine.node().state(), table)?;
+    loadable(snapshot, table)
 }
 
 /// Stages changes as one write, or says why they do not fit the stored rows.

@@ -18,7 +18,7 @@ use super::{
     Streamed, backoff,
     checkpoint::{Checkpoint, Halt, gap_error},
     copy::copy,
-    group, lag, metrics, remote_of, subscription,
+    group, is_being_copied, lag, metrics, remote_of, subscription,
 };
 use crate::{context::QueryEngine, datasets};
 
@@ -222,15 +222,15 @@ async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turn
     loop {
         let state = engine.node().state();
         let Some(table) = state.tables.get(&id) else { return };
-        let is_replaced = state.tables.values().any(|other| other.load.is_some_and(|load| load.replaces == Some(id)));
-        let waits = is_replaced || (!pause.is_zero() && table.dataset == tried);
+        let waits = is_being_copied(&state, id) || (!pause.is_zero() && table.dataset == tried);
         let Some(spec) = table.dataset.as_ref().filter(|_| !waits).and_then(|dataset| dataset.spec().ok()) else {
             sleep(LOOK_EVERY).await;
             pause = pause.saturating_sub(LOOK_EVERY);
             continue;
         };
         let turn = turns.acquire().await;
-        if engine.node().state().tables.get(&id).is_none_or(|now| now.dataset != table.dataset) {
+        let newest = engine.node().state();
+        if is_being_copied(&newest, id) || newest.tables.get(&id).is_none_or(|now| now.dataset != table.dataset) {
             continue;
         }
         tracing::info!(dataset = spec.name, cause, "copying the dataset from its source");

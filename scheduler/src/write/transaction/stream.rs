@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     compute::network,
-    error::Result,
+    error::{Error, Result},
     plan::{
         changes::{KeyRule, WriteForm},
         router::RowRouter,
@@ -20,6 +20,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
+use tokio::runtime::Handle;
 
 use super::{OwnWrite, Transaction};
 use crate::write::{
@@ -100,8 +101,12 @@ impl StreamTransaction {
         if own.is_empty() {
             return propose(&self.writer.node, Command::SetPositions { positions }).await.map(drop);
         }
+        let writer = self.writer.with_positions(positions);
         // Without a request ID: several commits a second would push those of clients out of the state.
-        self.writer.with_positions(positions).commit_transaction(&mut own, None).await
+        let commit = Box::pin(async move { writer.commit_transaction(&mut own, None).await });
+        // It outlives the leader's term: if it were cancelled, its writes would stay staged and hold up compaction.
+        let task = network().unwrap_or_else(Handle::current).spawn(commit);
+        task.await.map_err(|e| Error::unknown(format!("a commit of changes was interrupted: {e}")))?
     }
 
     fn keep(&self, write: Option<OwnWrite>) {

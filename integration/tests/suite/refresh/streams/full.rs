@@ -191,6 +191,40 @@ fn a_changed_schema_is_copied_or_blocked_and_a_gap_needs_a_refresh() {
 }
 
 #[test]
+fn a_lost_partition_leads_to_a_new_copy_that_follows_the_source() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let builder = ProcessBuilder::default().executors(2).session_ttl(Duration::from_secs(4));
+        let builder = builder.failover_after(Duration::from_secs(1));
+        let (postgres, mut cluster) = tokio::try_join!(Postgres::start(), builder.start())?;
+        let client = cluster.client(0)?;
+        postgres
+            .execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 200), 0")
+            .await?;
+        apply(&client, &[dataset(&postgres, "t", "", "partition_by: ['bucket(4, id)'],")]).await?;
+        let (rows, slots) = ("SELECT concat(id, ' ', n) FROM t", "SELECT slot_name FROM pg_replication_slots");
+        postgres.execute("UPDATE t SET n = 1 WHERE id <= 100").await?;
+        converge(&client, &postgres, rows).await?;
+        let first_slots = in_source(&postgres, slots).await?;
+
+        // The stream has no changes for the rows from 101 on, so only a copy brings them back.
+        cluster.kill_executor(0)?;
+        fs::remove_dir_all(cluster.executor_dir(0).join("partitions"))?;
+        postgres.execute("DELETE FROM t WHERE id <= 20; INSERT INTO t SELECT generate_series(201, 220), 2").await?;
+        cluster.start_executor(0)?;
+        converge(&client, &postgres, rows).await?;
+
+        postgres.execute("UPDATE t SET n = n + 10 WHERE id % 2 = 0; DELETE FROM t WHERE id % 5 = 0").await?;
+        converge(&client, &postgres, rows).await?;
+        ensure!(integer(&client, "SELECT count(*) FROM t").await? == 160);
+        wait_for_error(&client, "t", None).await?;
+        wait_for_slots(&postgres, 1).await?;
+        ensure!(in_source(&postgres, slots).await? != first_slots, "the table was not copied again");
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn pgbench_arrives_whole_while_executors_the_leader_and_postgres_are_killed() {
     run(async {
         let _turn = turns::shared().await?;
