@@ -21,9 +21,9 @@ def create(root: Path) -> None:
     evolved(root / "evolved")
     mapped(root / "mapped")
     vectors(root / "vectors")
-    write_deltalake(root / "log", events(1, 10))
-    write_deltalake(root / "log", events(11, 20), mode="append")
-    for name in ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors", "log"]:
+    write_deltalake(root / "blank", pa.table({"id": [1, 2, 3], "label": ["", None, "a"]}), partition_by=["label"])
+    create_log(root)
+    for name in ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors", "blank"]:
         read_back(root, name)
 
     write_deltalake(root / "future", events(1, 2))
@@ -36,6 +36,12 @@ def create(root: Path) -> None:
     write_deltalake(root / "clone", events(21, 22))
     file = next((root / "log").glob("*.parquet"))
     commit(root / "clone", 1, [{"add": add_action(file.as_uri(), file)}])
+
+
+def create_log(root: Path) -> None:
+    write_deltalake(root / "log", events(1, 10))
+    write_deltalake(root / "log", events(11, 20), mode="append")
+    read_back(root, "log")
 
 
 def append(root: Path) -> None:

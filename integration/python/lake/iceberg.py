@@ -56,8 +56,8 @@ def open_catalog(root: Path) -> SqlCatalog:
 
 
 def create(root: Path) -> None:
+    create_log(root)
     catalog = open_catalog(root)
-    catalog.create_namespace("n")
 
     def new(name: str, rows: pa.Table, version: int = 2) -> Table:
         location = "s3://lake/remote" if name == "remote" else f"file://{root}/{name}"
@@ -75,9 +75,6 @@ def create(root: Path) -> None:
     evolved(new("evolved", narrow_rows()))
     imported(new("imported", events(1, 1)), root / "imported")
     with_deletes(new("positions", events(1, 1)), DataFileContent.POSITION_DELETES)
-    log = new("log", events(1, 1))
-    log.append(events(1, 10))
-    log.append(events(11, 20))
     for _, name in catalog.list_tables("n"):
         read_back(root, name, catalog.load_table(f"n.{name}"))
     shutil.copy(local(catalog.load_table("n.changed").metadata_location), root / "pinned.metadata.json")
@@ -91,6 +88,15 @@ def create(root: Path) -> None:
     new("broken", events(1, 1)).append(events(1, 2))
     manifest = next((root / "broken" / "metadata").glob("*-m0.avro"))
     manifest.write_bytes(manifest.read_bytes()[:-40])
+
+
+def create_log(root: Path) -> None:
+    catalog = open_catalog(root)
+    catalog.create_namespace("n")
+    table = catalog.create_table("n.log", events(1, 1).schema, f"file://{root}/log")
+    table.append(events(1, 10))
+    table.append(events(11, 20))
+    read_back(root, "log", table)
 
 
 def append(root: Path) -> None:

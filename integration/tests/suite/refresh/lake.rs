@@ -8,6 +8,7 @@ mod full {
     use ancho_benchmarks::python::PythonEnv;
     use ancho_integration::{
         Client,
+        client::Change,
         cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
         object_store::S3Server,
         run, turns,
@@ -27,6 +28,7 @@ mod full {
     };
 
     const COPY: &str = "acceleration: {engine: cayenne, mode: file}";
+    const APPEND: &str = "time_column: at, acceleration: {engine: cayenne, mode: file, refresh_mode: append}";
     const FILTERS: [&str; 7] = [
         "id > 10",
         "id IN (3, 41) OR label IS NULL",
@@ -100,26 +102,36 @@ mod full {
             Ok(())
         }
 
-        /// Data files that an append must not open are moved away.
-        async fn check_appends(&self, client: &Client) -> Result<()> {
-            let keys = "time_column: at, acceleration: {engine: cayenne, mode: file, refresh_mode: append}";
-            let spec = spec("growing", &self.source("log"), keys);
-            client.apply(&spec).await?;
+        /// The data files of the table `log`, oldest first.
+        fn log_files(&self) -> Result<Vec<PathBuf>> {
             let mut data = files(&self.dir.path().join("log"))?;
             data.retain(|file| file.extension().is_some_and(|extension| extension == "parquet"));
             data.sort_by_key(|file| file.metadata().and_then(|metadata| metadata.modified()).ok());
-            ensure!(data.len() == 2, "{data:?}");
-            data.iter().try_for_each(|file| fs::rename(file, file.with_extension("away")))?;
-            client.apply(&spec).await?;
-            self.compare(client, "growing", "log", "true").await?;
+            Ok(data)
+        }
 
-            data.iter().try_for_each(|file| fs::rename(file.with_extension("away"), file))?;
+        /// The oldest data file is removed: neither an append nor a filtered query needs it.
+        async fn check_appends(&self, client: &Client) -> Result<()> {
+            let spec = spec("growing", &self.source("log"), APPEND);
+            client.apply(&spec).await?;
+            let data = self.log_files()?;
+            ensure!(data.len() == 2, "{data:?}");
             self.write("append").await?;
             self.compare(client, "direct_log", "log", "true").await?;
             fs::remove_file(&data[0])?;
             client.apply(&spec).await?;
             self.compare(client, "growing", "log", "true").await?;
             self.compare(client, "direct_log", "log", "id > 10").await
+        }
+
+        /// Applies `spec` while none of the `count` data files of `log` can be opened.
+        async fn apply_without_data(&self, client: &Client, spec: &str, count: usize) -> Result<Change> {
+            let data = self.log_files()?;
+            ensure!(data.len() == count, "{data:?}");
+            data.iter().try_for_each(|file| fs::rename(file, file.with_extension("away")))?;
+            let change = client.try_apply(spec).await?.remove(0);
+            data.iter().try_for_each(|file| fs::rename(file.with_extension("away"), file))?;
+            Ok(change)
         }
     }
 
@@ -200,9 +212,12 @@ mod full {
             let lake = Lake::create("delta", "delta_lake").await?;
             let cluster = ClusterBuilder::default().executors(2).start().await?;
             let client = cluster.client()?;
-            let tables = ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors", "log"];
+            let tables = ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors", "blank", "log"];
             lake.check_tables(&client, &tables, &["parts", "changed"]).await?;
             lake.compare(&client, "direct_mapped", "mapped", "title = 'plain' OR day = DATE '2024-01-01'").await?;
+            for filter in ["label IS NULL", "label IS NOT NULL", "label = ''"] {
+                lake.compare(&client, "direct_blank", "blank", filter).await?;
+            }
             lake.check_appends(&client).await?;
             for (table, reason) in [("future", "timeMachine"), ("broken", "corrupt"), ("absent", "no Delta Lake table")]
             {
@@ -234,6 +249,33 @@ mod full {
                 ("absent", "no Iceberg table"),
             ] {
                 refused(&client, &lake.source(table), COPY, reason).await?;
+            }
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn an_append_of_an_unchanged_table_reads_no_data_file() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(2).start().await?;
+            let client = cluster.client()?;
+            for (writer, connector) in [("delta", "delta_lake"), ("iceberg", "iceberg")] {
+                let lake = Lake { writer, connector, dir: tempfile::tempdir()? };
+                let spec = spec(writer, &lake.source("log"), APPEND);
+                for (step, action, added, count) in [("create_log", "created", 20, 2), ("append", "appended", 10, 3)] {
+                    lake.write(step).await?;
+                    let load = client.apply(&spec).await?.remove(0);
+                    ensure!(load.action == action && load.rows == Some(added), "{writer}, {step}: {load:?}");
+                    let idle = lake.apply_without_data(&client, &spec, count).await?;
+                    ensure!(idle.action == "appended" && idle.rows == Some(0), "{writer}, after {step}: {idle:?}");
+                    lake.compare(&client, writer, "log", "true").await?;
+                }
+                // An append of a changed table does read them, so their absence would have shown.
+                lake.write("append").await?;
+                let change = lake.apply_without_data(&client, &spec, 4).await?;
+                let why = change.detail.as_deref().unwrap_or_default();
+                ensure!(change.action == "failed" && why.contains(".parquet cannot be read"), "{writer}: {change:?}");
             }
             cluster.stop().await
         });
