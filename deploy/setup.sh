@@ -3,8 +3,8 @@
 # (as root, or through sudo). Otherwise it says exactly what to install, and fails.
 #
 # Needed: cargo, a C compiler, libclang (a build dependency binds C headers with it), and for the tests and the DuckDB
-# comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need: cargo-nextest, and where
-# possible libfaketime and iproute2, without which some tests are skipped.
+# comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need: cargo-nextest, the
+# PostgreSQL and MariaDB servers, and where possible libfaketime and iproute2, without which some tests are skipped.
 set -eu
 
 NEXTEST_VERSION=0.9.143    # as in .config/nextest.toml
@@ -106,15 +106,20 @@ fi
 install_missing
 [ "${1:-}" = tests ] || exit 0
 
+# Apart from the optional packages below, so that the lack of one of those does not keep these from being installed.
 missing=""
 reasons=""
-exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
-    need libfaketime "lets the clocks of single processes jump in the tests"
 exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source of the tests of PostgreSQL datasets"
 # The core packages have no system service.
 exists /usr/sbin/mariadbd || need mariadb-server-core "the source of the tests of MySQL datasets"
 have my_print_defaults || need mariadb-client-core "sets up that server's data directory"
 have openssl || need openssl "makes the certificates of the tests with TLS"
+install_missing || echo "setup: going on without them; the tests that need them will fail" >&2
+
+missing=""
+reasons=""
+exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
+    need libfaketime "lets the clocks of single processes jump in the tests"
 have curl || need curl "runs the examples of the manual"
 have tc || exists /usr/sbin/tc /sbin/tc || need iproute2 "cuts and slows down links between nodes in the tests"
 install_missing || echo "setup: going on without them; the tests that need them are skipped" >&2

@@ -26,8 +26,9 @@ const SETTINGS: &str = "listen_addresses = '127.0.0.1'\nunix_socket_directories 
     full_page_writes = off\nwal_level = logical\nmax_replication_slots = 32\nmax_wal_senders = 32\njit = off\n\
     timezone = 'UTC'\ndynamic_shared_memory_type = mmap\n";
 
-/// The superuser `postgres` needs no password; all other users do.
+/// The superuser `postgres` needs no password. All other users do: by SCRAM, unless their name says otherwise.
 const ACCESS: &str = "host all postgres 127.0.0.1/32 trust\nhost replication postgres 127.0.0.1/32 trust\n\
+    host all by_md5 127.0.0.1/32 md5\nhost all by_password 127.0.0.1/32 password\n\
     host all all 127.0.0.1/32 scram-sha-256\n";
 
 /// A server with the database `postgres`. Dropping it ends it and removes its data.
@@ -126,7 +127,12 @@ impl Server {
         let started = Instant::now();
         // Each attempt gives up after 3 seconds.
         while output_of(self.command("pg_isready")).await.is_err() {
-            ensure!(started.elapsed() < START_LIMIT, "PostgreSQL takes no connections:\n{}", self.log());
+            let runs = self.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None)));
+            if !runs {
+                // Its process ID is free again, and must not be signalled.
+                self.process = None;
+            }
+            ensure!(runs && started.elapsed() < START_LIMIT, "PostgreSQL takes no connections:\n{}", self.log());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         Ok(())

@@ -17,7 +17,7 @@ pub(super) fn conditions(pages: &[u64], count: u64) -> Vec<Option<String>> {
 
 /// The first page number below which the heaps have `wanted` pages together.
 fn cut_after(pages: &[u64], longest: u64, wanted: u64) -> u64 {
-    let (mut low, mut high) = (0, longest);
+    let (mut low, mut high) = (0_u64, longest);
     while low < high {
         let middle = low.midpoint(high);
         if pages.iter().map(|heap| middle.min(*heap)).sum::<u64>() < wanted {

@@ -105,6 +105,13 @@ async fn a_reader_uses_an_existing_publication_over_tls() {
     assert_eq!(value(&postgres, encrypted).await, "t");
     subscription.source.unsubscribe("t").await.unwrap();
     assert_eq!(value(&postgres, LEFT).await, "4");
+
+    for user in ["by_md5", "by_password"] {
+        let create = format!("SET password_encryption = 'md5'; CREATE USER {user} SUPERUSER PASSWORD 'p'");
+        postgres.execute(&create).await.unwrap();
+        let source = remote(&postgres, "t", &[("pg_user", user), ("pg_pass", "p")]);
+        assert_eq!(Subscription::new(&source).await.unwrap().copied, ["2"], "{user}");
+    }
 }
 
 #[tokio::test]
