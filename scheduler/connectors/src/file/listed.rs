@@ -15,7 +15,7 @@ use crate::connector::Columns;
 /// The files of a source at one moment.
 #[derive(Debug, Clone)]
 pub struct Listing {
-    source: SourceSpec,
+    source: Arc<SourceSpec>,
     store: Arc<dyn ObjectStore>,
     files: Vec<ObjectMeta>,
 }
@@ -28,11 +28,11 @@ impl Listing {
     pub async fn of(source: &SourceSpec) -> Result<Self> {
         if let Some(remote) = source.remote() {
             let (store, file) = ancho_sources::http::file::open(remote).await?;
-            return Ok(Self { source: source.clone(), store, files: vec![file] });
+            return Ok(Self { source: Arc::new(source.clone()), store, files: vec![file] });
         }
         let store = open_store(source)?;
         let files = list(store.as_ref(), source).await?;
-        Ok(Self { source: source.clone(), store, files })
+        Ok(Self { source: Arc::new(source.clone()), store, files })
     }
 
     /// Sorted by path.
@@ -45,7 +45,7 @@ impl Listing {
     #[must_use]
     pub fn modified_since(&self, time: DateTime<Utc>) -> Self {
         let files = self.files.iter().filter(|file| file.last_modified >= time).cloned().collect();
-        Self { source: self.source.clone(), store: Arc::clone(&self.store), files }
+        Self { source: Arc::clone(&self.source), store: Arc::clone(&self.store), files }
     }
 
     /// Inspects the files.

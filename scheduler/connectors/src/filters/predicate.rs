@@ -5,7 +5,10 @@ use ancho_common::{
     convert::type_name,
     error::{Error, Result},
 };
-use ancho_sql::{parse::parse_query, passes};
+use ancho_sql::{
+    parse::parse_query,
+    passes::{self, PASSES, Pass},
+};
 use arrow::datatypes::{DataType, Schema};
 use chrono::{DateTime, Utc};
 use datafusion::{
@@ -17,7 +20,7 @@ use datafusion::{
     logical_expr::{
         EmptyRelation, Expr, ExprSchemable, Filter, LogicalPlan, Volatility,
         simplify::{ExprSimplifyResult, SimplifyContext},
-        sqlparser::ast::{ExprWithAlias, SetExpr},
+        sqlparser::ast::{ExprWithAlias, SetExpr, Statement},
     },
 };
 
@@ -39,6 +42,13 @@ impl Predicate {
         let no_condition = || Error::invalid(format!("`{sql}` is not a condition on rows"));
         let mut query = parse_query(&format!("SELECT 1 WHERE {sql}")).map_err(|error| Error::invalid(error.message))?;
         passes::run_on_query(&mut query)?;
+        let mut statement = Statement::Query(query);
+        for (_, pass) in PASSES {
+            if let Pass::Bound(run) = pass {
+                run(&mut statement, session)?;
+            }
+        }
+        let Statement::Query(query) = statement else { return Err(no_condition()) };
         let SetExpr::Select(select) = *query.body else { return Err(no_condition()) };
         let written = ExprWithAlias { expr: select.selection.ok_or_else(no_condition)?, alias: None };
         let schema = Arc::new(DFSchema::try_from(schema.clone())?);
