@@ -108,6 +108,16 @@ pub trait ChangeSource: Debug + Send + Sync {
         Ok(None)
     }
 
+    /// Whether the [`InitialCopy`] has no rows: they are what the stream delivers from there to its first commit.
+    fn replays(&self) -> bool {
+        false
+    }
+
+    /// Whether a new copy would have all rows. It is `Corrupt` if the source has lost changes that it would replay.
+    async fn check_history(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Frees what the source keeps for `subscriber`, if anything.
     async fn unsubscribe(&self, subscriber: &str) -> Result<()>;
 }

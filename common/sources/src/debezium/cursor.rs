@@ -72,12 +72,24 @@ impl Cursor {
         if end < self.end {
             return Err(self.recreated());
         }
-        if end > self.end {
-            // A Kafka transaction ends with a marker, which is refused here, before its records are read.
-            self.partition.record_at(end - 1).await.map_err(|error| self.of_topic(error))?;
-        }
+        self.look_ahead(end).await.map_err(|error| self.of_topic(error))?;
         (self.settled, self.end) = (self.end, end);
         Ok(())
+    }
+
+    /// Fetches all new records before any of them is read. Only the marker after them tells that they belong to a Kafka
+    /// transaction, which may have been aborted, and the client fails at a marker.
+    async fn look_ahead(&mut self, end: i64) -> Result<()> {
+        let mut from = self.end;
+        while from < end {
+            let (records, next) = self.partition.read(from, end).await?;
+            // The others are fetched again.
+            if self.fetched.is_empty() && self.fetch_from == from {
+                (self.fetched, self.fetch_from) = (records.into(), next);
+            }
+            from = next;
+        }
+        if end > self.end { self.partition.check_no_open_transaction(end).await } else { Ok(()) }
     }
 
     /// Reads the next message, if there is one.

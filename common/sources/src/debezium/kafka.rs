@@ -1,5 +1,12 @@
 //! The Kafka client, with bounded retries, timeouts and Ancho's errors.
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering},
+    },
+    time::Duration,
+};
 
 use ancho_common::{
     error::{Error, Result},
@@ -29,6 +36,7 @@ const FETCH_WAIT_MS: i32 = 500;
 const PROMPT_REPLY: Duration = Duration::from_millis(400);
 /// For one call with its retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+const NO_TRANSACTIONS: &str = "topics that are written in Kafka transactions are not supported, so run the connector without exactly-once support";
 const BACKOFF: BackoffConfig = BackoffConfig {
     init_backoff: Duration::from_millis(50),
     max_backoff: Duration::from_millis(400),
@@ -85,24 +93,37 @@ impl Kafka {
         for number in (0_i32..).take(count).skip(first) {
             let client = self.0.partition_client(topic.to_owned(), number, UnknownTopicHandling::Error).boxed();
             let client = call(client).await.map_err(|e| e.context(&format!("topic {topic}, partition {number}")))?;
-            partitions.push(Arc::new(Partition(client)));
+            partitions.push(Arc::new(Partition { client, high_watermark: AtomicI64::new(0) }));
         }
         Ok(partitions)
     }
 }
 
 /// A connection to the leader of a partition.
-pub(super) struct Partition(PartitionClient);
+pub(super) struct Partition {
+    client: PartitionClient,
+    /// As of the last fetch.
+    high_watermark: AtomicI64,
+}
 
 impl Partition {
     /// The first offset that retention has left.
     pub(super) async fn start(&self) -> Result<i64> {
-        call(self.0.get_offset(OffsetAt::Earliest).boxed()).await.map_err(|error| error.context(&self.to_string()))
+        call(self.client.get_offset(OffsetAt::Earliest).boxed()).await.map_err(|e| e.context(&self.to_string()))
     }
 
     /// The offset after the last message, or the first one of an open Kafka transaction.
     pub(super) async fn end(&self) -> Result<i64> {
-        call(self.0.get_offset(OffsetAt::Latest).boxed()).await.map_err(|error| error.context(&self.to_string()))
+        call(self.client.get_offset(OffsetAt::Latest).boxed()).await.map_err(|e| e.context(&self.to_string()))
+    }
+
+    /// An open transaction holds the end back, and so hides the markers of others that began before `end`.
+    pub(super) async fn check_no_open_transaction(&self, end: i64) -> Result<()> {
+        let high_watermark = self.high_watermark.load(Ordering::Relaxed);
+        if high_watermark > end && self.end().await? < high_watermark {
+            return Err(self.at(end, Error::unsupported(format!("a transaction is open; {NO_TRANSACTIONS}"))));
+        }
+        Ok(())
     }
 
     /// The record at an offset, unless compaction has removed it.
@@ -126,7 +147,10 @@ impl Partition {
     }
 
     async fn fetch(&self, from: i64, bytes: i32) -> Result<(Vec<RecordAndOffset>, i64)> {
-        call(self.0.fetch_records(from, 1..bytes, FETCH_WAIT_MS).boxed()).await.map_err(|error| self.at(from, error))
+        let fetched = call(self.client.fetch_records(from, 1..bytes, FETCH_WAIT_MS).boxed()).await;
+        let (records, high_watermark) = fetched.map_err(|error| self.at(from, error))?;
+        self.high_watermark.store(high_watermark, Ordering::Relaxed);
+        Ok((records, high_watermark))
     }
 
     /// Adds the place of a message to an error.
@@ -137,7 +161,7 @@ impl Partition {
 
 impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "topic {}, partition {}", self.0.topic(), self.0.partition())
+        write!(f, "topic {}, partition {}", self.client.topic(), self.client.partition())
     }
 }
 
@@ -158,10 +182,9 @@ fn classify(error: &KafkaError) -> Error {
             other => Error::unavailable(format!("the broker answered {other}")),
         },
         // The client ignores which transactions were aborted, and fails at the marker that ends one.
-        KafkaError::Request(RequestError::ReadVersionedError(cause)) => Error::unsupported(format!(
-            "cannot read a record batch ({cause}); topics that are written in Kafka transactions are not supported, so \
-             run the connector without exactly-once support"
-        )),
+        KafkaError::Request(RequestError::ReadVersionedError(cause)) => {
+            Error::unsupported(format!("cannot read a record batch ({cause}); {NO_TRANSACTIONS}"))
+        }
         _ => {
             // The client keeps only the text of why it could not connect to each broker.
             let text = error.to_string();

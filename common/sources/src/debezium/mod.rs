@@ -1,6 +1,6 @@
 //! Debezium's change events in a Kafka topic, as JSON with Kafka Connect schemas.
 //!
-//! There is no initial copy: a new table reads the topic from its first message. Ancho stores the offsets with the rows,
+//! The initial copy replays the topic from its first message. Ancho stores the offsets with the rows,
 //! and joins no consumer group.
 //!
 //! * `kafka` – brokers, topics and partitions; `cursor` – one partition, message by message; `position` – their offsets
@@ -23,7 +23,7 @@ mod value;
 use std::sync::Arc;
 
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     source::remote::{Remote, debezium::KafkaOptions},
 };
 use async_trait::async_trait;
@@ -43,6 +43,16 @@ pub(crate) async fn open(remote: &Remote) -> Result<SourceTableRef> {
 
 pub(crate) fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
     Ok(Arc::new(Topic(remote.clone())))
+}
+
+/// Reading a topic again loses the rows whose messages are gone.
+async fn check_history(partitions: &[Arc<Partition>]) -> Result<()> {
+    for partition in partitions {
+        if partition.start().await? > 0 {
+            return Err(Error::corrupt("the topic has lost its first messages, so a new copy may lack rows"));
+        }
+    }
+    Ok(())
 }
 
 #[derive(Debug)]
@@ -101,6 +111,14 @@ impl ChangeSource for Topic {
             ends.push(Offset::at(partition.end().await?));
         }
         Ok(Some(position::order(&ends)))
+    }
+
+    fn replays(&self) -> bool {
+        true
+    }
+
+    async fn check_history(&self) -> Result<()> {
+        check_history(&self.partitions().await?).await
     }
 
     async fn unsubscribe(&self, _subscriber: &str) -> Result<()> {

@@ -1,7 +1,6 @@
 //! Collects change events into batches of the followed columns.
 use std::{
-    collections::HashMap,
-    hash::{DefaultHasher, Hash, Hasher},
+    collections::{HashMap, HashSet},
     sync::Arc,
 };
 
@@ -20,14 +19,40 @@ use super::{
 use crate::changes::{Changes, Followed, Operation, Unchanged};
 
 const BATCH_BYTES: usize = 2 << 20;
-/// The size of [`Rows::seen`].
-const FILTER_BYTES: usize = 16 << 20;
+/// At least so many of the last deletes are remembered.
+const REMEMBERED_DELETES: usize = 32_768;
 
 /// A delete whose row may go on under another key.
 #[derive(Debug, Clone, Copy)]
 struct Moved {
     row: usize,
-    was_seen: bool,
+    is_repeat: bool,
+}
+
+/// The keys that were deleted last, and have no row since. A connector that restarts repeats its last events, and an
+/// update among them may leave out values that went with the row.
+#[derive(Default)]
+struct Deleted {
+    newer: HashSet<Vec<ScalarValue>>,
+    older: HashSet<Vec<ScalarValue>>,
+}
+
+impl Deleted {
+    fn contains(&self, key: &[ScalarValue]) -> bool {
+        self.newer.contains(key) || self.older.contains(key)
+    }
+
+    fn insert(&mut self, key: Vec<ScalarValue>) {
+        if self.newer.len() >= REMEMBERED_DELETES {
+            self.older = std::mem::take(&mut self.newer);
+        }
+        self.newer.insert(key);
+    }
+
+    fn remove(&mut self, key: &[ScalarValue]) {
+        self.newer.remove(key);
+        self.older.remove(key);
+    }
 }
 
 /// See the module.
@@ -40,9 +65,8 @@ pub(super) struct Rows {
     bytes: usize,
     /// The deletes of key changes whose create has not come yet.
     moved: HashMap<LogPosition, Moved>,
-    /// A Bloom filter of all keys, until the first commit of a table. An update that leaves out values of an unknown row
-    /// would otherwise make the table read the topic again and again.
-    seen: Option<Vec<u8>>,
+    /// `None` during the initial copy, which has all earlier values at hand.
+    deleted: Option<Deleted>,
 }
 
 impl Rows {
@@ -58,7 +82,7 @@ impl Rows {
             unchanged: Vec::new(),
             bytes: 0,
             moved: HashMap::new(),
-            seen: is_new.then(|| vec![0; FILTER_BYTES]),
+            deleted: (!is_new).then(Deleted::default),
         })
     }
 
@@ -87,20 +111,22 @@ impl Rows {
             cells.push(if is_kept { null(field)? } else { cell(field, after, columns)? });
         }
         if let Some(first) = kept.first() {
-            let is_known = moved.map_or_else(|| change.op == Op::Update && self.has_seen(&key), |old| old.was_seen);
-            if !is_known {
+            if moved.is_none() && change.op != Op::Update {
                 return Err(Error::invalid(format!(
                     "the event leaves out the unchanged value of column {}, and the topic has no earlier one; set \
                      REPLICA IDENTITY FULL on the table and take a new snapshot",
                     self.schema.field(*first).name()
                 )));
             }
-            let old_key_row = moved.map(|old| old.row);
+            // After a repeated change of the key, the values are under the new one already.
+            let old_key_row = moved.filter(|old| !old.is_repeat).map(|old| old.row);
+            if old_key_row.is_none() && self.is_deleted(&key) {
+                return Ok(());
+            }
             self.unchanged.push(Unchanged { row: self.operations.len(), columns: kept, old_key_row });
         }
-        if let Some(seen) = &mut self.seen {
-            let (byte, bit) = filter_bit(&key);
-            seen[byte] |= bit;
+        if let Some(deleted) = &mut self.deleted {
+            deleted.remove(&key);
         }
         self.push(Operation::Upsert, cells);
         Ok(())
@@ -123,7 +149,7 @@ impl Rows {
         let lacking = || Error::invalid("the delete lacks the primary key; set REPLICA IDENTITY FULL on the table");
         let moved = self.push_delete(key.ok_or_else(lacking)?);
         if change.changes_key {
-            self.moved.insert(change.log_position, moved);
+            self.moved.entry(change.log_position).or_insert(moved);
         }
         Ok(())
     }
@@ -140,15 +166,15 @@ impl Rows {
         Ok((!key.iter().any(ScalarValue::is_null)).then_some(key))
     }
 
-    fn has_seen(&self, key: &[ScalarValue]) -> bool {
-        self.seen.as_ref().is_none_or(|seen| {
-            let (byte, bit) = filter_bit(key);
-            seen[byte] & bit != 0
-        })
+    fn is_deleted(&self, key: &[ScalarValue]) -> bool {
+        self.deleted.as_ref().is_some_and(|deleted| deleted.contains(key))
     }
 
     fn push_delete(&mut self, key: Vec<ScalarValue>) -> Moved {
-        let moved = Moved { row: self.operations.len(), was_seen: self.has_seen(&key) };
+        let moved = Moved { row: self.operations.len(), is_repeat: self.is_deleted(&key) };
+        if let Some(deleted) = &mut self.deleted {
+            deleted.insert(key.clone());
+        }
         let mut cells: Vec<_> = self.schema.fields().iter().map(|f| null(f).unwrap_or(ScalarValue::Null)).collect();
         for (index, value) in self.key.iter().zip(key) {
             cells[*index] = value;
@@ -172,7 +198,7 @@ impl Rows {
 
     /// The table has rows from now on.
     pub(super) fn committed(&mut self) {
-        self.seen = None;
+        self.deleted.get_or_insert_default();
     }
 
     /// The changes since the last call, if there are any.
@@ -191,13 +217,6 @@ impl Rows {
         let (operations, unchanged) = (std::mem::take(&mut self.operations), std::mem::take(&mut self.unchanged));
         Ok(Some(Changes { rows, operations, unchanged }))
     }
-}
-
-fn filter_bit(key: &[ScalarValue]) -> (usize, u8) {
-    let mut hasher = DefaultHasher::new();
-    key.hash(&mut hasher);
-    let hash = hasher.finish();
-    ((hash >> 3) as usize % FILTER_BYTES, 1 << (hash & 7))
 }
 
 fn null(field: &Field) -> Result<ScalarValue> {

@@ -15,6 +15,7 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    check_history,
     cursor::{Content, Cursor},
     kafka::{Kafka, Partition},
     message::{Body, Change, Message, Op},
@@ -272,16 +273,13 @@ impl Reader {
         self.of(Content::Changes).map(|cursor| Arc::clone(&cursor.partition)).collect()
     }
 
-    /// Reading the topic again loses the rows whose messages are gone, so then the user has to ask for it.
+    /// If a new copy would lose rows, the user has to ask for it.
     async fn outdated(&self, detail: String) -> Stop {
-        for partition in self.partitions() {
-            match partition.start().await {
-                Ok(start) if start == 0 || self.committed.is_new => {}
-                Ok(_) => return Error::corrupt(format!("{detail}, and the topic has lost its first messages")).into(),
-                Err(error) => return error.into(),
-            }
+        let checked = if self.committed.is_new { Ok(()) } else { check_history(&self.partitions()).await };
+        match checked {
+            Ok(()) => Stop::Outdated(detail),
+            Err(error) => Stop::Failed(error.context(&detail)),
         }
-        Stop::Outdated(detail)
     }
 
     async fn flush(&mut self) -> Result<()> {

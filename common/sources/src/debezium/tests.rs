@@ -138,12 +138,29 @@ fn events_become_changes_of_the_followed_columns() {
     assert!(rows.take().unwrap().is_none());
 
     for (payload, cause) in [
-        (json!({"op": "u", "after": {"id": 4, "v": KEPT}}), "unchanged value of column v"),
         (json!({"op": "c", "after": {"id": 4, "v": 5}}), "column v"),
         (json!({"op": "c", "after": {"v": "a"}}), "primary key"),
         (json!({"op": "d"}), "primary key"),
     ] {
         assert!(add(&mut rows, &event(payload)).unwrap_err().contains(cause), "{cause}");
+    }
+    let without_delete = half(json!({"op": "c", "after": {"id": 4, "v": KEPT}}));
+    assert!(add(&mut rows, &without_delete).unwrap_err().contains("unchanged value of column v"));
+}
+
+#[test]
+fn repeated_events_take_no_values_from_deleted_rows() {
+    let mut rows = Rows::new(&followed(), false).unwrap();
+    let changes = [
+        event(json!({"op": "u", "after": {"id": 1, "v": KEPT}})),
+        event(json!({"op": "u", "before": {"id": 1}, "after": {"id": 2, "v": KEPT}})),
+    ];
+    for kept in [vec![(0, None), (2, Some(1))], vec![(1, None)]] {
+        for change in &changes {
+            add(&mut rows, change).unwrap();
+        }
+        let unchanged = rows.take().unwrap().unwrap().unchanged;
+        assert_eq!(unchanged.iter().map(|update| (update.row, update.old_key_row)).collect::<Vec<_>>(), kept);
     }
 }
 

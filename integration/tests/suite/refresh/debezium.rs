@@ -193,6 +193,8 @@ mod full {
             kafka.produce(&[t.event("c", 5, "d")]).await?;
             check(failure(&mut stream).await?, ErrorKind::Corrupt, "column w was added")?;
 
+            check(trimmed.source.check_history().await, ErrorKind::Corrupt, "lost its first messages")?;
+
             kafka.delete("t").await?;
             let mut t = Connector::new(&mut kafka, "t", 2).await?;
             check(trimmed.follow().await, ErrorKind::Corrupt, "created anew")?;
@@ -203,7 +205,9 @@ mod full {
             stream = renewed.follow().await?;
             ensure!(renewed.read(&mut stream).await?.len() == 20);
             kafka.produce_aborted(&[t.event("c", 20, "f")]).await?;
-            check(failure(&mut stream).await?, ErrorKind::Unsupported, "Kafka transactions")
+            check(failure(&mut stream).await?, ErrorKind::Unsupported, "Kafka transactions")?;
+            kafka.produce(&[t.event("c", 22, "g")]).await?;
+            check(renewed.follow().await, ErrorKind::Unsupported, "Kafka transactions")
         });
     }
 
@@ -304,6 +308,10 @@ mod full {
             changes.extend(t.key_change(3, 4));
             kafka.produce(&changes).await?;
             becomes(&client, ROWS, &["1a", "4c"]).await?;
+            // As a connector that restarts. The replay for the new column meets these too.
+            let mut repeated = vec![t.event("u", 2, KEPT), t.event("d", 2, "")];
+            repeated.extend(t.key_change(3, 4));
+            kafka.produce(&repeated).await?;
 
             t.commit();
             kafka.produce(&[t.event("c", 5, "e")]).await?;
@@ -314,7 +322,11 @@ mod full {
             t.commit();
             t.columns.push("w");
             kafka.produce(&[t.event("c", 6, "g")]).await?;
-            becomes(&client, "concat(id, v, w)", &["1f", "4c", "5e", "6gg"]).await?;
+            // The first rows with the new column are all of them.
+            let rows =
+                wait_until("column w", PATIENCE, || async { texts(&client, "concat(id, v, w)").await.map(Some) })
+                    .await?;
+            ensure!(rows == ["1f", "4c", "5e", "6gg"], "{rows:?}");
             t.commit();
             kafka.produce(&[t.event("t", 0, ""), t.event("c", 7, "h")]).await?;
             becomes(&client, "concat(id, v, w)", &["7hh"]).await?;

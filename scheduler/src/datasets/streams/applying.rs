@@ -3,7 +3,6 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    source::remote::RemoteKind,
     spec::{DatasetSpec, refresh::ReadyState},
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
@@ -58,14 +57,7 @@ pub(crate) async fn apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: boo
 
 async fn create(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
     if refresh || spec.refresh().ready_state == ReadyState::OnLoad {
-        let mut rows = copy(engine, spec, None).await?;
-        // The copy of a topic is empty: its rows come from the stream.
-        if remote_of(spec)?.kind == RemoteKind::Debezium {
-            let name = TableName::public(&spec.name);
-            Box::pin(catch_up(engine, spec, &name)).await?;
-            rows = engine.node().state().table(&name).map_or(0, |table| table.rows());
-        }
-        return Ok(done(spec, "created", rows));
+        return Ok(done(spec, "created", copy(engine, spec, None).await?));
     }
     // It has no position, so the leader copies it. Queries read the source until then.
     let source = ancho_sources::changes(remote_of(spec)?)?;

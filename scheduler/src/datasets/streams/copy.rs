@@ -9,9 +9,9 @@ use ancho_common::{
 use ancho_connectors::remote;
 use ancho_control::state::{NewTable, Table, TableName};
 use ancho_frontend::caller::Caller;
-use ancho_sources::changes::ChangeSource;
+use ancho_sources::changes::{ChangeSource, ChangeStream};
 
-use super::{checkpoint::Checkpoint, columns, remote_of, subscription};
+use super::{checkpoint::Checkpoint, columns, remote_of, replay::History, subscription};
 use crate::{
     context::QueryEngine,
     datasets::{
@@ -124,6 +124,11 @@ async fn load(engine: &QueryEngine, spec: &DatasetSpec, source: &dyn ChangeSourc
             return Err(changed("a column was added".to_owned()));
         }
     }
+    if source.replays() {
+        let stream = source.follow(&subscriber, &initial.position, &followed).await?;
+        let loaded = Box::pin(replay(engine, spec, id, stream)).await;
+        return loaded.map_err(|error| error.context(&format!("loading {}", spec.source.from)));
+    }
     let writer = engine.writer().with_positions(vec![Checkpoint::at(&initial.position).replacing(id, None)?]);
     let estimate = initial.table.estimated_rows();
     let (rows, dataset) = (remote::provider(remote_of(spec)?, initial.table), dataset_of(spec));
@@ -135,4 +140,18 @@ async fn load(engine: &QueryEngine, spec: &DatasetSpec, source: &dyn ChangeSourc
         writer.write(&attempt, &state, &table, plan, WriteKind::Refresh(dataset), &Caller::default()).await
     });
     loaded.await.map_err(|error| error.context(&format!("loading {}", spec.source.from)))
+}
+
+/// Commits the rows that a stream has delivered by its first commit.
+async fn replay(engine: &QueryEngine, spec: &DatasetSpec, id: TableId, stream: Box<dyn ChangeStream>) -> Result<u64> {
+    let (history, position) = History::read(stream).await?;
+    let writer = engine.writer().with_positions(vec![Checkpoint::at(&position).replacing(id, None)?]);
+    let dataset = dataset_of(spec);
+    let (writer, history, dataset) = (&writer, &history, &dataset);
+    let loaded = engine.attempts(|state, _attempt| async move {
+        let table = loadable(&state, id)?;
+        let rows = history.rows(&table.schema.0, &table.primary_key)?;
+        Ok(writer.ingest(&state, &table, rows, WriteKind::Refresh(dataset), &Caller::default()).await?)
+    });
+    loaded.await
 }

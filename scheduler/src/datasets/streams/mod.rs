@@ -10,6 +10,7 @@
 //! applied once, whichever process fails.
 //!
 //! * `applying` – `apply` and `refresh`; `copy` – the initial copy; `columns` – which columns are followed
+//! * `replay` – the initial copy of a source that has only changes
 //! * `supervisor` – what the leader runs; `subscription` – what a source keeps for a table
 //! * `checkpoint` – what the cluster state holds of a stream
 //! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
@@ -26,6 +27,7 @@ mod member;
 mod merge;
 pub(crate) mod metrics;
 mod reader;
+mod replay;
 mod spill;
 mod stage;
 mod subscription;

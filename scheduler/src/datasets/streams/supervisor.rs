@@ -6,7 +6,12 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::{compute::Compute, error::Result, ids::TableId, spec::acceleration::CHANGES_MODE};
+use ancho_common::{
+    compute::Compute,
+    error::{ErrorKind, Result},
+    ids::TableId,
+    spec::{DatasetSpec, acceleration::CHANGES_MODE},
+};
 use ancho_control::state::{ClusterState, Dataset, TableName};
 use tokio::{
     sync::{Semaphore, watch},
@@ -214,6 +219,15 @@ fn streamed(table: TableId, dataset: &Dataset) -> Result<(GroupKey, Arc<Streamed
     Ok((key, Arc::new(Streamed { table, spec, source })))
 }
 
+/// A copy that could lose stored rows is made only when the user asks for it.
+async fn check_history(spec: &DatasetSpec, cause: &str) -> Result<()> {
+    let source = ancho_sources::changes(remote_of(spec)?)?;
+    source.check_history().await.map_err(|error| match error.kind {
+        ErrorKind::Corrupt => gap_error(&spec.name, &format!("{cause}: {}", error.message)),
+        _ => error,
+    })
+}
+
 /// Copies a table until it is replaced or dropped.
 async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turns: Arc<Semaphore>) {
     let (mut failures, mut pause) = (0_u32, Duration::ZERO);
@@ -234,7 +248,12 @@ async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turn
             continue;
         }
         tracing::info!(dataset = spec.name, cause, "copying the dataset from its source");
-        let copied = Box::pin(copy(&engine, &spec, Some(table))).await;
+        let has_rows = Checkpoint::of(&newest, id).is_some();
+        let checked = if has_rows { check_history(&spec, &cause).await } else { Ok(()) };
+        let copied = match checked {
+            Ok(()) => Box::pin(copy(&engine, &spec, Some(table))).await,
+            Err(error) => Err(error),
+        };
         drop(turn);
         if copied.is_err() && !engine.node().state().tables.contains_key(&id) {
             return;
