@@ -3,6 +3,7 @@
 //! The history is kept in a temporary file and read backwards, so the first change of a key that is met is its last one.
 use std::{
     collections::{HashMap, HashSet},
+    future::{Ready, ready},
     hash::{DefaultHasher, Hasher},
     sync::Arc,
 };
@@ -20,7 +21,7 @@ use datafusion::{
     common::ScalarValue, error::DataFusionError, execution::SendableRecordBatchStream,
     physical_plan::stream::RecordBatchStreamAdapter,
 };
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     merge,
@@ -77,6 +78,7 @@ impl History {
             tokio::task::yield_now().await;
             batch.map_err(DataFusionError::from)
         });
+        let batches = batches.try_filter(has_rows);
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }
 
@@ -204,6 +206,10 @@ impl Replay {
         hasher.write(key);
         hasher.finish() % self.passes == self.pass
     }
+}
+
+fn has_rows(batch: &RecordBatch) -> Ready<bool> {
+    ready(batch.num_rows() > 0)
 }
 
 fn failed(error: ArrowError) -> Error {
