@@ -83,9 +83,10 @@ impl Api {
         self.send(&request).await.map(drop).map_err(|error| error.context("health_probe"))
     }
 
-    /// One request after the other.
-    pub(super) fn read(self, requests: Vec<Request>, schema: SchemaRef, batch_rows: usize) -> Batches {
-        let responses = stream::iter(requests).then(move |request| self.fetch(request, batch_rows));
+    /// The rows in the order of the requests.
+    pub(super) fn read(self, requests: Vec<Request>, at_once: usize, schema: SchemaRef, batch_rows: usize) -> Batches {
+        let responses = stream::iter(requests).map(move |request| self.fetch(request, batch_rows));
+        let responses = responses.buffered(at_once.max(1));
         let batches = responses.map_ok(|batches| stream::iter(batches.into_iter().map(Result::<RecordBatch>::Ok)));
         batches.try_flatten().map(move |batch: Result<RecordBatch>| projected(&batch?, &schema)).boxed()
     }
@@ -132,6 +133,7 @@ impl SourceTable for Api {
         let requests = self.requests(request.filters)?;
         let splits = self.concurrency().min(request.parallelism).max(1);
         let groups = requests.chunks(requests.len().div_ceil(splits).max(1));
-        groups.map(|group| Split::Requests(group.to_vec()).encode(&[])).collect()
+        let at_once = self.concurrency() / groups.len().max(1);
+        groups.map(|group| Split::Requests(group.to_vec(), at_once).encode(&[])).collect()
     }
 }

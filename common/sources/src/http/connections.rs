@@ -64,6 +64,9 @@ pub(super) fn pool(options: &Options) -> Result<Client> {
 
 /// Transient, unless TLS refused the server. The URL is left out, since its query may have a secret.
 pub(super) fn request_error(error: reqwest::Error) -> Error {
+    if error.is_connect() && error.is_timeout() {
+        return Error::unavailable("no connection to the server was made within `connect_timeout`");
+    }
     let error = error.without_url();
     let mut cause: &(dyn StdError + 'static) = &error;
     loop {

@@ -8,6 +8,8 @@ pub mod file;
 mod filters;
 mod rows;
 mod store;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
@@ -25,7 +27,8 @@ use crate::{Batches, table::SourceTableRef};
 /// What one stream reads.
 #[derive(Serialize, Deserialize)]
 enum Split {
-    Requests(Vec<Request>),
+    /// With how many of them may run at once.
+    Requests(Vec<Request>, usize),
     File(Box<file::Part>),
 }
 
@@ -59,7 +62,7 @@ pub(crate) async fn open(remote: &Remote) -> Result<SourceTableRef> {
 
 pub(crate) async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
     match Split::decode(split)? {
-        (Split::Requests(requests), _) => Ok(Api::of(remote)?.read(requests, schema, batch_rows)),
+        (Split::Requests(requests, at_once), _) => Ok(Api::of(remote)?.read(requests, at_once, schema, batch_rows)),
         (Split::File(part), content) => file::read(remote, *part, content, schema, batch_rows).await,
     }
 }
