@@ -23,7 +23,7 @@ use datafusion::logical_expr::LogicalPlan;
 
 use super::{
     retry::{until_alone, until_served},
-    write::{WriteKind, Writer, asked_by, scheduler_name},
+    write::{WriteKind, Writer, asked_by, check_not_streamed, scheduler_name},
 };
 use crate::{
     files::{AnnouncedFiles, CallOpener, Purpose},
@@ -45,6 +45,8 @@ pub struct QueryEngine {
     publisher: Publisher,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
+    /// Wakes the task that applies retention policies.
+    pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
     pub(crate) transactions: Transactions,
     /// The transaction whose statements it runs; otherwise each commits by itself.
@@ -95,6 +97,7 @@ impl QueryEngine {
             publisher,
             recent,
             queries: Arc::default(),
+            evictions: Arc::default(),
             patience,
             transactions,
             within: None,
@@ -203,6 +206,7 @@ impl QueryEngine {
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> PlanResult<u64> {
+        check_not_streamed(table)?;
         let Some(transaction) = &self.within else {
             return self.writer.write(attempt, state, table, input, kind, caller).await;
         };

@@ -2,6 +2,8 @@
 //! [`connector_for`].
 mod connector;
 pub mod file;
+pub mod filters;
+pub mod remote;
 
 use ancho_common::spec::SourceSpec;
 
@@ -10,5 +12,8 @@ pub use self::connector::{Columns, Connector};
 /// The connector that reads a source.
 #[must_use]
 pub fn connector_for(source: &SourceSpec) -> Box<dyn Connector + '_> {
-    Box::new(file::Files(source))
+    match source.remote_table() {
+        Some(source) => Box::new(remote::RemoteConnector(source)),
+        None => Box::new(file::Files(source)),
+    }
 }

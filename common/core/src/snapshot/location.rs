@@ -8,7 +8,7 @@ use object_store::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::store::SnapshotStore;
+use super::{events::S3Object, store::SnapshotStore};
 use crate::{
     error::{Error, Result},
     object_stores::{bucket_builder, with_single_deletes},
@@ -51,7 +51,7 @@ impl SnapshotLocation {
         let place = snapshot_prefix(Location::parse(url.trim())?)?;
         let s3 = match &place {
             Location::S3 { .. } => s3_options(params)?,
-            Location::File(_) | Location::Cloud(_) => match params.keys().next() {
+            Location::File(_) | Location::Cloud(_) | Location::Remote(_) => match params.keys().next() {
                 Some(name) => return Err(format!("`{name}` is a setting for s3:// locations: remove it")),
                 None => S3Options::default(),
             },
@@ -82,8 +82,18 @@ impl SnapshotLocation {
             Location::File(path) => Location::File(below(path)),
             Location::S3 { bucket, key } => Location::S3 { bucket: bucket.clone(), key: below(key) },
             Location::Cloud(cloud) => Location::Cloud(cloud.below(folder)),
+            Location::Remote(_) => self.place.clone(),
         };
         Self { place, s3: self.s3.clone() }
+    }
+
+    /// The object with this key in the location; `None` unless that is in S3.
+    #[must_use]
+    pub fn s3_object(&self, key: &str) -> Option<S3Object> {
+        match self.below(key).place {
+            Location::S3 { bucket, key } => Some(S3Object { bucket, key }),
+            Location::File(_) | Location::Cloud(_) | Location::Remote(_) => None,
+        }
     }
 
     /// Opens it. Nothing is asked of the store yet.
@@ -96,6 +106,7 @@ impl SnapshotLocation {
                 let (client, prefix) = cloud.open(retry_config(DEFAULT_TIMEOUT))?;
                 Ok(SnapshotStore::bucket(client, prefix, self.to_string()))
             }
+            Location::Remote(_) => Err(Error::invalid(format!("{self} cannot hold snapshots"))),
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
             Location::S3 { bucket, key } => {
                 let builder = bucket_builder(bucket, &self.s3)?;

@@ -1,0 +1,112 @@
+//! Reads `from` and `params` of a dataset whose source may be remote. Statements read files only, through [`SourceSpec::of`].
+use url::Url;
+
+use super::{
+    FileFormat, Location, Secret, SourceSpec, http_file,
+    remote::{Remote, RemoteKind, http, mysql, postgres},
+};
+use crate::fields::{Fields, Problems, string_map};
+
+/// Limit on `from` and `params` together: they are in every copy of the cluster's state.
+const MAX_BYTES: usize = 64 << 10;
+
+const SUPPORTED: &str =
+    "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, debezium:, delta_lake: or iceberg:";
+
+impl RemoteKind {
+    /// The connector that the value of `from` names, if it is a remote one.
+    #[must_use]
+    pub fn of(from: &str) -> Option<Self> {
+        Some(match from.trim().split_once(':')?.0 {
+            "postgres" => Self::Postgres,
+            "mysql" => Self::Mysql,
+            "debezium" => Self::Debezium,
+            "delta_lake" => Self::DeltaLake,
+            "iceberg" => Self::Iceberg,
+            "http" | "https" => Self::Http,
+            _ => return None,
+        })
+    }
+}
+
+impl SourceSpec {
+    /// The source, unless it consists of files in a file system or object store.
+    #[must_use]
+    pub fn remote(&self) -> Option<&Remote> {
+        match &self.from {
+            Location::Remote(remote) => Some(remote),
+            Location::File(_) | Location::S3 { .. } | Location::Cloud(_) => None,
+        }
+    }
+
+    /// The same without a file at a URL, whose columns are found as those of other files are.
+    #[must_use]
+    pub fn remote_table(&self) -> Option<&Remote> {
+        self.remote().filter(|_| self.format == FileFormat::Remote)
+    }
+
+    /// Reads `from`, `params` and `columns` of a dataset.
+    pub(crate) fn read_any(dataset: &mut Fields<'_>, problems: &mut Problems) -> Option<Self> {
+        let from = dataset.get("from").and_then(|(_, from)| from.as_str()).unwrap_or_default().trim();
+        if let Some(kind) = RemoteKind::of(from) {
+            return read_remote(dataset, kind, from, problems);
+        }
+        let Some(connector) = other_connector(from) else { return Self::read(dataset, problems) };
+        let _ = (dataset.get("params"), dataset.get("columns"));
+        problems.add(&dataset.path("from"), format!("the connector `{connector}` is not supported: {SUPPORTED}"));
+        None
+    }
+}
+
+/// The name in `connector:table` or `connector.example/path`. URLs and paths are left to [`Location::parse`].
+fn other_connector(from: &str) -> Option<&str> {
+    let (name, rest) = from.split_at(from.find([':', '/'])?);
+    let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.'))
+        && !["file", "s3", "gs", "abfs", "abfss"].contains(&name);
+    let is_prefix = if rest.starts_with(':') { !rest.starts_with("://") } else { name.contains('.') };
+    (is_name && is_prefix).then_some(name)
+}
+
+fn read_remote(dataset: &mut Fields<'_>, kind: RemoteKind, from: &str, problems: &mut Problems) -> Option<SourceSpec> {
+    let params = string_map(dataset, "params", problems);
+    let bytes = from.len() + params.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+    let params = params.into_iter().map(|(name, value)| (name, Secret::new(value))).collect();
+    let mut remote = Remote { kind, from: from.to_owned(), params };
+    let file = if kind == RemoteKind::Http { http::file_path(&remote) } else { None };
+    let format = match file {
+        Some(path) => http_file::read(dataset, &mut remote, path, problems),
+        None => {
+            if let Some((path, _)) = dataset.get("columns") {
+                problems.add(&path, "column types can be declared for files only: remove it");
+            }
+            Some(FileFormat::Remote)
+        }
+    };
+    // These messages do not repeat `from`, which may contain a password.
+    let is_url_based = matches!(kind, RemoteKind::DeltaLake | RemoteKind::Iceberg | RemoteKind::Http);
+    let refusal = if bytes > MAX_BYTES {
+        format!("`from` and `params` have {bytes} bytes, and the limit is {MAX_BYTES}")
+    } else if !is_url_based && remote.target().starts_with("//") {
+        "name the table or topic after the colon, as in postgres:public.orders; the server goes in `params`".to_owned()
+    } else if Url::parse(remote.target()).is_ok_and(|url| url.password().is_some()) {
+        "a password in the URL would be stored: give credentials in `params`, as ${secrets:NAME}".to_owned()
+    } else {
+        for problem in remote.problems() {
+            let path = problem.param.map_or_else(|| dataset.path("from"), |name| dataset.path("params").key(&name));
+            problems.add(&path, problem.message);
+        }
+        let is_ignored = |name: &&String| match kind {
+            RemoteKind::Postgres => postgres::is_ignored(name),
+            RemoteKind::Mysql => mysql::is_ignored(name),
+            RemoteKind::Debezium => super::remote::debezium::is_ignored(name),
+            _ => false,
+        };
+        for name in remote.params.keys().filter(is_ignored) {
+            problems.warn(&dataset.path("params").key(name), "it has no effect in Ancho");
+        }
+        return Some(SourceSpec { from: Location::Remote(remote), format: format?, s3: None });
+    };
+    problems.add(&dataset.path("from"), refusal);
+    None
+}

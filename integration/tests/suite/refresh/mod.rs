@@ -1,0 +1,16 @@
+//! Datasets that stay fresh: schedules, remote sources and change streams.
+//!
+//! The tests in submodules named `full` run only in `make test-full`.
+mod debezium;
+mod federation;
+mod http;
+mod lake;
+mod loads;
+mod mysql;
+mod postgres;
+mod replication;
+mod scheduling;
+mod settings;
+mod snapshots;
+mod streams;
+mod threads;

@@ -1,0 +1,147 @@
+//! What clients ask of refreshes. Any scheduler serves these.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+    spec::{DatasetSpec, refresh::RefreshSql},
+};
+use ancho_connectors::filters::Predicate;
+use ancho_control::{
+    raft::RaftNode,
+    refresh::Policy,
+    state::{ClusterState, RefreshEnd, RefreshStep, Table, TableName, Trigger, lookup::existing},
+};
+use ancho_planner::options::PlanOptions;
+use serde_json::Value;
+
+use super::{attempt, claim::Claim, for_refresh, read_definition, step};
+use crate::{
+    context::QueryEngine,
+    datasets::{
+        apply::{Applier, done},
+        note, retention,
+    },
+};
+
+/// Longest `refresh_sql` that can be set at run time, in bytes.
+const MAX_SQL_BYTES: usize = 64 * 1024;
+
+/// Refreshes a dataset now and on this scheduler, in place of the refresh that runs. A mirror looks for a newer snapshot.
+///
+/// # Errors
+/// `NotFound`; `Invalid` for a table that is no dataset; those of the load, after which it has the rows that it had.
+pub(crate) async fn refresh(engine: &QueryEngine, name: &str) -> Result<Value> {
+    let node = engine.node();
+    let state = node.linearizable().await?;
+    let spec = declared(&state, name)?;
+    let is_recorded = state.cluster_version() >= ClusterVersion::V2 && Policy::of(&spec).is_refreshed;
+    drop(state);
+    if !is_recorded {
+        let spec = for_refresh(spec);
+        let result = Box::pin(Applier::new(engine).dataset(&spec, true)).await;
+        note(node, name, result.as_ref().err()).await;
+        return result;
+    }
+    let claim = Claim::begin(node, name, Trigger::Manual).await?;
+    let result = claim.keep_during(engine.load_renewal(), Box::pin(attempt::run(engine, name, claim.attempt))).await;
+    claim.release();
+    match result {
+        Some(result) => result,
+        None => successor(node, &spec).await,
+    }
+}
+
+/// Ends the refresh that runs, and drops a pending retry. Returns whether one ran.
+///
+/// # Errors
+/// `NotFound`; `Invalid` for a table that is no dataset; `Unsupported` at cluster version 1.
+pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<bool> {
+    let state = engine.node().linearizable().await?;
+    declared(&state, name)?;
+    state.require(ClusterVersion::V2, "cancelling a refresh")?;
+    let before = state.refresh_state(name).and_then(|known| known.latest());
+    step(engine.node(), name, RefreshStep::Cancel).await?;
+    let state = engine.node().state();
+    let last = state.refresh_state(name).and_then(|known| known.history.back());
+    Ok(last.is_some_and(|last| Some(last.attempt.id) != before && last.end == RefreshEnd::Cancelled))
+}
+
+/// Replaces the `refresh_sql` of a dataset until its next apply or the cluster's next start-up, and asks for a refresh.
+///
+/// # Errors
+/// `NotFound`; `Invalid` for SQL that the spec could not have; `Unsupported` at cluster
+/// version 1.
+pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) -> Result<()> {
+    let state = engine.node().linearizable().await?;
+    let spec = declared(&state, name)?;
+    state.require(ClusterVersion::V2, "changing refresh_sql")?;
+    if !Policy::of(&spec).is_refreshed {
+        return Err(Error::invalid(format!(
+            "refresh_sql can be changed only for accelerated datasets with refresh_mode full or append, and {name} is none"
+        )));
+    }
+    if sql.len() > MAX_SQL_BYTES {
+        return Err(Error::invalid(format!(
+            "refresh_sql has {} bytes; at most {MAX_SQL_BYTES} are allowed",
+            sql.len()
+        )));
+    }
+    let selection = spec.with_refresh_sql(&sql)?.refresh().sql;
+    // Which columns a narrower table's source has shows only when it is refreshed.
+    if let (Some(selection), Some(table)) = (selection, state.table(&TableName::public(name)))
+        && state.effective_spec(table)?.refresh().sql.is_none_or(|sql| sql.columns.is_none())
+    {
+        check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"))?;
+    }
+    step(engine.node(), name, RefreshStep::Override { refresh_sql: sql }).await
+}
+
+/// Checks the columns and the filter against a table that has all columns of its source.
+fn check_names(engine: &QueryEngine, state: &Arc<ClusterState>, table: &Table, sql: &RefreshSql) -> Result<()> {
+    let schema = &table.schema.0;
+    let exists = |name: &str| schema.fields().iter().any(|f| f.name() == name || f.name().to_lowercase() == name);
+    if let Some(name) = sql.columns.iter().flatten().find(|name| !exists(name)) {
+        return Err(Error::invalid(format!("dataset {} has no column {name:?}", table.name)));
+    }
+    let Some(filter) = &sql.filter else { return Ok(()) };
+    let attempt = engine.attempt(state, PlanOptions::default())?;
+    let planned = Predicate::plan(attempt.session(), filter, schema, retention::now());
+    planned.map(drop).map_err(|error| Error::invalid(error.message))
+}
+
+fn declared(state: &ClusterState, name: &str) -> Result<DatasetSpec> {
+    if let Some(definition) = state.definition_of(name) {
+        return read_definition(name, definition);
+    }
+    let name = TableName::public(name);
+    existing(state, &name)?;
+    Err(Error::invalid(format!("table {name} was made by CREATE TABLE, and has no source to be refreshed from")))
+}
+
+/// The result for a request that was superseded: that of the refresh in its place, which read the source later.
+async fn successor(node: &RaftNode, spec: &DatasetSpec) -> Result<Value> {
+    let name = spec.name.as_str();
+    let mut states = node.watch();
+    let end = loop {
+        let state = Arc::clone(&states.borrow_and_update());
+        let known = state.refresh_state(name).ok_or_else(|| Error::not_found(format!("dataset {name} was dropped")))?;
+        if known.run.is_none() {
+            break known.history.back().map(|last| last.end.clone());
+        }
+        states.changed().await.map_err(|_| Error::unavailable("this scheduler is stopping; try again"))?;
+    };
+    match end {
+        Some(RefreshEnd::Succeeded { action, rows }) => Ok(done(spec, &action, rows.unwrap_or(0))),
+        Some(RefreshEnd::Failed { kind, message, .. }) => Err(Error::new(kind, message)),
+        Some(RefreshEnd::Cancelled) => {
+            Err(Error::new(ErrorKind::Cancelled, format!("the refresh of dataset {name} was cancelled")))
+        }
+        Some(RefreshEnd::Interrupted) => {
+            Err(Error::unavailable(format!("the refresh of dataset {name} was interrupted; try again")))
+        }
+        Some(RefreshEnd::Superseded) | None => {
+            Err(Error::conflict(format!("dataset {name} was changed while it was refreshed; try again")))
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! How fresh each dataset is, and which datasets keep the cluster from being ready.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    clock::now_ms,
+    release::ClusterVersion,
+    spec::{DatasetSpec, refresh::ReadyState},
+};
+use ancho_control::{
+    refresh::{self, Declared, Policy},
+    state::{ClusterState, Table},
+};
+use ancho_frontend::service::DATASET_REASON;
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use serde_json::{Value, json};
+
+use super::{Specs, lag};
+use crate::context::QueryEngine;
+
+/// Times are milliseconds since the epoch.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Freshness {
+    pub(super) last_refresh_ms: Option<u64>,
+    /// Only with a schedule.
+    pub(super) next_refresh_ms: Option<u64>,
+    /// How far the rows may be behind the source.
+    pub(super) lag_ms: Option<u64>,
+}
+
+impl Freshness {
+    pub(super) fn of(engine: &QueryEngine, dataset: &Declared<'_>, spec: &DatasetSpec, policy: &Policy) -> Self {
+        let now = now_ms();
+        let mut last_refresh_ms = dataset.last_refresh_ms();
+        let mut measured = None;
+        if let Some(table) = dataset.table.filter(|_| spec.is_streamed()) {
+            let commits = table.partitions.values().filter_map(|partition| partition.commits.last());
+            last_refresh_ms = last_refresh_ms.max(commits.map(|commit| commit.at_ms).max());
+            measured = lag::of(engine, dataset, table);
+        }
+        let stores_rows = policy.is_refreshed || spec.is_streamed() || spec.source.is_published();
+        let age = last_refresh_ms.filter(|_| stores_rows).map(|at| now.saturating_sub(at));
+        let next = dataset.next(policy, now).filter(|_| policy.is_scheduled());
+        Self { last_refresh_ms, next_refresh_ms: next.map(|next| next.due_ms), lag_ms: measured.or(age) }
+    }
+}
+
+/// The fields that `/v1/datasets` adds for each dataset, by name.
+pub(crate) fn fields(engine: &QueryEngine, state: &ClusterState) -> BTreeMap<String, Value> {
+    let (mut specs, all) = (Specs::default(), refresh::datasets(state));
+    let described = specs.of(&all).into_iter().map(|(dataset, spec, policy)| {
+        let freshness = Freshness::of(engine, &dataset, spec, policy);
+        let options = spec.refresh();
+        let fields = json!({
+            "acceleration_enabled": options.accelerated,
+            "refresh_mode": options.accelerated.then_some(&spec.acceleration.refresh_mode),
+            "refreshing": dataset.is_running() || dataset.is_loading,
+            "last_refresh": freshness.last_refresh_ms.and_then(rfc3339),
+            "next_refresh": freshness.next_refresh_ms.and_then(rfc3339),
+            "lag_ms": freshness.lag_ms,
+            "refresh_sql_override": state.refresh_sql_override(dataset.name),
+        });
+        (dataset.name.to_owned(), fields)
+    });
+    described.collect()
+}
+
+/// Why datasets are not ready. A failed refresh is no reason, since the stored rows are still served.
+pub(crate) fn not_ready(state: &ClusterState) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for dataset in refresh::datasets(state) {
+        let reason = match dataset.table {
+            None if dataset.is_loading => "is being loaded",
+            None => "waits for its source",
+            Some(table) if waits_for_append(state, table) => "has not been refreshed since it was restored",
+            Some(_) => continue,
+        };
+        // Probes that were set up for release 0.1.0 must not start to fail because of the datasets that it accepted.
+        if DatasetSpec::from_definition(dataset.definition).is_ok_and(|spec| spec.since() > ClusterVersion::V1) {
+            reasons.push(format!("{DATASET_REASON}{} {reason}", dataset.name));
+        }
+    }
+    reasons
+}
+
+/// Whether queries wait for the first append after a bootstrap. With the other ready states they read the source.
+pub(crate) fn waits_for_append(state: &ClusterState, table: &Table) -> bool {
+    let spec = || table.dataset.as_ref()?.spec().ok();
+    state.awaits_first_append(table) && spec().is_some_and(|spec| spec.refresh().ready_state == ReadyState::OnLoad)
+}
+
+fn rfc3339(at_ms: u64) -> Option<String> {
+    Some(timestamp_ms_to_datetime(at_ms.try_into().ok()?)?.and_utc().to_rfc3339())
+}
