@@ -13,11 +13,8 @@ use crate::{
     statistics::{Estimator, row_count},
 };
 
-/// A build side of fewer rows is broadcast, so that the scan on the other side can skip by its keys, unless its copies
-/// would outweigh that scan.
+/// A build side of fewer rows is broadcast in any case: then the scan on the other side can skip by its keys.
 pub const FEW_ROWS: usize = 1 << 17;
-/// Most rows of a table that executors cache. Every task filters all of them, which must cost less than the task that it saves.
-pub const CACHED_ROWS: usize = 1 << 16;
 /// Bytes that a hash table adds to each row.
 const ROW_OVERHEAD: f64 = 32.0;
 
@@ -107,11 +104,9 @@ impl Cluster {
     pub fn exchange(&self, build: &Size, probe: &Size) -> Exchange {
         // The other executors' copies cost about as much as shuffling twice as many rows.
         let copies = 2.0 * build.rows * self.tasks.saturating_sub(1) as f64;
-        let is_cached = build.unfiltered <= CACHED_ROWS as f64;
-        let is_cheap = is_cached || copies <= probe.unfiltered.max(2.0 * FEW_ROWS as f64);
         if build.cautious_rows() * build.width >= self.broadcast_bytes as f64 {
             Exchange::Partitioned
-        } else if build.rows < FEW_ROWS as f64 && is_cheap {
+        } else if build.rows < FEW_ROWS as f64 {
             Exchange::Broadcast
         } else if copies > probe.rows {
             Exchange::Partitioned
@@ -146,15 +141,5 @@ mod tests {
         assert_eq!(CLUSTER.exchange(&size(1e5, 1e10), &probe), Exchange::Partitioned);
         assert_eq!(CLUSTER.exchange(&size(2e5, 2e5), &probe), Exchange::BroadcastUnlessColocated);
         assert_eq!(CLUSTER.exchange(&size(2e5, 2e5), &size(3e5, 3e5)), Exchange::Partitioned);
-    }
-
-    #[test]
-    fn many_copies_must_not_outweigh_the_other_side() {
-        let wide = Cluster { tasks: 8, ..CLUSTER };
-        let (filtered, cached) = (size(7e4, 7e5), size(6e4, 6e4));
-        assert_eq!(CLUSTER.exchange(&filtered, &size(2e5, 2e5)), Exchange::Broadcast);
-        assert_eq!(wide.exchange(&filtered, &size(2e5, 2e5)), Exchange::Partitioned);
-        assert_eq!(wide.exchange(&filtered, &size(2e5, 6e6)), Exchange::Broadcast);
-        assert_eq!(wide.exchange(&cached, &size(2e5, 2e5)), Exchange::Broadcast);
     }
 }

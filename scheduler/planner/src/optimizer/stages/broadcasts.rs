@@ -29,9 +29,11 @@ use datafusion_distributed::{
 };
 
 use super::{Plan, map_children, with_children};
-use crate::{cost::size::CACHED_ROWS, optimizer::bucket_lineage::inputs_are_colocated};
+use crate::optimizer::bucket_lineage::inputs_are_colocated;
 
-/// Most stored bytes of a small table. Every executor reads them again after each commit.
+/// Most rows of a small table. Every task filters all of them, which must cost less than the task that it saves.
+const MAX_ROWS: usize = 1 << 16;
+/// Most stored bytes. Every executor reads them again after each commit.
 const MAX_BYTES: u64 = 4 << 20;
 /// Most partitions. Every task's plan lists them all.
 const MAX_PARTITIONS: usize = 64;
@@ -103,7 +105,7 @@ impl Broadcasts<'_> {
         let Some(table) = self.state.tables.get(&source.table_id) else { return false };
         let stored = source.partitions.iter().map(|p| table.partitions.get(&p.scan.partition).map(|p| p.bytes));
         source.partitions.len() <= MAX_PARTITIONS
-            && source.statistics.num_rows.get_value().is_some_and(|rows| *rows <= CACHED_ROWS)
+            && source.statistics.num_rows.get_value().is_some_and(|rows| *rows <= MAX_ROWS)
             && stored.sum::<Option<u64>>().is_some_and(|bytes| bytes <= MAX_BYTES)
     }
 }
