@@ -4,7 +4,10 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema};
 
 use super::*;
-use crate::{release::ClusterVersion, source::remote::RemoteKind};
+use crate::{
+    release::ClusterVersion,
+    source::{Format, remote::RemoteKind},
+};
 
 const FILE: &str = "file:///d/t.parquet";
 
@@ -292,4 +295,33 @@ fn the_time_of_a_file_is_no_table_option() {
             .contains_key("time_column")
     };
     assert!(has_option("last_modified") && !has_option("k"));
+}
+
+#[test]
+fn a_postgres_key_without_effect_gets_a_warning() {
+    let text =
+        "datasets: [{name: t, from: 'postgres:t', params: {pg_replication_slot: s}, acceleration: {enabled: true}}]";
+    let (_, warnings) = ClusterSpec::parse_with_warnings(text).unwrap();
+    assert!(warnings.iter().any(|warning| warning.contains("pg_replication_slot: it has no effect")), "{warnings:?}");
+}
+
+#[test]
+fn an_http_source_is_a_file_or_an_api() {
+    let format = |path: &str, params: &str| {
+        let yaml = format!("datasets: [{{name: t, from: 'http://127.0.0.1:1{path}', params: {{{params}}}}}]");
+        ClusterSpec::parse(&yaml).map(|spec| spec.datasets[0].source.read_options().map(|options| options.format))
+    };
+    for (path, params, expected) in [
+        ("/a.csv.gz?v=1", "csv_delimiter: ';', client_timeout: 5s", Some(Format::Csv)),
+        ("/a.json", "file_format: auto", Some(Format::Jsonl)),
+        ("/export", "file_format: parquet", Some(Format::Parquet)),
+        ("/v1", "file_format: json", None),
+        ("/v1", "", None),
+        ("/a.json", "request_query_filters: enabled", None),
+    ] {
+        assert_eq!(format(path, params), Ok(expected), "{path} {params}");
+    }
+    for params in ["file_format: snapshot", "csv_delimiters: x", "file_format: csv, allowed_request_paths: /a"] {
+        assert!(format("/a.csv", params).is_err(), "{params}");
+    }
 }

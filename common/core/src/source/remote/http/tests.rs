@@ -1,6 +1,6 @@
 //! Tests of the parameters of HTTP sources and of the requests that they allow.
 use super::*;
-use crate::{source::remote::RemoteKind, spec::ClusterSpec};
+use crate::source::remote::RemoteKind;
 
 const BASE: &str = "http://127.0.0.1:1/v1/?key=k";
 
@@ -102,25 +102,4 @@ fn delays_grow_until_a_limit_is_reached() {
     assert_eq!(retries.delay(0, zero, zero, 0.0), Some(zero));
     assert_eq!(retries.delay(0, zero, second, 0.0), Some(second));
     assert_eq!(retries.delay(0, 2 * second, zero, 0.5), None);
-}
-
-#[test]
-fn a_source_is_a_file_or_an_api() {
-    let format = |path: &str, params: &str| {
-        let yaml = format!("datasets: [{{name: t, from: 'http://127.0.0.1:1{path}', params: {{{params}}}}}]");
-        ClusterSpec::parse(&yaml).map(|spec| spec.datasets[0].source.read_options().map(|options| options.format))
-    };
-    for (path, params, expected) in [
-        ("/a.csv.gz?v=1", "csv_delimiter: ';', client_timeout: 5s", Some(Format::Csv)),
-        ("/a.json", "file_format: auto", Some(Format::Jsonl)),
-        ("/export", "file_format: parquet", Some(Format::Parquet)),
-        ("/v1", "file_format: json", None),
-        ("/v1", "", None),
-        ("/a.json", "request_query_filters: enabled", None),
-    ] {
-        assert_eq!(format(path, params), Ok(expected), "{path} {params}");
-    }
-    for params in ["file_format: snapshot", "csv_delimiters: x", "file_format: csv, allowed_request_paths: /a"] {
-        assert!(format("/a.csv", params).is_err(), "{params}");
-    }
 }

@@ -72,11 +72,3 @@ fn bad_parameters_are_named() {
         assert_eq!(named, [Some(key.to_owned())]);
     }
 }
-
-#[test]
-fn a_key_without_effect_gets_a_warning() {
-    let text =
-        "datasets: [{name: t, from: 'postgres:t', params: {pg_replication_slot: s}, acceleration: {enabled: true}}]";
-    let (_, warnings) = crate::spec::ClusterSpec::parse_with_warnings(text).unwrap();
-    assert!(warnings.iter().any(|warning| warning.contains("pg_replication_slot: it has no effect")), "{warnings:?}");
-}
