@@ -108,6 +108,11 @@ pub trait ChangeSource: Debug + Send + Sync {
         Ok(None)
     }
 
+    /// Whether the table has changed since `position` in a way that its log does not carry. A stream notices that late.
+    async fn is_outdated(&self, _subscriber: &str, _position: &Position, _columns: &Followed) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Whether the [`InitialCopy`] has no rows: they are what the stream delivers from there to its first commit.
     fn replays(&self) -> bool {
         false

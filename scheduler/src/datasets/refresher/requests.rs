@@ -20,7 +20,10 @@ use crate::{
     context::QueryEngine,
     datasets::{
         apply::{Applier, done},
-        note, retention,
+        note,
+        origin::Origin,
+        retention,
+        source::Source,
     },
 };
 
@@ -87,17 +90,25 @@ pub(crate) async fn override_sql(engine: &QueryEngine, name: &str, sql: String) 
             sql.len()
         )));
     }
-    let selection = spec.with_refresh_sql(&sql)?.refresh().sql;
-    // Which columns a narrower table's source has shows only when it is refreshed.
-    if let (Some(selection), Some(table)) = (selection, state.table(&TableName::public(name)))
-        && state.effective_spec(table)?.refresh().sql.is_none_or(|sql| sql.columns.is_none())
-    {
-        check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"))?;
+    let patched = spec.with_refresh_sql(&sql)?;
+    if let (Some(selection), Some(table)) = (patched.refresh().sql, state.table(&TableName::public(name))) {
+        let checked = check_names(engine, &state, table, &selection).map_err(|error| error.context("refresh_sql"));
+        let is_narrower = state.effective_spec(table)?.refresh().sql.is_some_and(|sql| sql.columns.is_some());
+        match checked {
+            Err(_) if is_narrower => Box::pin(check_in_source(engine, &patched)).await?,
+            checked => checked?,
+        }
     }
     step(engine.node(), name, RefreshStep::Override { refresh_sql: sql }).await
 }
 
-/// Checks the columns and the filter against a table that has all columns of its source.
+/// Checks `refresh_sql` against the source, which may have columns that the table lacks.
+async fn check_in_source(engine: &QueryEngine, spec: &DatasetSpec) -> Result<()> {
+    let origin = Box::pin(Origin::of(engine, spec)).await?;
+    Box::pin(Source::open(engine, spec, &origin)).await.map(drop)
+}
+
+/// Checks the columns and the filter against those of a table.
 fn check_names(engine: &QueryEngine, state: &Arc<ClusterState>, table: &Table, sql: &RefreshSql) -> Result<()> {
     let schema = &table.schema.0;
     let exists = |name: &str| schema.fields().iter().any(|f| f.name() == name || f.name().to_lowercase() == name);

@@ -7,13 +7,15 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
 use ancho_frontend::caller::Caller;
+use ancho_sources::changes::ChangeSource;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
     checkpoint::Checkpoint,
+    columns,
     copy::{copy, new_table},
-    is_being_copied, remote_of,
+    is_being_copied, remote_of, subscription,
 };
 use crate::{
     context::QueryEngine,
@@ -78,7 +80,14 @@ async fn catch_up(engine: &QueryEngine, spec: &DatasetSpec, name: &TableName) ->
         if !state.troubles.contains_key(&spec.name) {
             last_fine = Instant::now();
         }
-        match reached(engine, &state, &table) {
+        let mut order = reached(engine, &state, &table);
+        if order.is_some_and(|order| order >= end)
+            && (is_being_copied(&state, table.id)
+                || Box::pin(is_outdated(spec, source.as_ref(), &state, &table)).await?)
+        {
+            order = None;
+        }
+        match order {
             Some(order) if order >= end => return Ok(done(spec, "followed", table.rows())),
             Some(_) if last_fine.elapsed() < BROKEN_AFTER => {}
             // A second copy would only compete with it.
@@ -104,6 +113,20 @@ fn reached(engine: &QueryEngine, state: &ClusterState, table: &Table) -> Option<
     let is_served = table.partitions.values().all(|p| p.version == 0 || state.serving_owner(p).is_some());
     let live = engine.writer().streams().get(table.id).map(|progress| progress.order);
     is_served.then_some(stored.order.max(live).unwrap_or(0))
+}
+
+/// Whether DDL that the stream has not noticed yet calls for a new copy.
+async fn is_outdated(
+    spec: &DatasetSpec,
+    source: &dyn ChangeSource,
+    state: &ClusterState,
+    table: &Table,
+) -> Result<bool> {
+    // A replayed log carries its own changes of the schema.
+    let Some(stored) = Checkpoint::of(state, table.id).filter(|_| !source.replays()) else { return Ok(false) };
+    let schema = source.describe().await?.schema();
+    let Ok(followed) = columns::followed(spec, table, &schema) else { return Ok(true) };
+    source.is_outdated(&subscription::name(&state.cluster_id, table.id), &stored.position(), &followed).await
 }
 
 fn has_successor(state: &ClusterState, table: &Table) -> bool {

@@ -94,6 +94,13 @@ pub(super) struct Publication {
 }
 
 impl Definition {
+    /// The numbers of the primary key's columns; none without one.
+    pub(super) fn key_numbers(&self) -> Vec<i16> {
+        let primary = self.unique_keys.iter().find(|unique| unique.primary);
+        let is_in_key = |column: &&Attribute| primary.is_some_and(|key| key.columns.contains(&column.name));
+        self.columns.iter().filter(is_in_key).map(|column| column.number).collect()
+    }
+
     /// Checks that the log identifies each changed row by `key`, or by the primary key if that is empty.
     pub(super) fn check_table(&self, table: &str, key: &[String]) -> Result<()> {
         let unsupported = |why: &str| {

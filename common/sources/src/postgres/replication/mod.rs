@@ -117,6 +117,20 @@ impl ChangeSource for Replication {
         Ok(Some(Lsn::parse(get::<&str>(&row, 0)?).ok_or_else(|| malformed("the end of the log is no position"))?.0))
     }
 
+    async fn is_outdated(&self, subscriber: &str, position: &Position, columns: &Followed) -> Result<bool> {
+        let options = ConnectOptions::resolve(&self.remote)?;
+        let slot = Slot::new(subscriber, &options)?;
+        let client = Box::pin(connect(&options)).await?;
+        let lookup = Lookup::new(check_server(&client).await?, &self.table, &slot.publication);
+        let fingerprint = Token::parse(&position.token)?.fingerprint;
+        let mut watch = Watch { client, lookup, followed: columns.clone(), fingerprint };
+        match watch.check().await {
+            Ok(_) => Ok(false),
+            Err(Stop::SchemaChanged(_)) => Ok(true),
+            Err(Stop::Failed(error)) => Err(error),
+        }
+    }
+
     async fn unsubscribe(&self, subscriber: &str) -> Result<()> {
         let options = ConnectOptions::resolve(&self.remote)?;
         let slot = Slot::new(subscriber, &options)?;

@@ -56,7 +56,7 @@ impl Token {
 /// Hashes of the parts of a [`Definition`] whose changes the log does not carry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
-    /// Its OID, and its partitions with their files: attaching, detaching and truncating one are not published.
+    /// Its OID, its primary key, and its partitions with their files: attaching, detaching and truncating one are not published.
     table: u32,
     publication: u32,
     columns: u32,
@@ -73,8 +73,9 @@ impl Fingerprint {
         let columns = definition.columns.iter().filter(is_followed);
         let partitions = definition.heaps.iter().filter(|heap| heap.oid != definition.oid);
         let partitions = partitions.map(|heap| format!("{} {}", heap.oid, heap.file));
+        let key: Vec<String> = definition.key_numbers().iter().map(ToString::to_string).collect();
         Self {
-            table: hash(partitions.chain([definition.oid.to_string()])),
+            table: hash(partitions.chain([definition.oid.to_string(), key.join(" ")])),
             publication: hash(definition.publication.iter().map(|publication| publication.version.clone())),
             columns: hash(columns.map(|c| format!("{} {} {} {}", c.number, c.type_oid, c.type_modifier, c.name))),
             alterations: hash(definition.columns.iter().map(|column| column.version.clone())),
@@ -86,7 +87,11 @@ impl Fingerprint {
     pub(super) fn advance(self, definition: &Definition, followed: &Followed) -> Result<Self, String> {
         let now = Self::of(definition, Some(followed));
         if now.table != self.table {
-            return Err("the table was recreated, or a partition was added, removed, truncated or rewritten".to_owned());
+            return Err(
+                "the table was recreated, its primary key changed, or a partition was added, removed, truncated \
+                 or rewritten"
+                    .to_owned(),
+            );
         }
         // The position of an initial copy does not know yet which columns will be followed.
         if now.columns != self.columns && Self::of(definition, None).columns != self.columns {

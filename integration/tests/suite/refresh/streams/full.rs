@@ -282,3 +282,30 @@ fn pgbench_arrives_whole_while_executors_the_leader_and_postgres_are_killed() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn a_refresh_sees_ddl_that_the_log_does_not_carry() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
+        let client = cluster.client()?;
+        postgres
+            .execute("CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL); INSERT INTO t VALUES (1, 1), (2, 2)")
+            .await?;
+        apply(&client, &[dataset(&postgres, "t", "", "")]).await?;
+        for changes in [
+            "ALTER TABLE t ALTER n TYPE int USING n + 1",
+            "ALTER TABLE t DROP n, ADD n int NOT NULL DEFAULT 7",
+            "ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, n); INSERT INTO t VALUES (1, 5)",
+            "DELETE FROM t WHERE n = 5",
+        ] {
+            postgres.execute(changes).await?;
+            refresh(&client, "t").await?;
+            compare(&client, &postgres, "SELECT concat(id, ' ', n) FROM t").await?;
+        }
+        postgres.execute("ALTER TABLE t REPLICA IDENTITY FULL, DROP CONSTRAINT t_pkey").await?;
+        let refused = refresh(&client, "t").await.err().map(|error| format!("{error:#}"));
+        ensure!(refused.as_ref().is_some_and(|message| message.contains("needs a key")), "{refused:?}");
+        cluster.stop().await
+    });
+}
