@@ -165,7 +165,8 @@ fn a_request_a_cancel_and_a_new_definition_fence_the_running_refresh() {
 
     let third = t.begin(21_000, Trigger::Schedule, 1);
     let (table, definition) = (t.table, Some("other".to_owned()));
-    t.apply(21_001, Command::SetParams { table, schema_version: 0, params: BTreeMap::new(), definition }).unwrap();
+    let params = t.cluster.0.tables[&table].params.clone();
+    t.apply(21_001, Command::SetParams { table, schema_version: 0, params, definition }).unwrap();
     assert_eq!(t.commit(21_002, third), Err(ErrorKind::Cancelled));
     assert_eq!(t.cluster.0.tables[&table].rows(), 0);
 }
