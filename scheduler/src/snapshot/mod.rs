@@ -11,7 +11,7 @@
 //! * `lease` – the right to, kept while the work goes on
 //! * `place` – where snapshots of a table go, and whether that place can be trusted
 //! * [`contents`] – what is listed, and the rows of a snapshot; `pins`: which one readers are given
-//! * [`automatic`] – snapshots that are made unasked; `due`: when; `withheld`: why they are refused
+//! * [`automatic`] – snapshots that are made automatically; `due`: when; `withheld`: why they are refused
 //! * `warnings` – settings that have no effect
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
 //! * `inventory` – whether what a snapshot names is there; `verify`: and unchanged

@@ -8,7 +8,7 @@ use roaring::RoaringTreemap;
 
 use super::message::{Change, End};
 
-/// A transaction is given up after so long without an event: compaction has removed some, or they were a repeated part.
+/// A transaction is abandoned after so long without an event: compaction has removed some, or they were a repeated part.
 const PATIENCE_MS: i64 = 60_000;
 /// The most transactions that are waited for, and the most ENDs that wait for their events.
 const MAX_TRACKED: usize = 100_000;

@@ -45,7 +45,7 @@ impl Body {
     pub(super) fn into_bytes(self) -> Result<Bytes> {
         match self {
             Self::Memory(bytes) => Ok(bytes),
-            Self::Disk { .. } => Err(Error::internal("a response went to disk unasked")),
+            Self::Disk { .. } => Err(Error::internal("a response was unexpectedly spilled to disk")),
         }
     }
 }
