@@ -9,7 +9,7 @@ use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Table},
 };
-use ancho_frontend::caller::Caller;
+use ancho_frontend::{caller::Caller, request::RequestContext};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{files::FileTables, loads::RunningLoads},
@@ -60,6 +60,8 @@ pub struct QueryEngine {
     announced_files: Arc<AnnouncedFiles>,
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
+    /// The request that it serves: the user and the session's settings.
+    pub(crate) request: RequestContext,
 }
 
 /// How long statements wait, and how often they say that they go on.
@@ -106,7 +108,13 @@ impl QueryEngine {
             kept_files: None,
             announced_files: Arc::default(),
             balance_tolerance,
+            request: RequestContext::default(),
         }
+    }
+
+    /// The same, for one request.
+    pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
+        Self { request: request.clone(), ..self.clone() }
     }
 
     /// The same, inside a transaction.

@@ -62,6 +62,10 @@ pub enum ErrorKind {
     Deadline,
     /// A fault of Ancho's own.
     Internal,
+    /// The credentials are missing, wrong or expired.
+    Unauthenticated,
+    /// The user lacks a role or a privilege.
+    PermissionDenied,
 }
 
 struct Row {
@@ -105,6 +109,10 @@ const TABLE: &[Row] = &[
           meaning: "the request timed out" },
     Row { kind: ErrorKind::Internal,      code: "internal",       grpc: Code::Internal,           http: 500, sqlstate: "XX000", retryable: false,
           meaning: "a bug in Ancho" },
+    Row { kind: ErrorKind::Unauthenticated, code: "unauthenticated", grpc: Code::Unauthenticated, http: 401, sqlstate: "28000", retryable: false,
+          meaning: "the credentials are missing, wrong or expired" },
+    Row { kind: ErrorKind::PermissionDenied, code: "permission_denied", grpc: Code::PermissionDenied, http: 403, sqlstate: "42501", retryable: false,
+          meaning: "the user lacks a role or a privilege" },
 ];
 
 impl ErrorKind {
@@ -200,6 +208,8 @@ impl Error {
     constructor!(unknown, Unknown);
     constructor!(corrupt, Corrupt);
     constructor!(internal, Internal);
+    constructor!(unauthenticated, Unauthenticated);
+    constructor!(permission_denied, PermissionDenied);
 
     /// Reads an error back from its displayed form, which DataFusion's prefixes may precede. Any other text is an error of
     /// kind `fallback`, whatever marks stand inside it.
@@ -298,6 +308,8 @@ impl From<tonic::Status> for Error {
             Code::DataLoss => ErrorKind::Corrupt,
             Code::Cancelled => ErrorKind::Cancelled,
             Code::DeadlineExceeded => ErrorKind::Deadline,
+            Code::Unauthenticated => ErrorKind::Unauthenticated,
+            Code::PermissionDenied => ErrorKind::PermissionDenied,
             _ => ErrorKind::Internal,
         };
         if texts::status::is_connection_lost(&status) {

@@ -13,6 +13,7 @@ pub mod error;
 pub mod expressions;
 mod fields;
 pub mod fingerprint;
+pub mod identity;
 pub mod ids;
 pub mod ipc;
 pub mod limits;

@@ -1,8 +1,13 @@
 //! What every call of the service carries: who asks, with which settings, and until when.
-use std::time::Duration;
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use ancho_core::error::{Error, ErrorKind, Result};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    identity::{Identity, Role},
+};
 use tokio::time::{Instant, timeout_at};
+
+use crate::session::Session;
 
 /// Who makes a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,8 +16,31 @@ pub enum Principal {
     /// Code in the scheduler's own process.
     #[default]
     Local,
-    /// A client that has not authenticated.
+    /// A client of a scheduler that asks for no credentials.
     Anonymous,
+    /// A client that has authenticated.
+    User(Arc<Identity>),
+}
+
+impl Principal {
+    /// The name that `current_user` returns, and that owns handles, sessions and queries.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Local => "system",
+            Self::Anonymous => "anonymous",
+            Self::User(user) => &user.name,
+        }
+    }
+
+    /// Without authentication, everybody is admin.
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
+        match self {
+            Self::Local | Self::Anonymous => true,
+            Self::User(user) => user.role == Some(Role::Admin),
+        }
+    }
 }
 
 /// What a request wants to differ from the scheduler's flags.
@@ -21,6 +49,14 @@ pub enum Principal {
 pub struct Settings {
     /// A limit on planning time. It cannot exceed `--planning-timeout`.
     pub planning_timeout: Option<Duration>,
+    /// The session's `statement_timeout`; zero for none. Without it the scheduler's default applies.
+    pub statement_timeout: Option<Duration>,
+    /// The schemas in which unqualified names are looked up; `public` if empty.
+    pub search_path: Vec<String>,
+    /// The session's time zone; UTC if unset.
+    pub time_zone: Option<String>,
+    /// What the client calls itself.
+    pub application_name: Option<String>,
 }
 
 /// The context of one request. The default is a local caller without a deadline.
@@ -33,13 +69,19 @@ pub struct RequestContext {
     pub settings: Settings,
     /// When the caller stops waiting.
     pub deadline: Option<Instant>,
+    /// The client's session, which `SET` changes.
+    pub session: Option<Session>,
+    /// Where the request comes from.
+    pub peer: Option<SocketAddr>,
+    /// The ID of the statement in `system.queries`, if the front end chose one.
+    pub query_id: Option<Arc<str>>,
 }
 
 impl RequestContext {
     /// The context of a client's call.
     #[must_use]
     pub fn of_client(deadline: Option<Instant>) -> Self {
-        Self { principal: Principal::Anonymous, settings: Settings::default(), deadline }
+        Self { principal: Principal::Anonymous, deadline, ..Self::default() }
     }
 
     /// The outcome of `work`, which is dropped at the deadline.
