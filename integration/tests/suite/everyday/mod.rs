@@ -1,0 +1,1 @@
+//! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.

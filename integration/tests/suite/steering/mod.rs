@@ -1,0 +1,1 @@
+//! Watching and stopping queries, admission control, telemetry and the console.
