@@ -19,7 +19,7 @@ use ancho_control::{
     raft::{RaftNode, RaftOptions, SchedulerService},
     sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
 };
-use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle};
+use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle};
 use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
@@ -118,6 +118,7 @@ impl SchedulerOptions {
 
 /// Settings that came after [`SchedulerOptions`], where a new field would break callers that list them all.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct StartOptions {
     /// Longest time for planning one statement.
     pub planning_timeout: Duration,
@@ -276,9 +277,11 @@ impl Scheduler {
             refresher::metrics::describe();
             streams::metrics::describe();
         }
-        let frontends = Frontends::start(
+        let extras = FrontendExtras::default();
+        let frontends = Frontends::start_with(
             Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
+            extras,
         )
         .await?;
         tracing::info!(internal = %internal_url, flight = %frontends.flight_addr, "scheduler started");

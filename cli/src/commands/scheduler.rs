@@ -99,11 +99,10 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
     let ready_file = args.ready_file.clone();
-    let more = StartOptions {
-        planning_timeout: args.planning_timeout,
-        join: args.join.clone().filter(|url| !url.is_empty()),
-        refresh_concurrency: args.refresh_concurrency.into(),
-    };
+    let mut more = StartOptions::default();
+    more.planning_timeout = args.planning_timeout;
+    more.join = args.join.clone().filter(|url| !url.is_empty());
+    more.refresh_concurrency = args.refresh_concurrency.into();
     let handle = Scheduler::start_with(options(args)?, more).await?;
     let optional =
         |name: &str, address: Option<SocketAddr>| address.map_or(String::new(), |a| format!(", {name} http://{a}"));

@@ -32,6 +32,7 @@ pub mod spec;
 pub mod sql_text;
 pub mod storable;
 pub mod table_options;
+pub mod tls;
 pub mod walk;
 
 pub use ancho_types::digits;

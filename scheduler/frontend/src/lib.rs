@@ -12,10 +12,12 @@
 //! * [`ingest_options`] – Ancho's own options of bulk ingestion
 //! * [`http`] – health, readiness and SQL over HTTP
 //! * [`metrics`] – the Prometheus recorder and what is counted
+//! * [`connection`] – the peer of a request, and whether it uses TLS
 //! * [`server`] – sockets, and an orderly end
 pub mod binding;
 mod boxed;
 pub mod caller;
+pub mod connection;
 pub mod edge;
 pub mod flight;
 pub mod handle;
@@ -33,7 +35,7 @@ pub mod statements;
 pub mod status;
 
 pub use self::{
-    server::{FrontendOptions, Frontends, FrontendsHandle},
+    server::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle},
     service::{
         CatalogListing, PreparedStatement, QueryStream, Readiness, SharedService, SqlService, StatementKind, TableInfo,
         TableType,

@@ -47,6 +47,11 @@ pub struct FrontendOptions {
     pub metrics: Option<SocketAddr>,
 }
 
+/// Optional parts of the front ends.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct FrontendExtras {}
+
 /// Starts front ends.
 pub struct Frontends;
 
@@ -56,6 +61,18 @@ impl Frontends {
     /// # Errors
     /// A socket cannot be opened, or the metrics recorder cannot be installed.
     pub async fn start(service: SharedService, options: FrontendOptions) -> Result<FrontendsHandle> {
+        Self::start_with(service, options, FrontendExtras::default()).await
+    }
+
+    /// As [`Self::start`], with the optional parts.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        service: SharedService,
+        options: FrontendOptions,
+        extras: FrontendExtras,
+    ) -> Result<FrontendsHandle> {
         let (flight, flight_addr) = listen("flight", options.flight).await?;
         let http = listen_if("http", options.http).await?;
         let metrics = listen_if("metrics", options.metrics).await?;
