@@ -20,6 +20,7 @@ mod context;
 mod datasets;
 mod files;
 pub mod node;
+mod peers;
 mod plan_cache;
 mod retry;
 mod service;

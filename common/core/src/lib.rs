@@ -18,6 +18,7 @@ pub mod ids;
 pub mod ipc;
 pub mod limits;
 pub mod machine;
+pub mod node_calls;
 pub mod object_stores;
 pub mod partition;
 pub mod recorder;

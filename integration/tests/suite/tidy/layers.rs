@@ -33,6 +33,9 @@ const SCHEDULER: &[&str] = &[
     "write",
     "retry",
     "plan_cache",
+    "queries",
+    "admission",
+    "peers",
 ];
 
 #[test]
