@@ -1,5 +1,10 @@
 //! Who a client is, once it has authenticated.
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
+
+/// The name and ID of the built-in user, whose password comes from the scheduler's flags.
+pub const ADMIN: &str = "admin";
 
 /// What a user may do everywhere. Each role includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -22,4 +27,57 @@ pub struct Identity {
     pub role: Option<Role>,
     /// Tells the user from an earlier one of the same name, and from one that a JWT names.
     pub id: String,
+    /// What the user presented.
+    pub credential: Credential,
+}
+
+/// What a user authenticated with, so that a newer cluster state can tell whether it is still valid.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Credential {
+    /// Something that the cluster state does not hold: a JWT, or the built-in user's password.
+    #[default]
+    External,
+    /// A password.
+    Password {
+        /// How often the user's password had been changed.
+        version: u64,
+    },
+    /// A token from a login with a password.
+    Token {
+        /// The token's random ID.
+        id: String,
+        /// How often the user's password had been changed.
+        version: u64,
+        /// When it expires, in milliseconds since the epoch.
+        expires_ms: u64,
+    },
+    /// An API key.
+    ApiKey {
+        /// SHA-256 of the key.
+        digest: String,
+    },
+}
+
+/// Text that `Debug` does not show.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Secret(String);
+
+impl Secret {
+    /// Wraps the text.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+
+    /// The text itself.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("[redacted]")
+    }
 }

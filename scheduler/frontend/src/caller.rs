@@ -25,6 +25,8 @@ const MAX_REQUEST_ID: usize = 128;
 pub struct Caller {
     gone: CancellationToken,
     request: RequestId,
+    /// The request's ID followed by a space and its owner, if a user chose it. IDs have no spaces.
+    scoped: Option<Arc<str>>,
     context: RequestContext,
 }
 
@@ -80,7 +82,12 @@ impl RequestId {
 impl Default for Caller {
     /// One who never goes.
     fn default() -> Self {
-        Self { gone: CancellationToken::new(), request: RequestId::default(), context: RequestContext::default() }
+        Self {
+            gone: CancellationToken::new(),
+            request: RequestId::default(),
+            scoped: None,
+            context: RequestContext::default(),
+        }
     }
 }
 
@@ -96,7 +103,13 @@ impl Caller {
     /// The same caller in this context.
     #[must_use]
     pub fn with_context(self, context: RequestContext) -> Self {
-        Self { context, ..self }
+        Self { context, ..self }.scoped_to_owner()
+    }
+
+    fn scoped_to_owner(self) -> Self {
+        let owner = self.context.principal.owner();
+        let scoped = (self.request.chosen && !owner.is_empty()).then(|| format!("{} {owner}", self.request.id).into());
+        Self { scoped, ..self }
     }
 
     /// The context of the request.
@@ -105,10 +118,10 @@ impl Caller {
         &self.context
     }
 
-    /// By what they know the request.
+    /// The key under which the request is remembered. Two users who choose the same ID get different keys.
     #[must_use]
     pub fn request(&self) -> &str {
-        &self.request.id
+        self.scoped.as_deref().unwrap_or(&self.request.id)
     }
 
     /// The id is their own choice: the request may have been made before.
@@ -126,7 +139,7 @@ impl Caller {
     /// The same caller with a request of which they do not know the id.
     #[must_use]
     pub fn unnamed(&self) -> Self {
-        Self { request: RequestId::default(), ..self.clone() }
+        Self { request: RequestId::default(), scoped: None, ..self.clone() }
     }
 
     /// The same caller with a part of a request that is applied in several. The first one goes by the id itself, so that
@@ -137,7 +150,7 @@ impl Caller {
             return self.clone();
         }
         let request = RequestId { id: format!("{}/{number}", self.request.id).into(), ..self.request.clone() };
-        Self { request, ..self.clone() }
+        Self { request, ..self.clone() }.scoped_to_owner()
     }
 
     /// The outcome of `work`, which is dropped as soon as the caller has gone.
@@ -154,7 +167,20 @@ impl Caller {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::identity::{Credential, Identity};
+
     use super::*;
+    use crate::request::Principal;
+
+    #[test]
+    fn a_chosen_id_belongs_to_its_user() {
+        let user = Identity { name: "ann".into(), role: None, id: "u1".into(), credential: Credential::External };
+        let context = RequestContext { principal: Principal::User(Arc::new(user)), ..RequestContext::default() };
+        let (caller, _here) = Caller::while_held(RequestId::chosen(Some(b"order-7")).unwrap());
+        let caller = caller.with_context(context);
+        assert_eq!((caller.request(), caller.with_part(2).request()), ("order-7 u1", "order-7/2 u1"));
+        assert!(!caller.unnamed().request().contains(' '));
+    }
 
     #[test]
     fn ids_are_short_and_visible() {

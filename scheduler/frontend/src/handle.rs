@@ -3,6 +3,9 @@
 //! A handle is opaque to clients and whole in itself: text, kind and bound parameters. So every scheduler of the
 //! cluster can run it, two clients that prepare the same text never share a binding, nothing expires, and closing one
 //! has nothing to release. Tickets of plain statements have the same form.
+//!
+//! A handle names its owner and is refused for other users. It needs no signature: its statement is authorized each time
+//! it runs, so a forged handle can do no more than the statement's text.
 use std::sync::Arc;
 
 use ancho_core::{
@@ -58,6 +61,8 @@ struct Wire {
     changed: Option<i64>,
     #[prost(string, optional, tag = "6")]
     transaction: Option<String>,
+    #[prost(string, tag = "7")]
+    owner: String,
 }
 
 impl StatementHandle {
@@ -72,6 +77,14 @@ impl StatementHandle {
     /// # Errors
     /// `Exhausted`: text and parameters together are larger than that.
     pub fn encode(&self, limit: usize) -> Result<Bytes> {
+        self.encode_for("", limit)
+    }
+
+    /// As [`StatementHandle::encode`], for the use of `owner` alone.
+    ///
+    /// # Errors
+    /// As that method.
+    pub fn encode_for(&self, owner: &str, limit: usize) -> Result<Bytes> {
         let parameters = self.parameters.as_ref().map(|batch| encode_rows(&batch.schema(), Some(batch))).transpose()?;
         let wanted = if self.wanted.fields().is_empty() { Bytes::new() } else { encode_rows(&self.wanted, None)? };
         let wire = Wire {
@@ -81,6 +94,7 @@ impl StatementHandle {
             parameters,
             changed: self.changed,
             transaction: self.transaction.clone(),
+            owner: owner.to_owned(),
         };
         let bytes = [MAGIC, &wire.encode_to_vec()].concat();
         let room = limit.saturating_sub(AROUND_HANDLE_BYTES);
@@ -104,8 +118,19 @@ impl StatementHandle {
     /// # Errors
     /// `NotFound`: the bytes are no handle of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
+        Self::decode_for("", bytes)
+    }
+
+    /// Reads what [`StatementHandle::encode_for`] wrote for `owner`.
+    ///
+    /// # Errors
+    /// `NotFound`: the bytes are no handle of this version. `PermissionDenied`: it is another user's.
+    pub fn decode_for(owner: &str, bytes: &[u8]) -> Result<Self> {
         let unknown = || Error::not_found("unknown statement handle; prepare the statement again");
         let wire = bytes.strip_prefix(MAGIC).and_then(|rest| Wire::decode(rest).ok()).ok_or_else(unknown)?;
+        if wire.owner != owner {
+            return Err(Error::permission_denied("the statement handle or ticket belongs to another user"));
+        }
         let rows = |bytes: Bytes| ipc::read_batch(&bytes).map_err(|_| unknown());
         let wanted = if wire.wanted.is_empty() { Arc::new(Schema::empty()) } else { rows(wire.wanted)?.schema() };
         let parameters = wire.parameters.map(rows).transpose()?;
@@ -136,6 +161,16 @@ mod tests {
 
     use super::*;
     use crate::message_size::DEFAULT_MESSAGE_BYTES;
+
+    #[test]
+    fn only_its_owner_can_use_a_handle() {
+        let handle = StatementHandle::plain("SELECT 1".to_owned(), StatementKind::Query);
+        let bytes = handle.encode_for("ann", DEFAULT_MESSAGE_BYTES).unwrap();
+        assert_eq!(StatementHandle::decode_for("ann", &bytes).unwrap(), handle);
+        for other in ["bob", ""] {
+            assert_eq!(StatementHandle::decode_for(other, &bytes).unwrap_err().kind, ErrorKind::PermissionDenied);
+        }
+    }
 
     #[test]
     fn a_handle_survives_the_trip_and_garbage_is_refused() {

@@ -33,6 +33,15 @@ impl Principal {
         }
     }
 
+    /// What handles, transactions, request IDs, sessions and jobs are bound to; empty without authentication.
+    #[must_use]
+    pub fn owner(&self) -> &str {
+        match self {
+            Self::Local | Self::Anonymous => "",
+            Self::User(user) => &user.id,
+        }
+    }
+
     /// Without authentication, everybody is admin.
     #[must_use]
     pub fn is_admin(&self) -> bool {

@@ -94,6 +94,7 @@ impl Need {
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }
+            | Command::Users(_)
             | Command::AcceptLoss { .. }
             | Command::TakeSnapshotLease { .. }
             | Command::RecordSnapshot { .. } => Self::BestEffort,

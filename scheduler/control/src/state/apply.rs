@@ -144,6 +144,7 @@ impl ClusterState {
                 self.subscriptions.remove(&subscriber);
                 Ok(Outcome::Done)
             }
+            Command::Users(change) => self.change_users(change, now_ms),
             Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
             Command::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),
             Command::SchedulerStarted { node, uptime_ms, voters, refresh } => {

@@ -1,6 +1,6 @@
 //! The part of the cluster state that is kept in the object store, and the difference between two of its revisions.
 //!
-//! It holds no secret, because the cluster state holds only references to the environment.
+//! It holds the hashes of passwords and API keys. Credentials of sources are only references to the environment.
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -44,6 +44,8 @@ pub(super) struct Cluster {
     pub(super) awaited: BTreeMap<String, Awaited>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) subscriptions: BTreeMap<String, Subscription>,
+    #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
+    pub(super) accounts: super::users::Accounts,
 }
 
 /// What leads from one catalog to a later one.
@@ -90,6 +92,7 @@ impl Catalog {
             snapshots: state.snapshots.clone(),
             awaited: state.awaited.clone(),
             subscriptions: state.subscriptions.clone(),
+            accounts: state.accounts.clone(),
         };
         Self { revision: state.revision, cluster, tables: state.tables.clone(), positions: state.positions.clone() }
     }

@@ -57,6 +57,10 @@ pub struct ClusterState {
     pub(crate) subscriptions: BTreeMap<String, super::positions::Subscription>,
     #[serde(default, skip_serializing_if = "super::refreshes::Refreshes::is_empty")]
     pub(crate) refreshes: super::refreshes::Refreshes,
+    #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
+    pub(crate) accounts: super::users::Accounts,
+    #[serde(default, skip_serializing_if = "super::users::Tokens::is_empty")]
+    pub(crate) tokens: super::users::Tokens,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

@@ -365,6 +365,8 @@ pub enum Command {
         /// The datasets to refresh if this completes a start-up of the cluster.
         refresh: Vec<String>,
     },
+    /// Changes users, API keys or tokens.
+    Users(super::users::UserChange),
 }
 
 /// Who asks for a write.

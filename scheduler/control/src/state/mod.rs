@@ -27,6 +27,7 @@ mod restore;
 mod snapshots;
 mod tables;
 mod transactions;
+mod users;
 mod version;
 mod writes;
 
@@ -64,5 +65,6 @@ pub use replicas::ReplicaChange;
 pub use restore::{Restore, RestoreReport};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
+pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};
 pub use writes::{KEEP_COMMITS, read_only};
 pub use written::{Written, WrittenRecord};

@@ -45,6 +45,7 @@ impl Command {
             | Self::Subscribe { .. }
             | Self::Unsubscribe { .. }
             | Self::Refresh { .. }
+            | Self::Users(_)
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
