@@ -15,6 +15,7 @@
 //!
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
 mod admin;
+mod audit;
 mod compat;
 mod context;
 mod datasets;

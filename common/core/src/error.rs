@@ -191,9 +191,9 @@ macro_rules! constructor {
 }
 
 impl Error {
-    /// Any kind.
+    /// Any kind. Credentials in the message's URLs are hidden.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), condition: None }
+        Self { kind, message: crate::redact::urls_in(message.into()), condition: None }
     }
 
     constructor!(invalid, Invalid);
@@ -245,7 +245,7 @@ impl Error {
     #[must_use]
     pub fn context(mut self, doing: &str) -> Self {
         let at = self.call_prefix_len();
-        self.message.insert_str(at, &format!("{doing}: "));
+        self.message.insert_str(at, &format!("{}: ", crate::redact::urls(doing)));
         self
     }
 }

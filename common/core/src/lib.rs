@@ -23,6 +23,7 @@ pub mod object_stores;
 pub mod partition;
 pub mod recorder;
 pub mod recovery;
+pub mod redact;
 pub mod release;
 pub mod row_ids;
 pub mod rpc;

@@ -13,4 +13,5 @@ pub mod limits;
 pub mod logical;
 pub mod parse;
 pub mod passes;
+pub mod redact;
 mod syntax;

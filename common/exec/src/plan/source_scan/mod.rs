@@ -156,7 +156,7 @@ impl DisplayAs for SourceScanExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
         let SourceScan { remote, schema, filters, limit, .. } = self.scan();
         let columns: Vec<&str> = schema.fields().iter().map(|field| field.name().as_str()).collect();
-        write!(f, "SourceScanExec: source={}, splits={}, ", remote.from, self.splits())?;
+        write!(f, "SourceScanExec: source={}, splits={}, ", ancho_core::redact::urls(&remote.from), self.splits())?;
         write!(f, "projection=[{}]", columns.join(", "))?;
         if !filters.is_empty() {
             write!(f, ", filters=[{}]", filters.join(", "))?;

@@ -1,0 +1,193 @@
+//! Hides passwords and secret options in the text of statements. It does not parse, so it also works on text with errors.
+use std::ops::Range;
+
+use ancho_common::{
+    error::Error,
+    redact::{HIDDEN, hide, is_secret_name, urls},
+    table_options::SNAPSHOTS_PARAMS,
+};
+
+/// A secret of this length is hidden wherever a message has it; a shorter one only where it is quoted.
+const DISTINCT_BYTES: usize = 12;
+/// Secrets of one statement that are looked for in a message.
+const MAX_SEARCHED: usize = 64;
+
+/// The text with `***` in place of passwords, values of secret options and credentials in URLs.
+#[must_use]
+pub fn redacted(sql: &str) -> String {
+    urls(&hide(sql, secrets(sql))).into_owned()
+}
+
+/// The error of a statement without the secrets of that statement, which parsers quote.
+#[must_use]
+pub fn redacted_error(mut error: Error, sql: &str) -> Error {
+    for span in secrets(sql).into_iter().filter(|span| !span.is_empty()).take(MAX_SEARCHED) {
+        let written = &sql[span];
+        if written.starts_with("${") {
+            continue;
+        }
+        for secret in [written.to_owned(), written.replace("''", "'")] {
+            let quotes = [("'", "'"), ("\"", "\""), ("`", "`"), ("$", "$"), ("found: ", ""), ("", "")];
+            for (before, after) in quotes {
+                if !before.is_empty() || secret.len() >= DISTINCT_BYTES {
+                    let (quoted, hidden) = (format!("{before}{secret}{after}"), format!("{before}{HIDDEN}{after}"));
+                    error.message = error.message.replace(&quoted, &hidden);
+                }
+            }
+        }
+    }
+    error
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Word,
+    /// In double quotes or backticks.
+    QuotedName,
+    Literal,
+    Sign,
+}
+
+/// Where the secrets are, without their quotes.
+fn secrets(sql: &str) -> Vec<Range<usize>> {
+    let mut found = Vec::new();
+    // The first words of the statement, and whether the next value is a secret.
+    let (mut head, mut is_next): (Vec<&str>, bool) = (Vec::new(), false);
+    let mut at = 0;
+    while let Some((kind, span, end)) = token(sql, at) {
+        at = end;
+        let text = &sql[span.clone()];
+        let is = |word: &str, words: &[&str]| words.iter().any(|known| word.eq_ignore_ascii_case(known));
+        let of_user = matches!(head[..], [verb, noun] if is(verb, &["create", "alter"]) && is(noun, &["user", "role"]));
+        // Elsewhere a word after `password` is SQL: `SELECT password FROM …`.
+        let takes_words = of_user || head.first().is_some_and(|verb| is(verb, &["copy"]));
+        match kind {
+            Kind::Sign if text == ";" => (head, is_next) = (Vec::new(), false),
+            Kind::Sign => is_next &= ["=", ">", ":"].contains(&text),
+            Kind::Word if is_next && is(text, &["by", "to", "as", "e"]) => {}
+            Kind::Literal if is_next || of_user => {
+                found.push(span);
+                is_next = false;
+            }
+            Kind::Word | Kind::QuotedName if is_next && takes_words && !is(text, &["from", "null"]) => {
+                // What was not quoted may have signs in it.
+                if kind == Kind::Word {
+                    at += sql[at..].find(|c: char| c.is_whitespace() || ",;)'\"".contains(c)).unwrap_or(sql.len() - at);
+                }
+                found.push(if kind == Kind::Word { span.start..at } else { span });
+                is_next = false;
+            }
+            Kind::Word | Kind::QuotedName | Kind::Literal => {
+                let is_name = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte));
+                // The user's own name is not an option, whatever it contains.
+                let is_option = !of_user || is(text, &["password"]);
+                is_next = (is_name && is_option && is_secret_name(text)) || is(text, &["identified", SNAPSHOTS_PARAMS]);
+                if kind == Kind::Word && head.len() < 2 {
+                    head.push(text);
+                }
+            }
+        }
+    }
+    found
+}
+
+/// The next token at or after `at`: its kind, its content and its end. One that is not closed ends with the text.
+fn token(sql: &str, mut at: usize) -> Option<(Kind, Range<usize>, usize)> {
+    let until = |from: usize, closing: &str| match sql[from..].find(closing) {
+        Some(found) => (from + found, from + found + closing.len()),
+        None => (sql.len(), sql.len()),
+    };
+    let rest = loop {
+        let rest = sql[at..].trim_start();
+        at = sql.len() - rest.len();
+        if rest.starts_with("--") {
+            at = until(at, "\n").1;
+        } else if rest.starts_with("/*") {
+            at = until(at + 2, "*/").1;
+        } else {
+            break rest;
+        }
+    };
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let word_bytes = |text: &str| text.find(|c| !is_word(c)).unwrap_or(text.len());
+    let first = rest.chars().next()?;
+    Some(match first {
+        '\'' | '"' | '`' => {
+            let escapes =
+                first == '\'' && sql[..at].strip_suffix(['e', 'E']).is_some_and(|sql| !sql.ends_with(is_word));
+            let close = closing_quote(sql.as_bytes(), at, escapes);
+            let kind = if first == '\'' { Kind::Literal } else { Kind::QuotedName };
+            (kind, at + 1..close, (close + 1).min(sql.len()))
+        }
+        '$' if rest[1 + word_bytes(&rest[1..])..].starts_with('$') => {
+            let tag = &rest[..word_bytes(&rest[1..]) + 2];
+            let (close, end) = until(at + tag.len(), tag);
+            (Kind::Literal, at + tag.len()..close, end)
+        }
+        _ if is_word(first) => (Kind::Word, at..at + word_bytes(rest), at + word_bytes(rest)),
+        _ => (Kind::Sign, at..at + first.len_utf8(), at + first.len_utf8()),
+    })
+}
+
+/// The position of the quote that closes the one at `open`, or the end.
+fn closing_quote(bytes: &[u8], open: usize, backslash_escapes: bool) -> usize {
+    let (quote, mut at) = (bytes[open], open + 1);
+    while let Some(&byte) = bytes.get(at) {
+        let is_escape = (byte == quote && bytes.get(at + 1) == Some(&quote)) || (backslash_escapes && byte == b'\\');
+        if byte == quote && !is_escape {
+            return at;
+        }
+        at += if is_escape { 2 } else { 1 };
+    }
+    bytes.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_hidden_whether_or_not_the_text_parses() {
+        for (sql, shown) in [
+            ("CREATE USER ann PASSWORD 'it''s' ROLE read", "CREATE USER ann PASSWORD '***' ROLE read"),
+            ("create user token_bot pasword 'x", "create user token_bot pasword '***"),
+            ("ALTER USER ann PASSWORD hun!ter2; SELECT 'a'", "ALTER USER ann PASSWORD ***; SELECT 'a'"),
+            ("ALTER USER ann IDENTIFIED BY \"x\"", "ALTER USER ann IDENTIFIED BY \"***\""),
+            ("/* ' */ ALTER ROLE a PASSWORD E'x\\'y' -- '", "/* ' */ ALTER ROLE a PASSWORD E'***' -- '"),
+            ("CREATE USER a PASSWORD $p$é'$p$", "CREATE USER a PASSWORD $p$***$p$"),
+            (
+                "COPY t TO 's3://b/k' ('s3_secret' 'x', s3_key y)",
+                "COPY t TO 's3://b/k' ('s3_secret' '***', s3_key ***)",
+            ),
+            ("FROM read_csv('s3://a:b@c/d', s3_secret => 'x')", "FROM read_csv('s3://a:***@c/d', s3_secret => '***')"),
+            ("ALTER TABLE t SET (snapshots_params = '{}')", "ALTER TABLE t SET (snapshots_params = '***')"),
+        ] {
+            assert_eq!(redacted(sql), shown);
+        }
+    }
+
+    #[test]
+    fn other_statements_stay() {
+        for sql in [
+            "SELECT password, 'a', token FROM users WHERE key = 'k' AND id = $1",
+            "COPY t TO 's3://b/k' (s3_secret '${env:SECRET}', format csv)",
+            "ALTER USER ann PASSWORD NULL",
+            "",
+            "$",
+            "SELECT E'\\",
+        ] {
+            assert_eq!(redacted(sql), sql);
+        }
+    }
+
+    #[test]
+    fn errors_do_not_quote_secrets() {
+        let shown = |message: &str, sql| redacted_error(Error::invalid(message), sql).message;
+        assert_eq!(
+            shown("Expected: end, found: 'a''b'", "CREATE USER u PASWORD 'a''b'"),
+            "Expected: end, found: '***'"
+        );
+        assert_eq!(shown("Expected: text, found: abc", "CREATE USER u PASSWORD abc"), "Expected: text, found: ***");
+        assert_eq!(shown("the password is short", "CREATE USER u PASSWORD 'short'"), "the password is short");
+    }
+}
