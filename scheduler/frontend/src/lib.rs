@@ -5,6 +5,7 @@
 //! * [`statements`] – rules that hold for every front end: rows per binding, updates run as queries
 //! * [`script`] – a whole transaction in one request
 //! * [`request`] – the principal, settings and deadline of a call
+//! * [`session`] – the settings that a client keeps between statements
 //! * [`caller`] – whether somebody still waits for a statement
 //! * [`placeholders`], [`binding`], [`handle`] – parameters numbered, in the types wanted, and carried by the client
 //! * [`edge`], [`split`] – Arrow types that leave the cluster, and how much of them at a time
@@ -30,6 +31,7 @@ pub mod request;
 pub mod script;
 pub mod server;
 pub mod service;
+pub mod session;
 pub mod split;
 pub mod statements;
 pub mod status;

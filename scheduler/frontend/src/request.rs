@@ -1,13 +1,22 @@
 //! What every call of the service carries: who asks, with which settings, and until when.
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Identity, Role},
 };
+use http::{Extensions, HeaderMap};
 use tokio::time::{Instant, timeout_at};
 
-use crate::session::Session;
+pub use crate::session::Settings;
+use crate::{
+    connection::Connection,
+    session::{Lease, Session, Sessions},
+};
+
+/// Header by which a client chooses the ID of its statement, to watch or cancel it.
+pub const QUERY_ID_HEADER: &str = "x-ancho-query-id";
+const MAX_QUERY_ID_BYTES: usize = 128;
 
 /// Who makes a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -52,20 +61,13 @@ impl Principal {
     }
 }
 
-/// What a request wants to differ from the scheduler's flags.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Settings {
-    /// A limit on planning time. It cannot exceed `--planning-timeout`.
-    pub planning_timeout: Option<Duration>,
-    /// The session's `statement_timeout`; zero for none. Without it the scheduler's default applies.
-    pub statement_timeout: Option<Duration>,
-    /// The schemas in which unqualified names are looked up; `public` if empty.
-    pub search_path: Vec<String>,
-    /// The session's time zone; UTC if unset.
-    pub time_zone: Option<String>,
-    /// What the client calls itself.
-    pub application_name: Option<String>,
+/// How a request arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    /// Flight SQL: without a cookie, the session is that of the connection.
+    Flight,
+    /// HTTP: proxies share connections without saying so, so only the cookie names a session.
+    Http,
 }
 
 /// The context of one request. The default is a local caller without a deadline.
@@ -93,6 +95,39 @@ impl RequestContext {
         Self { principal: Principal::Anonymous, deadline, ..Self::default() }
     }
 
+    /// The context of a client's request, without a deadline, and its use of the session. The lease must be kept until
+    /// the response is made, which gets its cookie.
+    ///
+    /// # Errors
+    /// `Invalid` for a bad query ID.
+    pub fn of_request(
+        protocol: Protocol,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+        sessions: &Sessions,
+    ) -> Result<(Self, Lease)> {
+        let query_id = headers.get(QUERY_ID_HEADER).map(|id| query_id(id.as_bytes())).transpose()?;
+        let principal = extensions.get::<Principal>().cloned().unwrap_or(Principal::Anonymous);
+        let connection = extensions.get::<Connection>();
+        let lease = sessions.lease(principal.owner(), headers, connection.filter(|_| protocol == Protocol::Flight));
+        let context = Self {
+            principal,
+            settings: lease.session().settings(),
+            session: Some(lease.session().clone()),
+            peer: connection.map(Connection::peer),
+            query_id,
+            ..Self::default()
+        };
+        Ok((context, lease))
+    }
+
+    /// The same with the session's settings as they are now, for the next statement of a request that has several.
+    #[must_use]
+    pub fn with_current_settings(&self) -> Self {
+        let settings = self.session.as_ref().map_or_else(|| self.settings.clone(), Session::settings);
+        Self { settings, ..self.clone() }
+    }
+
     /// The outcome of `work`, which is dropped at the deadline.
     ///
     /// # Errors
@@ -103,12 +138,22 @@ impl RequestContext {
     }
 }
 
+/// A query ID that came from a client.
+pub(crate) fn query_id(id: &[u8]) -> Result<Arc<str>> {
+    let is_valid = (1..=MAX_QUERY_ID_BYTES).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic);
+    std::str::from_utf8(id).ok().filter(|_| is_valid).map(Arc::from).ok_or_else(|| {
+        Error::invalid(format!("{QUERY_ID_HEADER} must be 1 to {MAX_QUERY_ID_BYTES} visible ASCII characters"))
+    })
+}
+
 pub(crate) fn deadline_passed() -> Error {
     Error::new(ErrorKind::Deadline, "the call's deadline passed; give it more time, or ask for less")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[tokio::test]

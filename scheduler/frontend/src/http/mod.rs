@@ -23,6 +23,7 @@
 //! Errors are `{"code", "sqlstate", "message", "retryable"}` with the status of their kind. An error after the first
 //! rows went out breaks the connection off, so that a short answer is never taken for a whole one.
 mod cell;
+mod context;
 pub mod parameters;
 pub mod render;
 
@@ -30,9 +31,10 @@ use std::sync::Arc;
 
 use ancho_core::error::{Error, Result};
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     body::{Body, Bytes},
-    extract::{DefaultBodyLimit, FromRequest, Path, Request, State},
+    extract::{DefaultBodyLimit, FromRequest, Path, Request},
+    middleware::from_fn_with_state,
     response::{IntoResponse, Response},
     routing::{MethodRouter, get, patch, post, put},
 };
@@ -45,9 +47,9 @@ use self::render::{Format, Renderer};
 use super::{
     caller::{REQUEST_ID_HEADER, RequestId},
     metrics::{Measured, StatementMeter},
-    request::RequestContext,
     script::Script,
     service::{DATASET_REASON, SharedService, StatementKind},
+    session::Sessions,
     statements::{EdgeRows, Prepared, ScriptResult, Statements},
 };
 
@@ -62,6 +64,11 @@ const FRONTEND: &str = "http";
 
 /// The routes over a service.
 pub fn router(service: SharedService) -> Router {
+    router_with(service, Sessions::default())
+}
+
+/// As [`router`], with sessions that other front ends share.
+pub fn router_with(service: SharedService, sessions: Sessions) -> Router {
     Router::new()
         .route("/health", get(async || "ok"))
         .route("/v1/ready", get(ready))
@@ -85,7 +92,7 @@ pub fn router(service: SharedService) -> Router {
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .with_state(Arc::new(Statements::new(service, SLICE_BYTES).for_request(RequestContext::of_client(None))))
+        .layer(from_fn_with_state((Statements::new(service, SLICE_BYTES), sessions), context::with_context))
 }
 
 /// An error as an HTTP answer.
@@ -153,7 +160,7 @@ impl<S: Send + Sync> FromRequest<S> for WholeBody {
     }
 }
 
-async fn ready(State(statements): State<Arc<Statements>>, uri: Uri) -> Response {
+async fn ready(Extension(statements): Extension<Arc<Statements>>, uri: Uri) -> Response {
     let mut readiness = statements.service().ready();
     if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
         readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
@@ -164,15 +171,15 @@ async fn ready(State(statements): State<Arc<Statements>>, uri: Uri) -> Response 
 }
 
 /// A route that hands its body to a management action.
-fn act(action: &'static str) -> MethodRouter<Arc<Statements>> {
-    post(async move |State(statements): State<Arc<Statements>>, WholeBody(body): WholeBody| {
+fn act(action: &'static str) -> MethodRouter {
+    post(async move |Extension(statements): Extension<Arc<Statements>>, WholeBody(body): WholeBody| {
         acted(&statements, action, body).await
     })
 }
 
 /// A route to an action that only looks.
-fn show(action: &'static str) -> MethodRouter<Arc<Statements>> {
-    get(async move |State(statements): State<Arc<Statements>>| acted(&statements, action, Bytes::new()).await)
+fn show(action: &'static str) -> MethodRouter {
+    get(async move |Extension(statements): Extension<Arc<Statements>>| acted(&statements, action, Bytes::new()).await)
 }
 
 async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Response, HttpError> {
@@ -180,13 +187,16 @@ async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Res
     Ok(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
 }
 
-async fn refresh(State(statements): State<Arc<Statements>>, Path(name): Path<String>) -> Result<Response, HttpError> {
+async fn refresh(
+    Extension(statements): Extension<Arc<Statements>>,
+    Path(name): Path<String>,
+) -> Result<Response, HttpError> {
     let done = acted(&statements, "ancho.refresh", json!({ "table": name }).to_string().into()).await?;
     Ok((StatusCode::CREATED, done).into_response())
 }
 
 async fn cancel_refresh(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     acted(&statements, "ancho.cancel_refresh", json!({ "table": name }).to_string().into()).await
@@ -199,7 +209,7 @@ struct AccelerationPatch {
 }
 
 async fn set_refresh_sql(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
@@ -210,21 +220,21 @@ async fn set_refresh_sql(
 }
 
 async fn list_snapshots(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     snapshots(&statements, &json!({ "table": name })).await
 }
 
 async fn verify_snapshot(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     snapshots(&statements, &json!({ "table": name, "verify": true })).await
 }
 
 async fn create_snapshot(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     snapshots(&statements, &json!({ "table": name, "create": true })).await
@@ -245,7 +255,7 @@ impl ChosenSnapshot {
 }
 
 async fn pin_snapshot(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
@@ -254,14 +264,14 @@ async fn pin_snapshot(
 }
 
 async fn unpin_snapshot(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
 ) -> Result<Response, HttpError> {
     snapshots(&statements, &json!({ "table": name, "unpin": true })).await
 }
 
 async fn restore_snapshot(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     Path(name): Path<String>,
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {
@@ -282,7 +292,7 @@ struct SqlRequest {
 }
 
 async fn sql(
-    State(statements): State<Arc<Statements>>,
+    Extension(statements): Extension<Arc<Statements>>,
     headers: HeaderMap,
     WholeBody(body): WholeBody,
 ) -> Result<Response, HttpError> {

@@ -1,0 +1,34 @@
+//! Gives each request its context: user, session and query ID.
+use std::sync::Arc;
+
+use axum::{
+    extract::{Request, State},
+    middleware::Next,
+    response::Response,
+};
+use http::{HeaderValue, header};
+
+use super::HttpError;
+use crate::{
+    connection::Connection,
+    request::{Protocol, RequestContext},
+    session::Sessions,
+    statements::Statements,
+};
+
+/// Adds the extension `Arc<Statements>` to the request, and the session cookie to the response.
+pub(super) async fn with_context(
+    State((statements, sessions)): State<(Statements, Sessions)>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, HttpError> {
+    let (context, lease) =
+        RequestContext::of_request(Protocol::Http, request.headers(), request.extensions(), &sessions)?;
+    let secure = request.extensions().get::<Connection>().is_some_and(Connection::is_tls);
+    request.extensions_mut().insert(Arc::new(statements.for_request(context)));
+    let mut response = next.run(request).await;
+    if let Some(cookie) = lease.set_cookie(secure).and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
+        response.headers_mut().append(header::SET_COOKIE, cookie);
+    }
+    Ok(response)
+}

@@ -1,0 +1,19 @@
+//! Sessions: the settings that a client keeps between statements.
+//!
+//! A Flight SQL session belongs to the connection and the user, because most drivers keep no cookies. A client that
+//! returns the session cookie is recognized by that instead. HTTP requests and proxied calls have only the cookie,
+//! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
+//! change of scheduler.
+mod cookie;
+mod registry;
+mod settings;
+mod state;
+mod values;
+
+pub use self::{
+    cookie::COOKIE_NAME,
+    registry::{Lease, Sessions},
+    settings::Settings,
+    state::Session,
+    values::quoted,
+};

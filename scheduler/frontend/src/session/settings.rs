@@ -1,0 +1,210 @@
+//! The settings of a session by name: which there are, and which values they take.
+use std::{collections::BTreeMap, time::Duration};
+
+use ancho_core::error::{Error, Result};
+
+use super::values;
+
+/// Longest value. All settings together must fit a cookie of 4 KiB.
+const MAX_VALUE_BYTES: usize = 512;
+/// Most schemas in a search path.
+const MAX_SCHEMAS: usize = 32;
+
+/// The settings that a client can change. `schema` is another view of `search_path`.
+const VARIABLE: [&str; 5] = ["application_name", "planning_timeout", "search_path", "statement_timeout", "timezone"];
+
+/// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
+const FIXED: [(&str, &str, &[&str]); 11] = [
+    ("catalog", "ancho", &[]),
+    ("client_encoding", "UTF8", &["utf-8", "unicode", "utf8mb4"]),
+    ("datestyle", "ISO, YMD", &["iso", "iso,ymd"]),
+    ("default_transaction_isolation", "repeatable read", &[]),
+    ("default_transaction_read_only", "off", &["false", "0"]),
+    // Every positive value asks for the shortest text that reads back exactly.
+    ("extra_float_digits", "1", &["2", "3"]),
+    ("server_encoding", "UTF8", &[]),
+    ("server_version", env!("CARGO_PKG_VERSION"), &[]),
+    ("standard_conforming_strings", "on", &["true", "1"]),
+    ("transaction_isolation", "repeatable read", &[]),
+    ("transaction_read_only", "off", &["false", "0"]),
+];
+
+/// What a request wants to differ from the scheduler's flags.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Settings {
+    /// A limit on planning time. It cannot exceed `--planning-timeout`.
+    pub planning_timeout: Option<Duration>,
+    /// The session's `statement_timeout`; zero for none. Without it the scheduler's default applies.
+    pub statement_timeout: Option<Duration>,
+    /// The schemas in which unqualified names are looked up; `public` if empty.
+    pub search_path: Vec<String>,
+    /// The session's time zone; UTC if unset.
+    pub time_zone: Option<String>,
+    /// What the client calls itself.
+    pub application_name: Option<String>,
+}
+
+impl Settings {
+    /// The names of all settings.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        VARIABLE.into_iter().chain(["schema"]).chain(FIXED.into_iter().map(|(name, ..)| name))
+    }
+
+    /// The name of a setting as [`Self::names`] spells it.
+    ///
+    /// # Errors
+    /// `Invalid` if there is no such setting.
+    pub fn canonical(name: &str) -> Result<&'static str> {
+        let wanted = if name.eq_ignore_ascii_case("time_zone") { "timezone" } else { name };
+        Self::names().find(|known| known.eq_ignore_ascii_case(wanted)).ok_or_else(|| {
+            Error::invalid(format!(
+                "unknown setting {name:?}; the settings that can be changed are {}",
+                VARIABLE.join(", ")
+            ))
+        })
+    }
+
+    /// The value of a setting, as `SHOW` gives it.
+    ///
+    /// # Errors
+    /// `Invalid` if there is no such setting.
+    pub fn get(&self, name: &str) -> Result<String> {
+        Ok(match Self::canonical(name)? {
+            "application_name" => self.application_name.clone().unwrap_or_default(),
+            "planning_timeout" => values::duration_text(self.planning_timeout.unwrap_or_default()),
+            "statement_timeout" => values::duration_text(self.statement_timeout.unwrap_or_default()),
+            "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
+            "search_path" if self.search_path.is_empty() => "public".to_owned(),
+            "search_path" => values::names_text(&self.search_path),
+            "timezone" => self.time_zone.as_deref().unwrap_or("UTC").to_owned(),
+            name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
+        })
+    }
+
+    /// Changes a setting; without a value, to its default.
+    ///
+    /// # Errors
+    /// `Invalid` for an unknown name or a bad value; `Unsupported` for another value of a fixed setting.
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        let name = Self::canonical(name)?;
+        if value.is_some_and(|value| value.len() > MAX_VALUE_BYTES || value.contains(char::is_control)) {
+            let text = format!("{name} takes at most {MAX_VALUE_BYTES} bytes, and no control characters");
+            return Err(Error::invalid(text));
+        }
+        let bad = |expected: &str| {
+            Error::invalid(format!("invalid value {:?} for {name}; expected {expected}", value.unwrap_or_default()))
+        };
+        let timeout = || {
+            let expected = "milliseconds or a duration such as '30s' or '5min', of at most 24 days";
+            value.map(|value| values::duration(value).ok_or_else(|| bad(expected))).transpose()
+        };
+        match name {
+            "application_name" => self.application_name = value.filter(|v| !v.is_empty()).map(str::to_owned),
+            "planning_timeout" => self.planning_timeout = timeout()?.filter(|limit| !limit.is_zero()),
+            "statement_timeout" => self.statement_timeout = timeout()?,
+            "schema" => self.search_path = value.filter(|v| !v.is_empty()).map(str::to_owned).into_iter().collect(),
+            "search_path" => {
+                let path = values::names(value.unwrap_or_default())
+                    .filter(|path| path.len() <= MAX_SCHEMAS && values::names_text(path).len() <= MAX_VALUE_BYTES);
+                self.search_path = path.ok_or_else(|| bad(&format!("at most {MAX_SCHEMAS} names between commas")))?;
+            }
+            "timezone" => {
+                let zone = values::time_zone(value.unwrap_or("UTC"))
+                    .ok_or_else(|| bad("a time zone such as 'Europe/Madrid' or '+02:00'"))?;
+                self.time_zone = Some(zone).filter(|zone| zone != "UTC");
+            }
+            _ => value.map_or(Ok(()), |value| check_fixed(name, value))?,
+        }
+        Ok(())
+    }
+
+    /// The settings that differ from the defaults, for a cookie or a ticket.
+    pub(crate) fn changed(&self) -> BTreeMap<String, String> {
+        let is_set = [
+            self.application_name.is_some(),
+            self.planning_timeout.is_some(),
+            !self.search_path.is_empty(),
+            self.statement_timeout.is_some(),
+            self.time_zone.is_some(),
+        ];
+        let names = VARIABLE.into_iter().zip(is_set).filter(|(_, is_set)| *is_set);
+        names.filter_map(|(name, _)| Some((name.to_owned(), self.get(name).ok()?))).collect()
+    }
+
+    /// The inverse of [`Self::changed`]. The values come from a client, so they are checked again.
+    pub(crate) fn restored(changed: &BTreeMap<String, String>) -> Result<Self> {
+        let mut settings = Self::default();
+        for (name, value) in changed {
+            settings.set(name, Some(value))?;
+        }
+        Ok(settings)
+    }
+}
+
+fn check_fixed(name: &str, value: &str) -> Result<()> {
+    let is_given = |known: &str| known.eq_ignore_ascii_case(value.trim());
+    match FIXED.iter().find(|fixed| fixed.0 == name) {
+        Some((_, actual, same)) if !is_given(actual) && !same.iter().copied().any(is_given) => {
+            Err(Error::unsupported(format!("{name} = {value:?} is not supported; it is always '{actual}'")))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_normalized_and_survive_a_round_trip() {
+        for (name, value, shown) in [
+            ("TimeZone", "europe/madrid", "Europe/Madrid"),
+            ("time_zone", "-7", "-07:00"),
+            ("timezone", "5.5", "+05:30"),
+            ("timezone", "+00:00", "UTC"),
+            ("statement_timeout", "1500", "1500ms"),
+            ("statement_timeout", "120 s", "2min"),
+            ("statement_timeout", "0.0001s", "1ms"),
+            ("statement_timeout", "0", "0"),
+            ("planning_timeout", "1.5h", "90min"),
+            ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
+            ("search_path", "", "public"),
+            ("schema", "a, b", "a, b"),
+            ("application_name", "é; \"x\"", "é; \"x\""),
+            ("client_encoding", "utf-8", "UTF8"),
+        ] {
+            let mut settings = Settings::default();
+            settings.set(name, Some(value)).unwrap();
+            assert_eq!(settings.get(name).unwrap(), shown, "{name} = {value}");
+            assert_eq!(Settings::restored(&settings.changed()).unwrap(), settings, "{name} = {value}");
+            settings.set(name, None).unwrap();
+            assert_eq!(settings, Settings::default(), "{name}");
+        }
+    }
+
+    #[test]
+    fn bad_names_and_values_change_nothing() {
+        let long = "x".repeat(MAX_VALUE_BYTES + 1);
+        for (name, value) in [
+            ("work_mem", "1"),
+            ("timezone", "Mars/Olympus"),
+            ("timezone", "+25:00"),
+            ("timezone", ""),
+            ("statement_timeout", "-1"),
+            ("statement_timeout", "soon"),
+            ("statement_timeout", "25d"),
+            ("search_path", "a,,b"),
+            ("search_path", "\"a"),
+            ("application_name", "a\nb"),
+            ("application_name", long.as_str()),
+            ("client_encoding", "LATIN1"),
+            ("transaction_isolation", "serializable"),
+        ] {
+            let mut settings = Settings::default();
+            let error = settings.set(name, Some(value)).unwrap_err();
+            assert!(error.message.contains(name), "{error}");
+            assert_eq!(settings, Settings::default());
+        }
+    }
+}
