@@ -152,7 +152,8 @@ fn stamp_command(state: &ClusterState, command: &mut Command) {
         Command::CreateTable(new) => {
             let spec = new.partition_spec.clone();
             let replicas = durability::replicas(&new.params);
-            if new.dataset.is_none() && replicas == 1 && state.snapshots.location.is_some() {
+            let is_kept = new.dataset.is_none() && !new.name.is_temporary();
+            if is_kept && replicas == 1 && state.snapshots.location.is_some() {
                 new.params.entry(DURABILITY.to_owned()).or_insert_with(|| Durability::ObjectStore.as_str().to_owned());
             }
             stamp_partitions(state, None, &spec, replicas, &mut new.partitions);

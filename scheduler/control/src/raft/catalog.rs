@@ -88,6 +88,7 @@ impl Need {
             // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
             Command::AbandonLoad { table, .. } => Self::IfKept(*table),
             Command::CreateTable(_)
+            | Command::ChangeObjects(_)
             | Command::DropTable { .. }
             | Command::RenameTable { .. }
             | Command::AlterColumns { .. }

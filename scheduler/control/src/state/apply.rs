@@ -59,6 +59,7 @@ impl ClusterState {
             Command::RemoveExecutor { executor } => self.remove_executor(&executor),
             Command::CreateTable(table) => self.create_table(*table),
             Command::DropTable { name, if_exists } => self.drop_table(&name, if_exists),
+            Command::ChangeObjects(change) => self.change_objects(*change),
             Command::RenewLoad { table } => self.renew_load(table),
             Command::AbandonLoad { table, renewals } => self.abandon_load(table, renewals),
             Command::RenameTable { name, to, if_exists } => self.rename_table(&name, to, if_exists),
@@ -157,6 +158,7 @@ impl ClusterState {
     fn define_once(&mut self, request: WriteRequest, command: Command, now_ms: u64) -> Applied {
         let name = match &command {
             Command::CreateTable(table) => table.name.clone(),
+            Command::ChangeObjects(change) => change.subject(),
             Command::DropTable { name, .. } | Command::RenameTable { name, .. } => name.clone(),
             Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => match self.tables.get(table) {
                 Some(table) => table.name.clone(),

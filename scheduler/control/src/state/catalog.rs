@@ -44,6 +44,8 @@ pub(super) struct Cluster {
     pub(super) awaited: BTreeMap<String, Awaited>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) subscriptions: BTreeMap<String, Subscription>,
+    #[serde(default, skip_serializing_if = "super::schemas::Objects::is_empty")]
+    pub(super) objects: Arc<super::schemas::Objects>,
     #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
     pub(super) accounts: super::users::Accounts,
 }
@@ -92,9 +94,12 @@ impl Catalog {
             snapshots: state.snapshots.clone(),
             awaited: state.awaited.clone(),
             subscriptions: state.subscriptions.clone(),
+            objects: state.permanent_objects(),
             accounts: state.accounts.clone(),
         };
-        Self { revision: state.revision, cluster, tables: state.tables.clone(), positions: state.positions.clone() }
+        let mut tables = state.tables.clone();
+        tables.retain(|_, table| !table.name.is_temporary());
+        Self { revision: state.revision, cluster, tables, positions: state.positions.clone() }
     }
 
     /// The revision of the state that it was taken from.

@@ -57,6 +57,8 @@ pub struct ClusterState {
     pub(crate) subscriptions: BTreeMap<String, super::positions::Subscription>,
     #[serde(default, skip_serializing_if = "super::refreshes::Refreshes::is_empty")]
     pub(crate) refreshes: super::refreshes::Refreshes,
+    #[serde(default, skip_serializing_if = "super::schemas::Objects::is_empty")]
+    pub(crate) objects: Arc<super::schemas::Objects>,
     #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
     pub(crate) accounts: super::users::Accounts,
     #[serde(default, skip_serializing_if = "super::users::Tokens::is_empty")]

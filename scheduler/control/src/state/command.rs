@@ -91,6 +91,8 @@ pub enum Command {
     },
     /// Creates a table and its first partitions.
     CreateTable(Box<NewTable>),
+    /// Changes schemas, views or comments.
+    ChangeObjects(Box<super::schemas::ObjectChange>),
     /// Drops a table.
     DropTable {
         /// Which.

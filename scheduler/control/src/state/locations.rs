@@ -11,6 +11,9 @@ use crate::state::{ClusterState, Command, Table};
 /// # Errors
 /// `Invalid` where nobody said so.
 pub fn location_of(state: &ClusterState, table: &Table) -> Result<SnapshotLocation> {
+    if table.name.is_temporary() {
+        return Err(Error::invalid(format!("temporary table {} has no snapshots", table.name.table)));
+    }
     state.snapshots.location_for(&table.params).ok_or_else(|| {
         Error::invalid(format!(
             "no place for snapshots of table {} is known; apply a spec with runtime.state.location, or set the table's \
@@ -28,6 +31,9 @@ pub fn check_place(state: &ClusterState, command: &Command) -> Result<()> {
     let (params, has_source) = match command {
         Command::CreateTable(new) => (&new.params, new.dataset.is_some()),
         Command::SetParams { table, params, .. } => {
+            if let Some(table) = state.tables.get(table) {
+                super::schemas::check_temporary_options(&table.name, params)?;
+            }
             (params, state.tables.get(table).is_some_and(|table| table.dataset.is_some()))
         }
         _ => return Ok(()),

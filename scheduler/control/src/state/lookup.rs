@@ -34,6 +34,7 @@ pub fn awaited(name: &TableName, dataset: &Awaited) -> Error {
 /// # Errors
 /// `NotFound`; `Unavailable` for a dataset that waits for what it mirrors.
 pub fn existing(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
+    state.check_no_view(name)?;
     state.table(name).cloned().ok_or_else(|| match state.awaited(name) {
         Some(dataset) => awaited(name, dataset),
         None => Error::not_found(format!("table {name} does not exist")),

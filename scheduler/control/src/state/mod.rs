@@ -10,6 +10,7 @@ mod command;
 pub mod alter;
 mod apply;
 mod catalog;
+mod comments;
 mod datasets;
 mod executors;
 mod history;
@@ -24,11 +25,13 @@ mod recovery;
 mod refreshes;
 mod replicas;
 mod restore;
+mod schemas;
 mod snapshots;
 mod tables;
 mod transactions;
 mod users;
 mod version;
+mod views;
 mod writes;
 
 mod answered;
@@ -52,6 +55,7 @@ pub use command::{
     AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Protection, Refusal,
     Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
+pub use comments::{CommentTarget, Comments};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
@@ -63,8 +67,10 @@ pub use refreshes::{
 };
 pub use replicas::ReplicaChange;
 pub use restore::{Restore, RestoreReport};
+pub use schemas::{ObjectChange, SchemaLease, TEMPORARY_SCHEMA, is_internal_schema, is_temporary_schema};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};
+pub use views::{DropBehavior, View};
 pub use writes::{KEEP_COMMITS, read_only};
 pub use written::{Written, WrittenRecord};

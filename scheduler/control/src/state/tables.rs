@@ -17,6 +17,7 @@ use super::{
     cluster::{Awaited, ClusterState, Load, Partition, Table, TableName},
     command::{AssignedPartition, NewPartition, NewTable, Outcome, Placement},
     layout::{check_layout, check_option_column},
+    schemas::{check_move, check_temporary_options},
     statistics::empty_columns,
     writes::merged_columns,
 };
@@ -97,6 +98,7 @@ impl NewTable {
     fn check(&self) -> Result<(), Error> {
         let invalid = |text: String| Err(Error::invalid(format!("table {}: {text}", self.name)));
         check_name(&self.name)?;
+        check_temporary_options(&self.name, &self.params)?;
         if self.if_not_exists && self.or_replace {
             return invalid("IF NOT EXISTS and OR REPLACE exclude each other; write one of them".into());
         }
@@ -135,7 +137,7 @@ impl NewTable {
     }
 }
 
-fn check_name(name: &TableName) -> Result<(), Error> {
+pub(super) fn check_name(name: &TableName) -> Result<(), Error> {
     for (what, text) in [("schema", &name.schema), ("table", &name.table)] {
         if text.is_empty() {
             return Err(Error::invalid(format!("the {what} name is empty; give a name")));
@@ -189,6 +191,7 @@ impl ClusterState {
         if self.table(&name).is_some() {
             return Err(Error::already_exists(format!("table {name} exists; drop it first, or choose another name")));
         }
+        self.check_table_name(&name)?;
         self.awaited.insert(name.table, dataset);
         Ok(Outcome::Done)
     }
@@ -215,6 +218,7 @@ impl ClusterState {
 
     pub(super) fn create_table(&mut self, new: NewTable) -> Applied {
         new.check()?;
+        self.check_table_name(&new.name)?;
         let connects = new.dataset.is_some() && self.awaited(&new.name).is_some_and(Awaited::is_remote);
         if !connects && new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
             self.check_not_awaited(&new.name)?;
@@ -271,6 +275,7 @@ impl ClusterState {
     }
 
     pub(super) fn drop_table(&mut self, name: &TableName, if_exists: bool) -> Applied {
+        self.check_no_view(name)?;
         let awaited = self.awaited(name).is_some();
         if name.schema == "public" {
             self.awaited.remove(&name.table);
@@ -288,6 +293,7 @@ impl ClusterState {
     }
 
     pub(super) fn rename_table(&mut self, name: &TableName, to: TableName, if_exists: bool) -> Applied {
+        self.check_no_view(name)?;
         let Some(table) = self.table(name) else {
             return if if_exists {
                 Ok(Outcome::Done)
@@ -309,6 +315,8 @@ impl ClusterState {
             return Err(Error::already_exists(format!("table {to} exists; drop it first, or choose another name")));
         }
         self.check_not_awaited(&to)?;
+        check_move(name, &to)?;
+        self.check_table_name(&to)?;
         if let Some(table) = self.tables.get_mut(&id) {
             Arc::make_mut(table).name = to;
         }
@@ -471,6 +479,7 @@ impl ClusterState {
                 self.moves.remove(&partition);
             }
             self.snapshots.forget(&table);
+            self.forget_comments(id);
             self.positions.remove(&id);
         }
     }

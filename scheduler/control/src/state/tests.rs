@@ -4,6 +4,7 @@ mod history;
 mod loads;
 mod mirrors;
 mod moves;
+mod objects;
 mod positions;
 mod properties;
 mod snapshots;

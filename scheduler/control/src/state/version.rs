@@ -29,7 +29,11 @@ impl Command {
         // No wildcard: the author of a new command has to decide.
         match self {
             Self::Named { command, .. } => command.since(),
-            Self::CreateTable(table) => definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition)),
+            Self::CreateTable(table) => {
+                definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition)).max(table.name.since())
+            }
+            Self::RenameTable { to, .. } => to.since(),
+            Self::ChangeObjects(_) => ClusterVersion::V2,
             Self::CommitWrite { refreshed, .. } => {
                 definition_since(refreshed.as_ref().map(|dataset| &dataset.definition))
             }
@@ -62,7 +66,6 @@ impl Command {
             | Self::CommitTransaction { .. }
             | Self::RenewLoad { .. }
             | Self::AbandonLoad { .. }
-            | Self::RenameTable { .. }
             | Self::SetDraining { .. }
             | Self::AcceptLoss { .. }
             | Self::RemoveExecutor { .. }

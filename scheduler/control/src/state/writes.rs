@@ -99,6 +99,7 @@ impl ClusterState {
         let name = table.name.clone();
         let ends_dataset = table.is_hidden() && table.dataset.is_none() && name.schema == "public";
         if let Some(replaced) = self.replaced_by(table)? {
+            self.inherit_comments(replaced, id);
             self.remove_table(replaced);
         }
         if ends_dataset {

@@ -148,6 +148,7 @@ impl ClusterState {
         self.moves.clear();
         self.troubles.clear();
         self.positions = positions;
+        self.objects = cluster.objects;
         self.accounts = cluster.accounts;
         // Those of the discarded state still have to be released.
         self.subscriptions.extend(cluster.subscriptions);

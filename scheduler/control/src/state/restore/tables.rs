@@ -84,10 +84,10 @@ pub(super) fn add_unknown(state: &mut ClusterState, inventories: &[Inventory]) -
             let mut replicas = inventories.iter().flat_map(|disk| &disk.replicas).filter(|r| r.table == Some(*id));
             let is_taken = state.tables.contains_key(id)
                 || state.snapshots.dropped.contains_key(id)
-                || state.table(&table.name).is_some()
-                || state.awaited(&table.name).is_some()
+                || state.has_relation(&table.name)
                 || replicas.any(|replica| state.find_partition(replica.partition).is_some());
             if !is_taken {
+                state.adopt_schema(&table.name);
                 state.tables.insert(*id, Arc::new(table));
                 added.insert(*id, partitions);
             }
