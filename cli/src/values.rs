@@ -52,14 +52,16 @@ fn split_number(text: &str) -> (&str, &str) {
     (&text[..end], text[end..].trim())
 }
 
-/// `http://host:port`.
+/// `http://host:port`, which may be written with `https://`.
 ///
 /// # Errors
 /// The text is no such URL.
 pub fn http_url(text: &str) -> Result<String, String> {
     let text = text.trim().trim_end_matches('/');
-    let valid = url::Url::parse(text).is_ok_and(|url| url.scheme() == "http" && url.has_host() && url.port().is_some());
-    if valid { Ok(text.to_owned()) } else { Err(format!("`{text}` is not a URL: write http://host:port")) }
+    let stored = ancho_common::rpc::node_url(text);
+    let valid =
+        url::Url::parse(&stored).is_ok_and(|url| url.scheme() == "http" && url.has_host() && url.port().is_some());
+    if valid { Ok(stored) } else { Err(format!("`{text}` is not a URL: write http://host:port")) }
 }
 
 /// `1=http://host:port`.
@@ -105,6 +107,7 @@ mod tests {
     #[test]
     fn peers_and_urls_are_checked() {
         assert_eq!(peer("2=http://b:50052"), Ok((2, "http://b:50052".to_owned())));
+        assert_eq!(peer("2=https://b:443"), Ok((2, "http://b:443".to_owned())));
         for wrong in ["http://b:1", "x=http://b:1", "1=b:1", "1=http://b", "1=grpc://b:1"] {
             assert!(peer(wrong).is_err(), "{wrong}");
         }

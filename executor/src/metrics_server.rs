@@ -4,7 +4,10 @@ use std::{
     sync::{Arc, OnceLock, Weak},
 };
 
-use ancho_common::recorder::{self, UPKEEP_INTERVAL};
+use ancho_common::{
+    recorder::{self, UPKEEP_INTERVAL},
+    tls::{Listener, Port},
+};
 use axum::{
     Json, Router,
     http::{StatusCode, header::CONTENT_TYPE},
@@ -52,8 +55,7 @@ pub(crate) async fn start(
     let router =
         Router::new().route("/health", get(async || "ok")).route("/v1/ready", get(ready)).route("/metrics", get(text));
     tokio::spawn(async move {
-        let serving = axum::serve(listener, router).with_graceful_shutdown(stopped.cancelled_owned());
-        if let Err(error) = serving.await {
+        if let Err(error) = Listener::new(listener, Port::Metrics).serve_http(router, stopped).await {
             tracing::warn!(%error, "metrics are not served any more");
         }
     });

@@ -1,10 +1,13 @@
 //! The one gRPC server of an executor.
 use std::net::SocketAddr;
 
-use ancho_common::rpc;
+use ancho_common::{
+    rpc,
+    tls::{Listener, Port},
+};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tonic::{service::Routes, transport::server::TcpIncoming};
+use tonic::service::Routes;
 
 use crate::error::{Error, Result};
 
@@ -25,7 +28,7 @@ pub(crate) async fn serve(
     routes: Routes,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+    let incoming = Listener::new(listener, Port::Internal).incoming();
     rpc::server()
         .max_concurrent_streams(MAX_STREAMS)
         .add_routes(routes)

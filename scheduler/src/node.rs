@@ -13,6 +13,7 @@ use ancho_common::{
         session::{WorkerParts, worker_with_sources},
     },
     rpc,
+    tls::{Listener, Port},
 };
 use ancho_control::{
     placement::{self, PlacementPolicy},
@@ -24,7 +25,6 @@ use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
 use url::Url;
 
 use crate::{
@@ -218,7 +218,7 @@ impl Scheduler {
             .add_service(service)
             .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()))
             .serve_with_incoming_shutdown(
-                TcpIncoming::from(listener).with_nodelay(Some(true)),
+                Listener::new(listener, Port::Internal).incoming(),
                 stop.clone().cancelled_owned(),
             );
         let mut tasks = vec![

@@ -4,10 +4,13 @@ use std::{
     path::PathBuf,
 };
 
-use ancho_common::machine::DefaultMemory;
+use ancho_common::{machine::DefaultMemory, tls::Port};
 use ancho_executor::{Executor, ExecutorOptions, RestoreLimits};
 
-use super::server;
+use super::{
+    server,
+    tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
+};
 use crate::values::{bytes, fraction, http_url};
 
 /// Options of an executor.
@@ -73,6 +76,8 @@ pub struct Args {
     /// Port for /metrics, /health and /v1/ready, at the address it listens on; without it nothing is served
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
+    #[command(flatten)]
+    tls: NodeTlsArgs,
     /// Leave the terminal's session (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
@@ -101,6 +106,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
             args.port
         );
     }
+    tls_flags::install(&args.tls, &ClientTlsArgs::default(), args.bind)?;
     let memory = args.memory();
     let mut options = ExecutorOptions::new(args.data_dir, args.scheduler_address);
     options.bind = SocketAddr::new(args.bind, args.port);
@@ -117,7 +123,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
     options.zone = args.zone;
     let handle = Executor::start(options).await?;
-    let metrics = handle.metrics_address().map(|at| format!(", metrics http://{at}/metrics")).unwrap_or_default();
+    let scheme = tls_flags::scheme(Port::Metrics);
+    let metrics = handle.metrics_address().map(|at| format!(", metrics {scheme}://{at}/metrics")).unwrap_or_default();
     let line = format!("executor ready: {} at {}{metrics}", handle.id(), handle.url());
     server::announce(&line, args.ready_file.as_deref())?;
     tokio::select! {

@@ -14,6 +14,8 @@ pub mod scheduler;
 mod server;
 pub mod snapshot;
 pub mod sql;
+pub mod tls;
+mod tls_flags;
 pub mod up;
 pub mod upgrade;
 mod version;
@@ -56,6 +58,9 @@ pub enum Command {
     /// Publish tables into an object store, and see what is there
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
+    /// Create the certificates of a cluster
+    #[command(subcommand)]
+    Tls(tls::TlsCommand),
     /// Measure a cluster
     #[command(subcommand)]
     Bench(bench::BenchCommand),
@@ -95,6 +100,7 @@ impl Command {
             Self::Cluster(command) => cluster::run(command).await,
             Self::Partition(command) => partition::run(command).await,
             Self::Snapshot(command) => snapshot::run(command).await,
+            Self::Tls(command) => tls::run(command),
             Self::Completions(args) => completions::run(&args),
             Self::Bench(command) => bench::run(command).await,
         }

@@ -6,10 +6,13 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::machine::DefaultMemory;
+use ancho_common::{machine::DefaultMemory, rpc::node_url, tls::Port};
 use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions, placement::PlacementPolicy};
 
-use super::server;
+use super::{
+    server,
+    tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
+};
 use crate::values::{bytes, duration, peer};
 
 /// Options of a scheduler. A new group has 1, 3 or 5 members with the same list of peers; later ones use --join.
@@ -84,6 +87,10 @@ pub struct Args {
     /// Memory for the parts of queries that run here, as 2GiB; by default a quarter of what the machine or its cgroup has
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<usize>,
+    #[command(flatten)]
+    tls: NodeTlsArgs,
+    #[command(flatten)]
+    client_tls: ClientTlsArgs,
     /// Leave the terminal's session (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
@@ -98,19 +105,23 @@ pub struct Args {
 /// It cannot start, or ends by itself.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
+    tls_flags::install(&args.tls, &args.client_tls, args.bind)?;
     let ready_file = args.ready_file.clone();
     let mut more = StartOptions::default();
     more.planning_timeout = args.planning_timeout;
     more.join = args.join.clone().filter(|url| !url.is_empty());
     more.refresh_concurrency = args.refresh_concurrency.into();
     let handle = Scheduler::start_with(options(args)?, more).await?;
-    let optional =
-        |name: &str, address: Option<SocketAddr>| address.map_or(String::new(), |a| format!(", {name} http://{a}"));
+    let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
+        address.map_or(String::new(), |a| format!(", {name} {}://{a}", tls_flags::scheme(port)))
+    };
     let line = format!(
-        "scheduler ready: Flight SQL grpc://{}{}{}, internal http://{}",
+        "scheduler ready: Flight SQL {}://{}{}{}, internal {}://{}",
+        tls_flags::scheme(Port::Flight),
         handle.flight_addr(),
-        optional("HTTP", handle.http_addr()),
-        optional("metrics", handle.metrics_addr()),
+        optional("HTTP", Port::Http, handle.http_addr()),
+        optional("metrics", Port::Metrics, handle.metrics_addr()),
+        tls_flags::scheme(Port::Internal),
         handle.internal_addr(),
     );
     server::announce(&line, ready_file.as_deref())?;
@@ -153,7 +164,7 @@ fn options(args: Args) -> anyhow::Result<SchedulerOptions> {
         flight: at(args.flight_port),
         http: Some(at(args.http_port)),
         metrics: Some(at(args.metrics_port)),
-        advertise_url: args.advertise_url,
+        advertise_url: args.advertise_url.as_deref().map(node_url),
         peers,
         session_ttl: args.session_ttl,
         failover_after: args.failover_after.unwrap_or_default(),

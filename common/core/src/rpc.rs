@@ -1,9 +1,12 @@
 //! Builds every gRPC endpoint and server, so that transport settings are made in one place.
 use std::time::Duration;
 
-use tonic::transport::{Endpoint, Server};
+use tonic::transport::{Channel, Endpoint, Server};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    tls::NodeConnector,
+};
 
 /// Longest time to wait for a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,12 +34,12 @@ const MAX_EARLY_RESETS: usize = 16 << 10;
 /// Largest frame to be sent here: a batch of rows is not to be cut into the 16 KiB pieces of the default.
 pub const MAX_FRAME: u32 = 256 * 1024;
 
-/// An endpoint with Ancho's time limits.
+/// An endpoint of another node, with Ancho's time limits. Open it with [`connect`] or [`connect_lazy`].
 ///
 /// # Errors
 /// The address is not a URL.
 pub fn endpoint(url: &str) -> Result<Endpoint> {
-    let endpoint = plain_endpoint(url)
+    let endpoint = node_endpoint(url)
         .map_err(|e| Error::invalid(format!("{url:?} is not an address such as http://10.0.0.1:50052: {e}")))?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
@@ -58,6 +61,57 @@ pub fn endpoint(url: &str) -> Result<Endpoint> {
 /// The address is not a URL.
 pub fn plain_endpoint(url: &str) -> Result<Endpoint, tonic::transport::Error> {
     Endpoint::from_shared(url.to_owned())
+}
+
+/// An endpoint of another node with nothing set. The TLS settings of the process decide about encryption, not the scheme,
+/// so stored URLs stay valid when a cluster turns TLS on.
+///
+/// # Errors
+/// The address is not a URL.
+pub fn node_endpoint(url: &str) -> Result<Endpoint, tonic::transport::Error> {
+    plain_endpoint(&node_url(url))
+}
+
+/// The spelling in which the URL of a node is stored and compared: `http://`, also with TLS.
+#[must_use]
+pub fn node_url(url: &str) -> String {
+    url.strip_prefix("https://").map_or_else(|| url.to_owned(), |address| format!("http://{address}"))
+}
+
+/// A channel to another node, which connects with its first use.
+///
+/// # Errors
+/// The address is not a URL.
+pub fn channel(url: &str) -> Result<Channel> {
+    endpoint(url).map(connect_lazy)
+}
+
+/// Opens a channel to another node with its first use, with mutual TLS if the process has that.
+#[must_use]
+pub fn connect_lazy(endpoint: Endpoint) -> Channel {
+    match with_connector(endpoint) {
+        (endpoint, Some(connector)) => endpoint.connect_with_connector_lazy(connector),
+        (endpoint, None) => endpoint.connect_lazy(),
+    }
+}
+
+/// As [`connect_lazy`], but connects now.
+///
+/// # Errors
+/// The node is not reached, or the handshake fails.
+pub async fn connect(endpoint: Endpoint) -> Result<Channel, tonic::transport::Error> {
+    match with_connector(endpoint) {
+        (endpoint, Some(connector)) => endpoint.connect_with_connector(connector).await,
+        (endpoint, None) => endpoint.connect().await,
+    }
+}
+
+fn with_connector(endpoint: Endpoint) -> (Endpoint, Option<NodeConnector>) {
+    match NodeConnector::of_process(endpoint.get_connect_timeout().unwrap_or(CONNECT_TIMEOUT)) {
+        // The connector's own timeouts must come first: tonic's is not a `ConnectError`, which tells that nothing was sent.
+        Some(connector) => (endpoint.connect_timeout(connector.time_bound()), Some(connector)),
+        None => (endpoint, None),
+    }
 }
 
 /// A server for traffic between nodes, with the settings that match [`endpoint`].

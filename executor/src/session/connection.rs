@@ -279,14 +279,14 @@ fn copied(report: CopyReport) -> proto::Copied {
 }
 
 async fn open(url: &str, outbound: mpsc::Receiver<proto::SessionUp>) -> Result<Streaming<proto::SessionDown>, Ended> {
-    let endpoint = rpc::plain_endpoint(url)
+    let endpoint = rpc::node_endpoint(url)
         .map_err(|e| lost("the address is not a URL", e))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true);
-    let channel = match timeout(CONNECT_TIMEOUT * 2, endpoint.connect()).await {
+    let channel = match timeout(CONNECT_TIMEOUT * 2, rpc::connect(endpoint)).await {
         Err(_) => return Err(Ended::Lost("connecting took too long".into())),
         Ok(Err(error)) => return Err(lost("cannot connect", error)),
         Ok(Ok(channel)) => channel,

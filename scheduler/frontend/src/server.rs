@@ -4,6 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 use ancho_core::{
     error::{Error, Result},
     rpc,
+    tls::{Listener, Port},
 };
 use axum::{
     Json, Router,
@@ -15,7 +16,6 @@ use axum::{
 use http::{StatusCode, header};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
 
 use super::{
     flight::FlightFrontend,
@@ -88,10 +88,11 @@ impl Frontends {
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
             let routes = router(service).layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
-            tasks.push(serve_http("http", listener, routes, handle.stop.clone()));
+            tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
+            let listener = Listener::new(listener, Port::Metrics);
             tasks.push(serve_http("metrics", listener, metrics_router(handle.stop.clone())?, handle.stop.clone()));
         }
         handle.tasks = tasks;
@@ -165,7 +166,7 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
 }
 
 fn serve_flight(listener: TcpListener, service: SharedService, stop: CancellationToken) -> JoinHandle<()> {
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE_INTERVAL));
+    let incoming = Listener::new(listener, Port::Flight).incoming();
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -179,9 +180,9 @@ fn serve_flight(listener: TcpListener, service: SharedService, stop: Cancellatio
     })
 }
 
-fn serve_http(name: &'static str, listener: TcpListener, router: Router, stop: CancellationToken) -> JoinHandle<()> {
+fn serve_http(name: &'static str, listener: Listener, router: Router, stop: CancellationToken) -> JoinHandle<()> {
     tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await {
+        if let Err(error) = listener.serve_http(router, stop).await {
             tracing::error!(%error, "{name} front end ended");
         }
     })

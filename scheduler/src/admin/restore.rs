@@ -170,7 +170,7 @@ async fn take_inventories(
 
 async fn ask(url: String) -> (String, Result<Inventory>) {
     let call = async {
-        let channel = rpc::endpoint(&url)?.connect_lazy();
+        let channel = rpc::channel(&url)?;
         let mut client = RecoveryClient::new(channel).max_decoding_message_size(MAX_RESTORE_BYTES);
         let reply = client.inventory(InventoryRequest {}).await.map_err(Error::from)?.into_inner();
         serde_json::from_slice::<Inventory>(&reply.inventory)

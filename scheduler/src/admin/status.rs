@@ -1,7 +1,7 @@
 //! The cluster at a glance: for `ancho cluster status`, `GET /v1/cluster` and readiness.
 use std::time::Duration;
 
-use ancho_common::plan::channels::endpoint;
+use ancho_common::rpc;
 use ancho_control::{
     raft::RaftNode,
     sessions::hindrance,
@@ -77,7 +77,7 @@ pub(super) async fn with_problems(engine: &QueryEngine) -> Value {
 }
 
 async fn probe(url: &str) -> Option<ancho_proto::v1::ProbeReply> {
-    let channel = endpoint(url).ok()?.connect_lazy();
+    let channel = rpc::channel(url).ok()?;
     let mut client = SchedulerClient::new(channel);
     let reply = tokio::time::timeout(PROBE_TIMEOUT, client.probe(ProbeRequest {})).await;
     Some(reply.ok()?.ok()?.into_inner())

@@ -240,8 +240,9 @@ fn the_runtime_section_sets_defaults_and_warns_of_the_rest() {
 #[test]
 fn authentication_and_tls_are_refused() {
     let problems = refusal("runtime: {auth: {api_key: {keys: [hunter2]}}, tls: {enabled: true}}\ndatasets: []");
-    assert!(problems.starts_with("runtime.auth: authentication is not supported"), "{problems}");
-    assert!(problems.contains("\nruntime.tls: TLS is not supported") && !problems.contains("hunter2"), "{problems}");
+    assert!(problems.starts_with("runtime.auth: a spec cannot turn on authentication"), "{problems}");
+    assert!(problems.contains("--admin-password-file") && problems.contains("--tls-dir"), "{problems}");
+    assert!(problems.contains("\nruntime.tls: a spec cannot") && !problems.contains("hunter2"), "{problems}");
 }
 
 #[test]

@@ -4,8 +4,8 @@ use crate::fields::{Fields, Problems};
 
 /// Refused, since with only a warning the user would believe that the cluster is protected.
 const SECURITY_KEYS: [(&str, &str); 2] = [
-    ("auth", "authentication is not supported, so the cluster would accept every client: remove it"),
-    ("tls", "TLS is not supported on the cluster's ports, so connections would not be encrypted: remove it"),
+    ("auth", "a spec cannot turn on authentication: remove it, and start the schedulers with --admin-password-file"),
+    ("tls", "a spec cannot turn on TLS: remove it, and start the nodes with --tls-dir (see `ancho tls init`)"),
 ];
 
 /// What a spec says about all its datasets.

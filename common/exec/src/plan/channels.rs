@@ -6,7 +6,7 @@
 //! query waits for a host that is gone.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_core::{compute::network, error::Result};
+use ancho_core::{compute::network, error::Result, rpc};
 use async_trait::async_trait;
 use datafusion::error::DataFusionError;
 use datafusion_distributed::{
@@ -62,7 +62,7 @@ impl Pool {
         // The connection's tasks belong to the network runtime, also when a query needs it first.
         let network = network();
         let _entered = network.as_ref().map(tokio::runtime::Handle::enter);
-        let channel = endpoint.connect_lazy();
+        let channel = rpc::connect_lazy(endpoint);
         open.insert(url.to_owned(), channel.clone());
         Ok(channel)
     }

@@ -1,1 +1,2 @@
 //! TLS, authentication and authorization.
+mod tls;

@@ -108,6 +108,15 @@ fn one_module_builds_grpc_channels_and_servers() {
 }
 
 #[test]
+fn no_connection_between_nodes_bypasses_tls() {
+    let mut found = lines_with(&[".connect_lazy()", "endpoint.connect()"], "common/core/src/rpc.rs");
+    found.extend(lines_with(&["TcpIncoming", "axum::serve("], "common/core/src/tls/"));
+    // The CLI is a client.
+    found.retain(|line| !line.starts_with("cli/"));
+    assert!(found.is_empty(), "use ancho_core::rpc::channel and ancho_core::tls::Listener: {found:#?}");
+}
+
+#[test]
 fn one_module_instantiates_the_walk_over_syntax_trees() {
     let patterns = [
         ".visit(&mut ",

@@ -45,14 +45,14 @@ impl Channels {
         if let Some(channel) = open.get(&(purpose, url.to_owned())) {
             return Ok(channel.clone());
         }
-        let endpoint = rpc::plain_endpoint(&http_url(url))
+        let endpoint = rpc::node_endpoint(&http_url(url))
             .map_err(|e| Error::Config(format!("scheduler url `{url}`: {e}; write http://host:port")))?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEP_ALIVE_EVERY)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        let channel = endpoint.connect_lazy();
+        let channel = rpc::connect_lazy(endpoint);
         open.insert((purpose, url.to_owned()), channel.clone());
         Ok(channel)
     }
