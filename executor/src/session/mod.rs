@@ -37,6 +37,10 @@ use crate::{
     identity::DataDir,
 };
 
+/// An executor that reaches no scheduler says why, but not at once: they often start at the same time.
+const FIRST_WARNING: Duration = Duration::from_secs(1);
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
 /// What the rest of the process shares with its session.
 #[derive(Debug, Clone)]
 pub(crate) struct SessionLinks {
@@ -141,6 +145,7 @@ impl Session {
     }
 
     async fn run(mut self) -> Result<()> {
+        let mut next_warning = std::time::Instant::now() + FIRST_WARNING;
         while !*self.stop.borrow() {
             let url = self.urls.pick();
             let ended = self.connect_and_hold(&url).await;
@@ -156,6 +161,10 @@ impl Session {
             let reason = format!("{url}: {ended}");
             if self.links.status.borrow().scheduler.is_some() {
                 warn!(scheduler = %url, reason = %ended, "session with the scheduler ended");
+                next_warning = std::time::Instant::now() + WARNING_INTERVAL;
+            } else if matches!(ended, Ended::Lost(_)) && std::time::Instant::now() >= next_warning {
+                warn!(scheduler = %url, reason = %ended, "no session with a scheduler; trying again");
+                next_warning = std::time::Instant::now() + WARNING_INTERVAL;
             }
             self.report(None, Some(reason));
             tokio::select! {
