@@ -82,7 +82,8 @@ fn user_info(url: &str, is_web: bool) -> Option<Range<usize>> {
     let authority = &url[..url.find(['/', '?', '#']).unwrap_or(url.len())];
     if let Some(at) = authority.rfind('@') {
         return match authority[..at].find(':') {
-            Some(colon) => Some(colon + 1..at),
+            // Messages show the form of a URL with this word.
+            Some(colon) => Some(colon + 1..at).filter(|span| &url[span.clone()] != "password"),
             None => is_web.then_some(0..at),
         };
     }

@@ -58,6 +58,19 @@ impl Cloud {
         Ok(cloud)
     }
 
+    /// The values of the parameters that name a local file with credentials.
+    pub fn local_files(&self) -> impl Iterator<Item = &Secret> {
+        let is_google = self.is_google();
+        let names_file = move |name: &str| match is_google {
+            true => matches!(
+                google_key(name),
+                Ok(GoogleConfigKey::ServiceAccount | GoogleConfigKey::ApplicationCredentials)
+            ),
+            false => matches!(azure_key(name), Ok(AzureConfigKey::FederatedTokenFile)),
+        };
+        self.params.iter().filter(move |(name, _)| names_file(name)).map(|(_, value)| value)
+    }
+
     /// Moves the parameters that are meant for this store out of those of a dataset.
     pub(super) fn take_params(&mut self, params: &mut Mapping, path: &KeyPath, problems: &mut Problems) {
         for (key, value) in std::mem::take(params) {

@@ -170,7 +170,9 @@ fn stamp_command(state: &ClusterState, command: &mut Command) {
                 *owners = assigned.into_iter().next().unwrap_or_default();
             }
         }
-        Command::Named { command, .. } | Command::InRefresh { command, .. } => stamp_command(state, command),
+        Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
+            stamp_command(state, command);
+        }
         _ => {}
     }
 }

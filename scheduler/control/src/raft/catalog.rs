@@ -81,6 +81,7 @@ impl Need {
         match command {
             Command::Named { command, .. }
             | Command::WithPositions { command, .. }
+            | Command::Owned { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,

@@ -20,7 +20,11 @@ impl ClusterState {
             return answer.clone();
         }
         self.revision += 1;
+        let securables = self.count_securables();
         let outcome = self.execute(request.command, request.now_ms).map_err(Refusal::from);
+        if self.count_securables() < securables {
+            self.forget_grants_on_dropped();
+        }
         let response = Response { outcome, revision: self.revision };
         self.answered.push(request.id, response.clone());
         response
@@ -145,6 +149,8 @@ impl ClusterState {
                 self.subscriptions.remove(&subscriber);
                 Ok(Outcome::Done)
             }
+            Command::Grants(change) => self.change_grants(&change),
+            Command::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             Command::Users(change) => self.change_users(change, now_ms),
             Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
             Command::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),

@@ -48,6 +48,8 @@ pub(super) struct Cluster {
     pub(super) objects: Arc<super::schemas::Objects>,
     #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
     pub(super) accounts: super::users::Accounts,
+    #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
+    pub(super) grants: super::grants::Grants,
 }
 
 /// What leads from one catalog to a later one.
@@ -96,6 +98,7 @@ impl Catalog {
             subscriptions: state.subscriptions.clone(),
             objects: state.permanent_objects(),
             accounts: state.accounts.clone(),
+            grants: state.grants.clone(),
         };
         let mut tables = state.tables.clone();
         tables.retain(|_, table| !table.name.is_temporary());

@@ -63,6 +63,8 @@ pub struct ClusterState {
     pub(crate) accounts: super::users::Accounts,
     #[serde(default, skip_serializing_if = "super::users::Tokens::is_empty")]
     pub(crate) tokens: super::users::Tokens,
+    #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
+    pub(crate) grants: super::grants::Grants,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

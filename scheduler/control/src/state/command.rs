@@ -367,6 +367,17 @@ pub enum Command {
         /// The datasets to refresh if this completes a start-up of the cluster.
         refresh: Vec<String>,
     },
+    /// Grants or revokes privileges.
+    Grants(super::grants::GrantChange),
+    /// Creates a table or view for a user who has no role that covers it.
+    Owned {
+        /// Gets every privilege on it.
+        user: String,
+        /// What is created.
+        name: TableName,
+        /// What creates it.
+        command: Box<Command>,
+    },
     /// Changes users, API keys or tokens.
     Users(super::users::UserChange),
 }

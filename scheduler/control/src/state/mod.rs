@@ -7,12 +7,14 @@
 mod cluster;
 mod command;
 
+mod access;
 pub mod alter;
 mod apply;
 mod catalog;
 mod comments;
 mod datasets;
 mod executors;
+mod grants;
 mod history;
 mod journal;
 mod layout;
@@ -45,6 +47,7 @@ pub mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use access::Access;
 pub use alter::{Alteration, fixed_difference};
 pub use catalog::{Catalog, CatalogChange};
 pub use cluster::{
@@ -56,6 +59,7 @@ pub use command::{
     Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
 pub use comments::{CommentTarget, Comments};
+pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;

@@ -317,6 +317,7 @@ impl ClusterState {
         self.check_not_awaited(&to)?;
         check_move(name, &to)?;
         self.check_table_name(&to)?;
+        self.grants.rename(name, &to);
         if let Some(table) = self.tables.get_mut(&id) {
             Arc::make_mut(table).name = to;
         }

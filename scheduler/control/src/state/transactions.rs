@@ -134,7 +134,12 @@ impl ClusterState {
             Some(now) if !Arc::ptr_eq(old, now) => (*id, Arc::new(held_as(old, now))),
             _ => (*id, Arc::clone(old)),
         });
-        Self { tables: tables.collect(), objects: Arc::clone(&snapshot.objects), ..self.clone() }
+        Self {
+            tables: tables.collect(),
+            grants: self.grants_as_of(snapshot),
+            objects: Arc::clone(&snapshot.objects),
+            ..self.clone()
+        }
     }
 }
 

@@ -56,6 +56,12 @@ pub(crate) struct Accounts {
 }
 
 impl Accounts {
+    /// Without keys, and without other users than this one.
+    pub(super) fn only(&self, name: Option<&str>) -> Self {
+        let user = name.and_then(|name| Some((name.to_owned(), self.users.get(name)?.clone())));
+        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.users.is_empty() && self.keys.is_empty()
     }
@@ -276,6 +282,7 @@ impl ClusterState {
         Arc::make_mut(&mut self.accounts.users).remove(name);
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| key.user != name);
         Arc::make_mut(&mut self.tokens.revoked).remove(name);
+        self.forget_grants(name);
         Ok(Outcome::Dropped { existed: true })
     }
 

@@ -159,7 +159,8 @@ impl DisplayAs for FileScanExec {
         paths.dedup();
         let schema = self.schema();
         let columns: Vec<&str> = schema.fields().iter().map(|field| field.name().as_str()).collect();
-        let FileOrigin { from: name, options, .. } = self.origin();
+        let FileOrigin { from, options, .. } = self.origin();
+        let name = ancho_core::redact::urls_in(from.to_string());
         write!(f, "FileScanExec: source={name}, format={}, files={}, ", options.format, paths.len())?;
         write!(f, "splits={}, projection=[{}]", self.splits(), columns.join(", "))?;
         self.work.limit.map_or(Ok(()), |limit| write!(f, ", limit={limit}"))

@@ -150,6 +150,7 @@ impl ClusterState {
         self.positions = positions;
         self.objects = cluster.objects;
         self.accounts = cluster.accounts;
+        self.grants = cluster.grants;
         // Those of the discarded state still have to be released.
         self.subscriptions.extend(cluster.subscriptions);
         self.refreshes = Refreshes::default();

@@ -1,0 +1,250 @@
+//! The privileges that users were granted on schemas, tables and views.
+//!
+//! Grants are kept by name, so they outlast a reload or `CREATE OR REPLACE`. They follow a rename, and go when nothing
+//! has the name any more.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
+
+use ancho_core::error::Error;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    apply::Applied,
+    cluster::{ClusterState, TableName},
+    command::{Command, Outcome},
+};
+
+/// Most grants in a cluster, counting each privilege.
+pub const MAX_GRANTS: usize = 100_000;
+
+/// What a grant allows. On a schema, it holds for all its tables and views, also future ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Privilege {
+    /// Read rows.
+    Select,
+    /// Add rows.
+    Insert,
+    /// Change rows.
+    Update,
+    /// Remove rows.
+    Delete,
+    /// Change the definition; optimize, analyze and snapshot.
+    Alter,
+    /// Drop or replace.
+    Drop,
+    /// Create tables and views in a schema.
+    Create,
+    /// See a schema in listings.
+    Usage,
+    /// Every privilege on a table or view, for the user who created it.
+    Owner,
+}
+
+impl Privilege {
+    /// `ALL PRIVILEGES` on a table or view.
+    pub const OF_TABLES: [Self; 6] = [Self::Select, Self::Insert, Self::Update, Self::Delete, Self::Alter, Self::Drop];
+    /// What only schemas have.
+    pub const OF_SCHEMAS: [Self; 2] = [Self::Create, Self::Usage];
+
+    /// Its keyword.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Select => "SELECT",
+            Self::Insert => "INSERT",
+            Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+            Self::Alter => "ALTER",
+            Self::Drop => "DROP",
+            Self::Create => "CREATE",
+            Self::Usage => "USAGE",
+            Self::Owner => "OWNER",
+        }
+    }
+}
+
+/// What a privilege is granted on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Securable {
+    /// A schema.
+    Schema(String),
+    /// A table, dataset or view.
+    Table(TableName),
+}
+
+impl fmt::Display for Securable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Schema(name) => write!(f, "schema {name}"),
+            Self::Table(name) => write!(f, "table {name}"),
+        }
+    }
+}
+
+/// The grants of one user.
+pub type UserGrants = BTreeSet<(Securable, Privilege)>;
+
+/// All grants, by user name.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Grants(Arc<BTreeMap<String, Arc<UserGrants>>>);
+
+/// A `GRANT` or `REVOKE` of each privilege on each object for each user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantChange {
+    /// `REVOKE`.
+    pub revoke: bool,
+    /// What is given or taken.
+    pub privileges: BTreeSet<Privilege>,
+    /// On what.
+    pub objects: BTreeSet<Securable>,
+    /// For whom.
+    pub users: BTreeSet<String>,
+}
+
+impl Grants {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn of(&self, user: &str) -> Option<&Arc<UserGrants>> {
+        self.0.get(user)
+    }
+
+    pub(super) fn by_user(&self) -> impl Iterator<Item = (&String, &Arc<UserGrants>)> {
+        self.0.iter()
+    }
+
+    fn of_mut(&mut self, user: &str) -> &mut UserGrants {
+        Arc::make_mut(Arc::make_mut(&mut self.0).entry(user.to_owned()).or_default())
+    }
+
+    /// Those that `keep` is true for.
+    pub(super) fn filtered(&self, keep: &dyn Fn(&str, &(Securable, Privilege)) -> bool) -> Self {
+        let kept = self.0.iter().filter_map(|(user, grants)| {
+            let kept: UserGrants = grants.iter().filter(|grant| keep(user, grant)).cloned().collect();
+            (!kept.is_empty()).then(|| (user.clone(), Arc::new(kept)))
+        });
+        Self(Arc::new(kept.collect()))
+    }
+
+    pub(super) fn rename(&mut self, from: &TableName, to: &TableName) {
+        let from = Securable::Table(from.clone());
+        for grants in Arc::make_mut(&mut self.0).values_mut() {
+            let moved: Vec<_> = grants.iter().filter(|(object, _)| *object == from).cloned().collect();
+            for grant in moved {
+                let grants = Arc::make_mut(grants);
+                grants.remove(&grant);
+                grants.insert((Securable::Table(to.clone()), grant.1));
+            }
+        }
+    }
+}
+
+impl ClusterState {
+    /// Every grant: user, object and privilege.
+    pub fn grants(&self) -> impl Iterator<Item = (&str, &Securable, Privilege)> {
+        self.grants.0.iter().flat_map(|(user, grants)| {
+            grants.iter().map(move |(object, privilege)| (user.as_str(), object, *privilege))
+        })
+    }
+
+    /// Whether there is something of this name to grant privileges on.
+    #[must_use]
+    pub fn has_securable(&self, object: &Securable) -> bool {
+        match object {
+            Securable::Schema(name) => self.has_schema(name),
+            Securable::Table(name) => self.has_relation(name),
+        }
+    }
+
+    pub(super) fn change_grants(&mut self, change: &GrantChange) -> Applied {
+        let GrantChange { revoke, privileges, objects, users } = change;
+        if let Some(user) = users.iter().find(|user| self.user(user).is_none()) {
+            return Err(Error::not_found(format!("user {user} does not exist")));
+        }
+        if let Some(object) = objects.iter().find(|object| !self.has_securable(object)) {
+            return Err(Error::not_found(format!("{object} does not exist")));
+        }
+        if *revoke {
+            self.grants = self.grants.filtered(&|user, (object, privilege)| {
+                !(users.contains(user) && objects.contains(object) && privileges.contains(privilege))
+            });
+            return Ok(Outcome::Done);
+        }
+        self.check_room_for(users.len().saturating_mul(objects.len()).saturating_mul(privileges.len()))?;
+        for user in users {
+            for object in objects {
+                self.grants.of_mut(user).extend(privileges.iter().map(|privilege| (object.clone(), *privilege)));
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn check_room_for(&self, more: usize) -> Result<(), Error> {
+        if self.grants.0.values().map(|grants| grants.len()).sum::<usize>().saturating_add(more) > MAX_GRANTS {
+            return Err(Error::invalid(format!("a cluster can have at most {MAX_GRANTS} grants; grant on schemas")));
+        }
+        Ok(())
+    }
+
+    /// Applies a command that may create `name`, and makes `user` the owner if it does. Who replaces a view becomes
+    /// its owner too, since a view reads with its owner's privileges.
+    pub(super) fn create_owned(&mut self, user: &str, name: TableName, command: Command, now_ms: u64) -> Applied {
+        if self.user(user).is_none() {
+            return Err(Error::not_found(format!("user {user} does not exist")));
+        }
+        self.check_room_for(1)?;
+        let former_view = self.view(&name).cloned();
+        let object = Securable::Table(name.clone());
+        let existed = self.has_securable(&object);
+        let outcome = self.execute(command, now_ms)?;
+        if self.has_securable(&object) && (!existed || self.view(&name) != former_view.as_ref()) {
+            self.grants.of_mut(user).insert((object, Privilege::Owner));
+        }
+        Ok(outcome)
+    }
+
+    pub(super) fn forget_grants(&mut self, user: &str) {
+        Arc::make_mut(&mut self.grants.0).remove(user);
+    }
+
+    /// A number that falls whenever something that has grants is dropped.
+    pub(super) fn count_securables(&self) -> usize {
+        if self.grants.is_empty() {
+            return 0;
+        }
+        self.listed().count() + self.awaited.len() + self.views().count() + self.schema_names().count()
+    }
+
+    pub(super) fn forget_grants_on_dropped(&mut self) {
+        let tables: BTreeSet<&TableName> = self.listed().map(|table| &table.name).collect();
+        let kept = self.grants.filtered(&|_, (object, _)| {
+            matches!(object, Securable::Table(name) if tables.contains(name)) || self.has_securable(object)
+        });
+        self.grants = kept;
+    }
+
+    /// The grants of now for a transaction that reads `snapshot`. A new grant on a name does not open the table that
+    /// had the name then.
+    pub(super) fn grants_as_of(&self, snapshot: &Self) -> Grants {
+        if Arc::ptr_eq(&self.grants.0, &snapshot.grants.0) {
+            return self.grants.clone();
+        }
+        let changed: BTreeSet<&TableName> = snapshot
+            .listed()
+            .filter(|old| self.tables.get(&old.id).is_none_or(|now| now.name != old.name))
+            .map(|old| &old.name)
+            .chain(snapshot.views().filter(|old| self.view(&old.name) != Some(*old)).map(|old| &old.name))
+            .collect();
+        self.grants.filtered(&|user, grant| {
+            !matches!(&grant.0, Securable::Table(name) if changed.contains(name))
+                || snapshot.grants.of(user).is_some_and(|former| former.contains(grant))
+        })
+    }
+}
