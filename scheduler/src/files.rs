@@ -1,14 +1,12 @@
 //! Files that SQL names, in `COPY` and in calls like `read_csv`: their source, and which local ones may be used.
 mod announced;
+mod locations;
 
-use std::{
-    path::{Component, Path, PathBuf},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
-    spec::source::{Format, Location, SourceSpec, long_option_name},
+    spec::source::{Format, SourceSpec, long_option_name},
 };
 use ancho_connectors::{Columns, connector_for};
 use ancho_planner::catalog::files::FileOpener;
@@ -16,7 +14,10 @@ use ancho_sql::ast::file_calls::FileCall;
 use datafusion::{catalog::TableProvider, execution::SessionState};
 use futures::future::BoxFuture;
 
-pub(crate) use self::announced::AnnouncedFiles;
+pub(crate) use self::{
+    announced::AnnouncedFiles,
+    locations::{LocalFiles, Use},
+};
 
 const FILE_FORMAT: &str = "file_format";
 
@@ -34,32 +35,11 @@ pub(crate) fn source(location: &str, options: Vec<(String, String)>) -> Result<S
     SourceSpec::of(&url, options)
 }
 
-/// Refuses local paths outside of the directories that the scheduler was started with. `user` is the statement or function.
-///
-/// # Errors
-/// `Invalid`, naming the directories.
-pub(crate) fn check_local(user: &str, location: &Location, allowed: &[PathBuf]) -> Result<()> {
-    let Location::File(path) = location else { return Ok(()) };
-    let path = Path::new(path);
-    let plain = path.components().all(|part| matches!(part, Component::RootDir | Component::Normal(_)));
-    if plain && allowed.iter().any(|directory| path.starts_with(directory)) {
-        return Ok(());
-    }
-    Err(Error::invalid(format!(
-        "{user} may not use {location}: local files are open to it only in the folders that schedulers are started \
-         with (--local-files FOLDER){}",
-        match allowed {
-            [] => ", and there are none".to_owned(),
-            some => format!(": {}", some.iter().map(|f| f.display().to_string()).collect::<Vec<_>>().join(", ")),
-        }
-    )))
-}
-
 /// Opens calls through the connectors.
 #[derive(Debug)]
 pub(crate) struct CallOpener {
-    /// Local files are opened only in these directories.
-    pub(crate) local_files: Arc<[PathBuf]>,
+    pub(crate) local_files: LocalFiles,
+    pub(crate) is_admin: bool,
     pub(crate) announced: Arc<AnnouncedFiles>,
     pub(crate) purpose: Purpose,
 }
@@ -80,7 +60,7 @@ impl FileOpener for CallOpener {
     ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
         Box::pin(async move {
             let source = source_of_call(call).map_err(|e| e.context(call.function))?;
-            check_local(call.function, &source.from, &self.local_files)?;
+            self.local_files.check(self.is_admin, Use::Statement, call.function, &source.from).await?;
             let connector = connector_for(&source);
             let inspect = connector.open(session, Columns::Inferred { declared: Vec::new(), stored: None });
             match self.purpose {
@@ -116,21 +96,6 @@ fn source_of_call(call: &FileCall) -> Result<SourceSpec> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn local_files_are_open_in_the_given_directories_only() {
-        let check = |location: &str, allowed: &[PathBuf]| {
-            let source = source(location, vec![("format".to_owned(), "CSV".to_owned())]).unwrap();
-            check_local("COPY", &source.from, allowed)
-        };
-        let allowed = [PathBuf::from("/data/out")];
-        assert!(check("/data/out/a/b.csv", &allowed).is_ok() && check("file:///data/out/b.csv", &allowed).is_ok());
-        for outside in ["/data/outer/b.csv", "/data/out/../b.csv", "file:///data/b.csv", "/"] {
-            assert!(check(outside, &allowed).unwrap_err().message.contains("/data/out"), "{outside}");
-        }
-        assert!(check("/data/out/b.csv", &[]).unwrap_err().message.contains("there are none"));
-        assert!(check("s3://lake/b.csv", &[]).is_ok());
-    }
 
     #[test]
     fn the_function_decides_the_format() {

@@ -97,6 +97,7 @@ impl Need {
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }
             | Command::Users(_)
+            | Command::Grants(_)
             | Command::AcceptLoss { .. }
             | Command::TakeSnapshotLease { .. }
             | Command::RecordSnapshot { .. } => Self::BestEffort,
