@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use ancho_core::error::{Error, Result};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions},
-    compute::{CastOptions, cast, cast_with_options},
+    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, new_null_array},
+    compute::{CastOptions, cast, cast_with_options, concat},
     datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Schema, SchemaRef, TimeUnit},
     error::ArrowError,
 };
@@ -34,10 +34,19 @@ pub fn as_operand(parameter: Field, of_division: bool) -> Field {
 /// The parameters as clients see them: in edge types, those without a type as text, which every driver can bind.
 #[must_use]
 pub fn announced_parameters(wanted: &Schema) -> SchemaRef {
+    parameters_with(wanted, &DataType::Utf8)
+}
+
+/// The parameters in edge types, those that take any value with the type `Null`, as ADBC specifies.
+pub(crate) fn declared_parameters(wanted: &Schema) -> SchemaRef {
+    parameters_with(wanted, &DataType::Null)
+}
+
+fn parameters_with(wanted: &Schema, unknown: &DataType) -> SchemaRef {
     let fields = wanted.fields().iter().map(|field| {
         let mut field = field.as_ref().clone();
         field.metadata_mut().remove(OPERAND);
-        if field.data_type().is_null() { field.with_data_type(DataType::Utf8) } else { field }
+        if field.data_type().is_null() { field.with_data_type(unknown.clone()) } else { field }
     });
     edge_schema(&Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -57,7 +66,8 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let mut fields = Vec::with_capacity(given.num_columns());
     let mut columns = Vec::with_capacity(given.num_columns());
     for (index, (column, field)) in given.columns().iter().zip(wanted.fields()).enumerate() {
-        let column = &without_loss(column, field.data_type());
+        let column = without_union(column).map_err(|e| Error::invalid(format!("parameter ${}: {e}", index + 1)))?;
+        let column = &without_loss(&column, field.data_type());
         // A number compared with text stays a number: which side gives way is the planner's to say.
         let keep = kind == StatementKind::Query && is_text(field.data_type()) && !is_text(column.data_type());
         let operator = field.metadata().get(OPERAND).filter(|_| column.data_type().is_numeric());
@@ -86,6 +96,21 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let options = RecordBatchOptions::new().with_row_count(Some(given.num_rows()));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
+}
+
+/// The values of a union in their own type. flightsql-dbapi binds every value as a union.
+fn without_union(given: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let Some(union) = given.as_union_opt() else { return Ok(Arc::clone(given)) };
+    let values: Vec<ArrayRef> = (0..union.len()).map(|row| union.value(row)).collect();
+    let Some(first) = values.iter().find(|value| value.logical_null_count() == 0) else {
+        return Ok(new_null_array(&DataType::Null, union.len()));
+    };
+    let null = new_null_array(first.data_type(), 1);
+    let values: Vec<&dyn Array> = values
+        .iter()
+        .map(|value| if value.logical_null_count() == 0 { value.as_ref() } else { null.as_ref() })
+        .collect();
+    concat(&values)
 }
 
 /// The values in a form that a cast to `wanted` can be checked from. A cast would round strings silently, and a plan would
@@ -159,6 +184,19 @@ mod tests {
         let given = RecordBatch::try_from_iter_with_nullable([("x", column, true)]).unwrap();
         let wanted = Schema::new(vec![Field::new("$1", wanted.clone(), true)]);
         fit_parameters(&given, &wanted, kind).map(|batch| batch.column(0).data_type().clone())
+    }
+
+    #[test]
+    fn a_union_is_bound_as_the_value_in_it() {
+        let types = [Field::new("0", DataType::Utf8, true), Field::new("1", DataType::Int64, true)];
+        let fields = (0_i8..).zip(types.map(Arc::new)).collect();
+        let children: Vec<ArrayRef> = vec![Arc::new(StringArray::new_null(0)), Arc::new(Int64Array::from(vec![2]))];
+        let union =
+            arrow::array::UnionArray::try_new(fields, vec![1_i8].into(), Some(vec![0_i32].into()), children).unwrap();
+        let given = RecordBatch::try_from_iter([("x", Arc::new(union) as _)]).unwrap();
+        let wanted = Schema::new(vec![Field::new("$1", DataType::Float64, true)]);
+        let row = fit_parameters(&given, &wanted, StatementKind::Query).unwrap();
+        assert_eq!(row.column(0).to_data(), Float64Array::from(vec![2.0]).to_data());
     }
 
     #[test]

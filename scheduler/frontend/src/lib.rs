@@ -6,6 +6,7 @@
 //! * [`script`] – a whole transaction in one request
 //! * [`request`] – the principal, settings and deadline of a call
 //! * [`session`] – the settings that a client keeps between statements
+//! * [`jobs`] – statements that run in the background
 //! * [`caller`] – whether somebody still waits for a statement
 //! * [`placeholders`], [`binding`], [`handle`] – parameters numbered, in the types wanted, and carried by the client
 //! * [`edge`], [`split`] – Arrow types that leave the cluster, and how much of them at a time
@@ -24,6 +25,7 @@ pub mod flight;
 pub mod handle;
 pub mod http;
 pub mod ingest_options;
+pub mod jobs;
 mod message_size;
 pub mod metrics;
 pub mod placeholders;

@@ -1,23 +1,29 @@
-//! Actions: making and closing prepared statements, beginning and ending transactions, and Ancho's own management actions.
+//! Actions: prepared statements, transactions, sessions, cancellation, and Ancho's own management actions.
 use ancho_core::error::{Error, Result};
 use arrow_flight::{
-    Action, ActionType,
+    Action, ActionType, CancelFlightInfoRequest, CancelFlightInfoResult, Empty, FlightInfo, RenewFlightEndpointRequest,
     sql::{
-        ActionBeginTransactionRequest, ActionBeginTransactionResult, ActionClosePreparedStatementRequest,
-        ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult, ActionEndTransactionRequest, Any,
-        EndTransaction, ProstMessageExt,
+        ActionBeginTransactionRequest, ActionBeginTransactionResult, ActionCancelQueryRequest, ActionCancelQueryResult,
+        ActionClosePreparedStatementRequest, ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult,
+        ActionEndTransactionRequest, Any, EndTransaction, ProstMessageExt,
     },
 };
 use bytes::Bytes;
 use prost::Message;
 
-use super::{FlightFrontend, encode::schema_bytes, transaction};
-use crate::caller::RequestId;
+use super::{bindings::with_statement_id, call::Call, encode::schema_bytes, transaction};
+use crate::binding::declared_parameters;
 
 const CREATE_PREPARED_STATEMENT: &str = "CreatePreparedStatement";
 const CLOSE_PREPARED_STATEMENT: &str = "ClosePreparedStatement";
 const BEGIN_TRANSACTION: &str = "BeginTransaction";
 const END_TRANSACTION: &str = "EndTransaction";
+const SET_SESSION_OPTIONS: &str = "SetSessionOptions";
+const GET_SESSION_OPTIONS: &str = "GetSessionOptions";
+pub(super) const CLOSE_SESSION: &str = "CloseSession";
+const CANCEL_FLIGHT_INFO: &str = "CancelFlightInfo";
+const CANCEL_QUERY: &str = "CancelQuery";
+const RENEW_FLIGHT_ENDPOINT: &str = "RenewFlightEndpoint";
 
 /// Actions with this prefix go to the service.
 const OWN_PREFIX: &str = "ancho.";
@@ -32,6 +38,12 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
         (CLOSE_PREPARED_STATEMENT, "closes a prepared statement; ActionClosePreparedStatementRequest in, nothing out"),
         (BEGIN_TRANSACTION, "begins a transaction; ActionBeginTransactionRequest in, ActionBeginTransactionResult out"),
         (END_TRANSACTION, "commits a transaction or rolls it back; ActionEndTransactionRequest in, nothing out"),
+        (SET_SESSION_OPTIONS, "changes settings; SetSessionOptionsRequest in, SetSessionOptionsResult out"),
+        (GET_SESSION_OPTIONS, "lists the settings; GetSessionOptionsRequest in, GetSessionOptionsResult out"),
+        (CLOSE_SESSION, "ends the session; CloseSessionRequest in, CloseSessionResult out"),
+        (CANCEL_FLIGHT_INFO, "cancels a query; CancelFlightInfoRequest in, CancelFlightInfoResult out"),
+        (CANCEL_QUERY, "the older form of CancelFlightInfo; ActionCancelQueryRequest in, ActionCancelQueryResult out"),
+        (RENEW_FLIGHT_ENDPOINT, "keeps a result longer; RenewFlightEndpointRequest in, FlightEndpoint out"),
         ("ancho.apply", "applies a cluster specification; YAML in, JSON out"),
         ("ancho.cluster_status", "schedulers, executors and tables; nothing in, JSON out"),
         ("ancho.datasets", "whether each table is ready, and what is wrong with it; nothing in, JSON out"),
@@ -61,23 +73,56 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
     .map(|(name, description)| ActionType { r#type: name.to_string(), description: description.to_string() })
 }
 
-impl FlightFrontend {
-    /// Runs an action; the body of its answer, if it has one. A handle in it fits messages of `limit` bytes.
-    pub(super) async fn action(&self, action: Action, request: RequestId, limit: usize) -> Result<Option<Bytes>> {
+impl Call {
+    /// Runs an action; the body of its answer, if it has one.
+    pub(super) async fn action(&self, action: Action) -> Result<Option<Bytes>> {
         match action.r#type.as_str() {
             CREATE_PREPARED_STATEMENT => {
                 let request: ActionCreatePreparedStatementRequest = unpack(&action)?;
                 let transaction = transaction(request.transaction_id.as_ref())?;
                 let prepared = self.statements.prepare(&request.query, transaction).await?;
+                // The JDBC driver binds only values of the declared type, so it needs one.
+                let parameters =
+                    if self.is_java { prepared.parameters } else { declared_parameters(&prepared.handle.wanted) };
                 let result = ActionCreatePreparedStatementResult {
-                    prepared_statement_handle: prepared.handle.encode(limit)?,
+                    prepared_statement_handle: with_statement_id(&self.encode(&prepared.handle)?, uuid::Uuid::new_v4()),
                     dataset_schema: schema_bytes(&prepared.schema)?,
-                    parameter_schema: schema_bytes(&prepared.parameters)?,
+                    parameter_schema: schema_bytes(&parameters)?,
                 };
                 Ok(Some(result.as_any().encode_to_vec().into()))
             }
-            // A handle holds nothing on the server: closing any form of it, twice too, is fine.
-            CLOSE_PREPARED_STATEMENT => unpack::<ActionClosePreparedStatementRequest>(&action).map(|_| None),
+            // A handle is whole in itself: closing any form of it, twice too, is fine.
+            CLOSE_PREPARED_STATEMENT => {
+                self.forget_binding(&unpack::<ActionClosePreparedStatementRequest>(&action)?.prepared_statement_handle);
+                Ok(None)
+            }
+            SET_SESSION_OPTIONS => {
+                let options = decode(&action.r#type, &action.body)?;
+                Ok(answer(&self.set_session_options(options).await?))
+            }
+            GET_SESSION_OPTIONS => {
+                decode::<Empty>(&action.r#type, &action.body)?;
+                Ok(answer(&self.session_options()?))
+            }
+            CLOSE_SESSION => {
+                decode::<Empty>(&action.r#type, &action.body)?;
+                Ok(answer(&self.close_session()?))
+            }
+            CANCEL_FLIGHT_INFO => {
+                let request: CancelFlightInfoRequest = decode(&action.r#type, &action.body)?;
+                let info = request.info.ok_or_else(|| Error::invalid("the query to cancel is not named"))?;
+                Ok(answer(&CancelFlightInfoResult::new(self.cancel(&info).await?)))
+            }
+            CANCEL_QUERY => {
+                let info: FlightInfo = decode(&action.r#type, &unpack::<ActionCancelQueryRequest>(&action)?.info)?;
+                // Both actions number their outcomes alike.
+                let result = self.cancel(&info).await? as i32;
+                Ok(answer(&ActionCancelQueryResult { result }.as_any()))
+            }
+            RENEW_FLIGHT_ENDPOINT => {
+                let request: RenewFlightEndpointRequest = decode(&action.r#type, &action.body)?;
+                Ok(answer(&self.renew(request.endpoint)?))
+            }
             name if name.starts_with(OWN_PREFIX) => {
                 self.statements.service().action_with(self.statements.context(), name, action.body).await.map(Some)
             }
@@ -91,7 +136,7 @@ impl FlightFrontend {
                 let id = transaction(Some(&end.transaction_id))?
                     .ok_or_else(|| Error::invalid("the transaction to end is not named"))?;
                 match EndTransaction::try_from(end.action) {
-                    Ok(EndTransaction::Commit) => self.statements.commit(id, request).await?,
+                    Ok(EndTransaction::Commit) => self.statements.commit(id, self.request.clone()).await?,
                     Ok(EndTransaction::Rollback) => self.statements.roll_back(id).await?,
                     _ => return Err(Error::invalid("a transaction is ended by a commit or a rollback")),
                 }
@@ -103,6 +148,15 @@ impl FlightFrontend {
             name => Err(Error::unsupported(format!("action {name:?} is not supported"))),
         }
     }
+}
+
+fn answer(message: &impl Message) -> Option<Bytes> {
+    Some(message.encode_to_vec().into())
+}
+
+/// The messages of Flight itself come bare; those of Flight SQL are packed.
+fn decode<T: Message + Default>(action: &str, body: &[u8]) -> Result<T> {
+    T::decode(body).map_err(|e| Error::invalid(format!("action {action}: {e}")))
 }
 
 fn unpack<T: ProstMessageExt>(action: &Action) -> Result<T> {

@@ -1,5 +1,5 @@
 //! Answers to Flight SQL's metadata commands: catalogs, schemas, tables, keys, and what the server can do.
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ancho_core::error::{Error, Result};
 use arrow::{
@@ -11,9 +11,8 @@ use arrow_flight::{
     sql::{Command, CommandGetCatalogs, CommandGetDbSchemas, CommandGetPrimaryKeys, CommandGetTables},
 };
 
-use super::{sql_info::sql_info, type_info::type_info};
+use super::{columns::described_columns, sql_info::sql_info, type_info::type_info};
 use crate::{
-    edge::edge_schema,
     request::RequestContext,
     service::{CatalogListing, SqlService, TableInfo, TableType},
 };
@@ -28,13 +27,14 @@ pub fn metadata_batch(
     command: &Command,
     service: &dyn SqlService,
     context: &RequestContext,
+    transaction_idle: Duration,
 ) -> Result<Option<RecordBatch>> {
     let batch = match command {
         Command::CommandGetCatalogs(command) => catalogs(*command, &service.catalog_with(context)?)?,
         Command::CommandGetDbSchemas(command) => schemas(command.clone(), &service.catalog_with(context)?)?,
         Command::CommandGetTables(command) => tables(command.clone(), &service.catalog_with(context)?)?,
         Command::CommandGetTableTypes(_) => table_types()?,
-        Command::CommandGetSqlInfo(command) => sql_info(command.clone())?,
+        Command::CommandGetSqlInfo(command) => sql_info(command.clone(), transaction_idle)?,
         Command::CommandGetXdbcTypeInfo(command) => type_info(*command)?,
         Command::CommandGetPrimaryKeys(command) => primary_keys(command, &service.catalog_with(context)?)?,
         // Tables have no foreign keys, so there is nothing to list, in the schema that the protocol fixes.
@@ -78,7 +78,7 @@ fn tables(command: CommandGetTables, listing: &CatalogListing) -> Result<RecordB
     let mut builder = command.into_builder();
     for table in &listing.tables {
         builder
-            .append(&table.catalog, &table.schema, &table.name, table.table_type.name(), &edge_schema(&table.columns))
+            .append(&table.catalog, &table.schema, &table.name, table.table_type.name(), &described_columns(table))
             .map_err(metadata_error)?;
     }
     builder.build().map_err(metadata_error)

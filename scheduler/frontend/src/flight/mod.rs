@@ -10,46 +10,53 @@
 //! * Endpoints name no address, so clients fetch the rows over the connection they have.
 //! * Rows of a bulk ingestion (`DoPut`) are routed to their owners as they come, and committed as one write.
 //! * A transaction lives in the scheduler that began it; so clients must stay with that one until its end.
+//! * `PollFlightInfo` runs a statement as a [job](crate::jobs), whose result can be fetched until it expires.
 //! * Savepoints and Substrait plans are refused as unsupported.
 mod actions;
+mod bindings;
+mod call;
+mod cancel;
+mod columns;
 mod deadline;
 mod encode;
+mod get;
 mod metadata;
+mod poll;
 mod put;
+mod session_options;
 mod sql_info;
+mod ticket;
 mod type_info;
 
-use std::pin::Pin;
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use ancho_core::error::{Error, Result};
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use arrow_flight::{
-    Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightEndpoint, FlightInfo, HandshakeRequest,
-    HandshakeResponse, PollInfo, PutResult, SchemaResult, Ticket,
+    Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse,
+    PollInfo, PutResult, SchemaResult, Ticket,
     flight_service_server::{FlightService, FlightServiceServer},
-    sql::{Any, Command, ProstMessageExt, TicketStatementQuery},
+    sql::{Any, Command},
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use prost::Message;
-use tonic::{
-    Request, Response, Status, Streaming,
-    metadata::{MetadataMap, MetadataValue},
-};
+use tonic::{Code, Request, Response, Status, Streaming, metadata::MetadataValue};
 
-use self::encode::{encode, message_limit, schema_bytes};
+use self::{
+    call::{Call, Shared, with_cookie},
+    encode::{encode, schema_bytes},
+};
 use super::{
-    caller::RequestId,
-    handle::StatementHandle,
+    jobs::Jobs,
     metrics::{Measured, StatementMeter},
-    service::{SharedService, StatementKind},
-    statements::{EdgeRows, Statements},
+    service::SharedService,
+    session::{Lease, Sessions},
+    statements::Statements,
     status::to_status,
 };
 
 pub use self::encode::TARGET_MESSAGE_BYTES;
 pub use crate::message_size::{DEFAULT_MESSAGE_BYTES, MESSAGE_BYTES_HEADER};
-use crate::request::RequestContext;
 
 /// Largest request taken: a message of bound parameters, or an action's body.
 const MAX_REQUEST_BYTES: usize = 64 * 1024 * 1024;
@@ -62,13 +69,20 @@ type BoxedStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send + 'sta
 /// The Flight SQL service of a scheduler.
 pub struct FlightFrontend {
     statements: Statements,
+    shared: Arc<Shared>,
 }
 
 impl FlightFrontend {
     /// Adapts a service.
     #[must_use]
     pub fn new(service: SharedService) -> Self {
-        Self { statements: Statements::new(service, TARGET_MESSAGE_BYTES) }
+        Self { statements: Statements::new(service, TARGET_MESSAGE_BYTES), shared: Arc::default() }
+    }
+
+    /// The same with sessions and jobs that other front ends share, and the idle timeout of transactions to report.
+    #[must_use]
+    pub fn sharing(self, sessions: Sessions, jobs: Jobs, transaction_idle: Duration) -> Self {
+        Self { shared: Arc::new(Shared { sessions, jobs, transaction_idle, ..Shared::default() }), ..self }
     }
 
     /// The service to mount on a gRPC server.
@@ -78,92 +92,33 @@ impl FlightFrontend {
         FlightServiceServer::new(self).max_decoding_message_size(MAX_REQUEST_BYTES)
     }
 
-    /// The same for one call.
-    fn for_call(&self, metadata: &MetadataMap) -> Self {
-        Self { statements: self.statements.for_request(RequestContext::of_client(deadline::deadline(metadata))) }
+    fn call<T>(&self, request: &Request<T>) -> Result<Call, Status> {
+        Call::new(&self.statements, &self.shared, request.metadata(), request.extensions()).map_err(to_status)
     }
+}
 
-    /// The statement that a command names; `None` if it is no statement.
-    async fn statement(&self, command: &Command) -> Result<Option<StatementHandle>> {
-        match command {
-            Command::CommandStatementQuery(query) => {
-                let transaction = transaction(query.transaction_id.as_ref())?;
-                Ok(Some(self.statements.prepare(&query.query, transaction).await?.handle))
-            }
-            Command::CommandPreparedStatementQuery(query) => {
-                StatementHandle::decode(&query.prepared_statement_handle).map(Some)
-            }
-            Command::TicketStatementQuery(ticket) => StatementHandle::decode(&ticket.statement_handle).map(Some),
-            _ => Ok(None),
-        }
+/// Reports a request that tonic cannot decode as the client's mistake. tonic calls it an internal error, before any
+/// handler runs; the errors of handlers have their kind in a header.
+pub(crate) fn undecodable_as_invalid<B>(mut response: http::Response<B>) -> http::Response<B> {
+    if !response.headers().contains_key("x-ancho-code")
+        && let Some(status) = Status::from_header_map(response.headers())
+        && status.code() == Code::Internal
+    {
+        // The text is percent-encoded, so it is always a valid header.
+        let _ = to_status(undecodable(status.message())).add_header(response.headers_mut());
     }
+    response
+}
 
-    /// The answer to a metadata command.
-    fn metadata(&self, command: &Command) -> Result<RecordBatch> {
-        metadata::metadata_batch(command, self.statements.service().as_ref(), self.statements.context())?
-            .ok_or_else(|| refused(command))
-    }
-
-    /// The schema of what a descriptor asks for.
-    async fn schema(&self, command: &Command) -> Result<SchemaRef> {
-        match self.statement(command).await? {
-            Some(handle) => self.statements.announced(&handle).await,
-            None => Ok(self.metadata(command)?.schema()),
-        }
-    }
-
-    /// Schema and ticket of what a descriptor asks for, for a client that takes messages of `limit` bytes. Applies it if it is an update.
-    async fn describe(
-        &self,
-        command: Command,
-        request: RequestId,
-        limit: usize,
-        meter: &mut StatementMeter,
-    ) -> Result<(SchemaRef, Any)> {
-        let (schema, handle) = match &command {
-            Command::CommandStatementQuery(query) => {
-                let transaction = transaction(query.transaction_id.as_ref())?;
-                let prepared = self.statements.prepare(&query.query, transaction).await?;
-                (prepared.schema, prepared.handle)
-            }
-            Command::CommandPreparedStatementQuery(query) => {
-                let handle = StatementHandle::decode(&query.prepared_statement_handle)?;
-                (self.statements.announced(&handle).await?, handle)
-            }
-            _ => return Ok((self.metadata(&command)?.schema(), command.into_any())),
-        };
-        if handle.kind == StatementKind::Query {
-            return Ok((schema, TicketStatementQuery { statement_handle: handle.encode(limit)? }.as_any()));
-        }
-        meter.measure(Measured::Update);
-        let schema = self.statements.announced(&handle).await?;
-        let changed = self.statements.update(handle, request).await?;
-        meter.add_rows(usize::try_from(changed).unwrap_or(0));
-        let told =
-            StatementHandle { changed: Some(changed), ..StatementHandle::plain(String::new(), StatementKind::Update) };
-        Ok((schema, TicketStatementQuery { statement_handle: told.encode(limit)? }.as_any()))
-    }
-
-    /// Starts what a ticket asks for.
-    async fn rows(&self, command: Command) -> Result<EdgeRows> {
-        // A statement by its text is no ticket: it would be planned again with every fetch.
-        if matches!(command, Command::CommandStatementQuery(_)) {
-            return Err(refused(&command));
-        }
-        match self.statement(&command).await? {
-            Some(handle) => self.statements.run(handle).await,
-            None => {
-                let batch = self.metadata(&command)?;
-                Ok(EdgeRows { schema: batch.schema(), rows: stream::iter([Ok(batch)]).boxed() })
-            }
-        }
-    }
+fn undecodable(reason: &str) -> Error {
+    Error::invalid(format!("the request cannot be decoded: {reason}"))
 }
 
 /// The command inside a descriptor, ticket or action.
 fn decode_command(bytes: &[u8]) -> Result<Command> {
     Any::decode(bytes)
         .map_err(|e| e.to_string())
+        .and_then(|any| if any.type_url.is_empty() { Err("it names no type".to_owned()) } else { Ok(any) })
         .and_then(|any| Command::try_from(any).map_err(|e| e.to_string()))
         .map_err(|e| Error::invalid(format!("this is not a Flight SQL command: {e}")))
 }
@@ -194,12 +149,12 @@ impl FlightService for FlightFrontend {
     type ListActionsStream = BoxedStream<ActionType>;
     type DoExchangeStream = BoxedStream<FlightData>;
 
-    /// Accepts any user and hands out a token, as drivers expect when they are given a user; tokens are not looked at.
+    /// Exchanges the credentials, which the authentication layer has checked, for a bearer token.
     async fn handshake(
         &self,
-        _request: Request<Streaming<HandshakeRequest>>,
+        request: Request<Streaming<HandshakeRequest>>,
     ) -> Result<Response<Self::HandshakeStream>, Status> {
-        let token = uuid::Uuid::new_v4().simple().to_string();
+        let token = crate::auth::handshake_token(request).await;
         let header = MetadataValue::try_from(format!("Bearer {token}"))
             .map_err(|e| to_status(Error::internal(format!("token is no header value: {e}"))))?;
         let reply = HandshakeResponse { protocol_version: 0, payload: token.into() };
@@ -214,54 +169,35 @@ impl FlightService for FlightFrontend {
     }
 
     async fn get_flight_info(&self, request: Request<FlightDescriptor>) -> Result<Response<FlightInfo>, Status> {
-        let call = self.for_call(request.metadata());
-        let id = RequestId::of_call(request.metadata()).map_err(to_status)?;
-        let limit = message_limit(request.metadata()).map_err(to_status)?;
-        let descriptor = request.into_inner();
+        let call = self.call(&request)?;
         let mut meter = StatementMeter::start(FRONTEND, Measured::Prepare);
-        let described = async {
-            let (schema, ticket) = call.describe(decode_command(&descriptor.cmd)?, id, limit, &mut meter).await?;
-            let ticket = Ticket::new(ticket.encode_to_vec());
-            let mut info = FlightInfo {
-                schema: schema_bytes(&schema)?,
-                ..FlightInfo::new().with_endpoint(FlightEndpoint::new().with_ticket(ticket)).with_descriptor(descriptor)
-            };
-            // The descriptor repeats what the client sent, with the parameters that the ticket carries too.
-            if info.encoded_len() > limit {
-                info.flight_descriptor = None;
-            }
-            Ok(info)
-        };
-        let described = described.await;
-        meter.finish(described).map(Response::new).map_err(to_status)
+        let info = call.info(request.into_inner(), &mut meter).await;
+        meter.finish(info).map(|info| call.respond(info)).map_err(to_status)
     }
 
-    async fn poll_flight_info(&self, _request: Request<FlightDescriptor>) -> Result<Response<PollInfo>, Status> {
-        Err(to_status(Error::unsupported("PollFlightInfo is not supported; use GetFlightInfo")))
+    async fn poll_flight_info(&self, request: Request<FlightDescriptor>) -> Result<Response<PollInfo>, Status> {
+        let call = self.call(&request)?;
+        let mut meter = StatementMeter::start(FRONTEND, Measured::Prepare);
+        let info = call.poll(request.into_inner(), &mut meter).await;
+        meter.finish(info).map(|info| call.respond(info)).map_err(to_status)
     }
 
     async fn get_schema(&self, request: Request<FlightDescriptor>) -> Result<Response<SchemaResult>, Status> {
-        let call = self.for_call(request.metadata());
+        let call = self.call(&request)?;
         let meter = StatementMeter::start(FRONTEND, Measured::Prepare);
         let described = async {
             let schema = call.schema(&decode_command(&request.into_inner().cmd)?).await?;
             Ok(SchemaResult { schema: schema_bytes(&schema)? })
         };
-        meter.finish(described.await).map(Response::new).map_err(to_status)
+        meter.finish(described.await).map(|schema| call.respond(schema)).map_err(to_status)
     }
 
     async fn do_get(&self, request: Request<Ticket>) -> Result<Response<Self::DoGetStream>, Status> {
-        let call = self.for_call(request.metadata());
+        let call = self.call(&request)?;
         let mut meter = StatementMeter::start(FRONTEND, Measured::Query);
         let deadline = call.statements.context().deadline;
-        let started = async {
-            let limit = message_limit(request.metadata())?;
-            Ok::<_, Error>((call.rows(decode_command(&request.get_ref().ticket)?).await?, limit))
-        };
-        match started.await {
-            Ok((rows, limit)) => {
-                Ok(Response::new(deadline::until(encode(rows, limit, meter).boxed(), deadline).boxed()))
-            }
+        match call.rows(&request.get_ref().ticket).await {
+            Ok(rows) => Ok(call.respond(deadline::until(encode(rows, call.limit, meter).boxed(), deadline).boxed())),
             Err(error) => {
                 meter.fail(error.kind);
                 Err(to_status(error))
@@ -270,23 +206,20 @@ impl FlightService for FlightFrontend {
     }
 
     async fn do_put(&self, request: Request<Streaming<FlightData>>) -> Result<Response<Self::DoPutStream>, Status> {
-        let call = self.for_call(request.metadata());
-        let id = RequestId::of_call(request.metadata()).map_err(to_status)?;
-        let limit = message_limit(request.metadata()).map_err(to_status)?;
+        let call = self.call(&request)?;
         let meter = StatementMeter::start(FRONTEND, Measured::Update);
-        let answer = meter.finish_counted(call.put(request.into_inner(), id, limit).await).map_err(to_status)?;
+        let answer = meter.finish_counted(call.put(request.into_inner()).await).map_err(to_status)?;
         let stream: Self::DoPutStream = stream::iter([Ok(PutResult { app_metadata: answer })]).boxed();
-        Ok(Response::new(stream))
+        Ok(call.respond(stream))
     }
 
     async fn do_action(&self, request: Request<Action>) -> Result<Response<Self::DoActionStream>, Status> {
-        let call = self.for_call(request.metadata());
-        let id = RequestId::of_call(request.metadata()).map_err(to_status)?;
-        let limit = message_limit(request.metadata()).map_err(to_status)?;
+        let call = self.call(&request)?;
+        let closes = request.get_ref().r#type == actions::CLOSE_SESSION;
         let meter = StatementMeter::start(FRONTEND, Measured::Action);
-        let answers = meter.finish(call.action(request.into_inner(), id, limit).await).map_err(to_status)?;
+        let answers = meter.finish(call.action(request.into_inner()).await).map_err(to_status)?;
         let stream: Self::DoActionStream = stream::iter(answers.map(|body| Ok(arrow_flight::Result { body }))).boxed();
-        Ok(Response::new(stream))
+        Ok(if closes { with_cookie(stream, Some(Lease::remove_cookie())) } else { call.respond(stream) })
     }
 
     async fn list_actions(&self, _request: Request<Empty>) -> Result<Response<Self::ListActionsStream>, Status> {

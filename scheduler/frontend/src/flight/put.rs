@@ -1,6 +1,6 @@
 //! DoPut: updates, and parameters bound to prepared statements.
 use ancho_core::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ipc,
     limits::{memory::process_memory, too_large},
 };
@@ -20,9 +20,12 @@ use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use tonic::Streaming;
 
-use super::{FlightFrontend, decode_command, refused, transaction};
+use super::{
+    bindings::{statement_id, with_statement_id},
+    call::Call,
+    decode_command, refused, transaction, undecodable,
+};
 use crate::{
-    caller::RequestId,
     handle::StatementHandle,
     ingest_options::{until_end_marker, with_layout},
     service::{Ingest, WhereMissing, WhereThere},
@@ -35,16 +38,12 @@ const NOTHING_SENT: &str = "the client sent nothing, not even a table's name, as
                             without batches; to ingest no rows, send one empty batch, such as \
                             pyarrow.RecordBatch.from_pandas(frame)";
 
-impl FlightFrontend {
-    /// Takes what a client puts; the metadata of the answer, of at most `limit` bytes, and how many rows were changed.
-    pub(super) async fn put(
-        &self,
-        mut messages: Streaming<FlightData>,
-        request: RequestId,
-        limit: usize,
-    ) -> Result<(Bytes, i64)> {
+impl Call {
+    /// Takes what a client puts; the metadata of the answer, and how many rows were changed.
+    pub(super) async fn put(&self, mut messages: Streaming<FlightData>) -> Result<(Bytes, i64)> {
+        let request = self.request.clone();
         // Not answered with 0 rows: the call may have been meant to create a table, or to replace its rows.
-        let first = messages.message().await?.ok_or_else(|| Error::invalid(NOTHING_SENT))?;
+        let first = messages.message().await.map_err(not_received)?.ok_or_else(|| Error::invalid(NOTHING_SENT))?;
         let descriptor = first
             .flight_descriptor
             .clone()
@@ -55,13 +54,12 @@ impl FlightFrontend {
                 self.statements.update_text(&update.query, transaction, request).await.map(updated)
             }
             Command::CommandPreparedStatementQuery(query) => {
-                let handle = StatementHandle::decode(&query.prepared_statement_handle)?;
-                let handle = bind(handle, first, messages).await?;
-                let answer = DoPutPreparedStatementResult { prepared_statement_handle: Some(handle.encode(limit)?) };
+                let bound = self.bind_query(&query.prepared_statement_handle, first, messages).await?;
+                let answer = DoPutPreparedStatementResult { prepared_statement_handle: Some(bound) };
                 Ok((answer.encode_to_vec().into(), 0))
             }
             Command::CommandPreparedStatementUpdate(update) => {
-                let handle = StatementHandle::decode(&update.prepared_statement_handle)?;
+                let handle = self.prepared(&update.prepared_statement_handle)?;
                 // JDBC and Go drivers send the rows along with the update instead of binding them first.
                 let handle = bind(handle, first, messages).await?;
                 self.statements.update(handle, request).await.map(updated)
@@ -75,13 +73,24 @@ impl FlightFrontend {
             other => Err(refused(&other)),
         }
     }
+
+    /// The handle with the parameters in it.
+    async fn bind_query(&self, given: &[u8], first: FlightData, rest: Streaming<FlightData>) -> Result<Bytes> {
+        let handle = StatementHandle::decode_for(self.owner(), given)?;
+        let may_keep_first_handle = handle.parameters.is_none();
+        // If this binding fails, the last one must not run in its place.
+        self.forget_binding(given);
+        let bound = self.encode(&bind(handle, first, rest).await?)?;
+        let Some(id) = statement_id(given) else { return Ok(bound) };
+        if may_keep_first_handle {
+            self.shared.bindings.remember(self.lease.session().id(), id, bound.clone());
+        }
+        Ok(with_statement_id(&bound, id))
+    }
 }
 
 /// What a client asks for with its rows.
 fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> Result<Ingest> {
-    if command.temporary {
-        return Err(Error::unsupported(format!("table {}: temporary tables are not offered", command.table)));
-    }
     let options = command.table_definition_options.unwrap_or_default();
     let missing = match options.if_not_exist() {
         TableNotExistOption::Create => WhereMissing::Create,
@@ -93,7 +102,13 @@ fn ingest(command: CommandStatementIngest, rows: SendableRecordBatchStream) -> R
         TableExistsOption::Fail | TableExistsOption::Unspecified => WhereThere::Fail,
     };
     let named = |name: Option<String>| name.filter(|name| !name.is_empty());
-    let (catalog, schema) = (named(command.catalog), named(command.schema));
+    let (catalog, mut schema) = (named(command.catalog), named(command.schema));
+    if command.temporary {
+        if schema.is_some() {
+            return Err(Error::invalid(format!("table {}: a temporary table cannot have a schema", command.table)));
+        }
+        schema = Some("pg_temp".to_owned());
+    }
     Ok(Ingest { catalog, schema, table: command.table, missing, there, rows })
 }
 
@@ -170,9 +185,15 @@ fn within_memory(message: FlightData) -> Result<FlightData, FlightError> {
     Err(tonic::Status::from(too_large(text)).into())
 }
 
+/// tonic calls a message that it cannot decode an internal error.
+fn not_received(status: tonic::Status) -> Error {
+    let error = Error::from(status);
+    if error.kind == ErrorKind::Internal { undecodable(&error.message) } else { error }
+}
+
 fn unreadable(error: FlightError) -> Error {
     match error {
-        FlightError::Tonic(status) => Error::from(*status),
+        FlightError::Tonic(status) => not_received(*status),
         other => Error::invalid(format!("bound parameters cannot be read: {other}")),
     }
 }

@@ -1,13 +1,13 @@
 //! What the server is and can do, as GetSqlInfo tells it.
-use std::sync::LazyLock;
+use std::{collections::BTreeMap, time::Duration};
 
-use ancho_core::error::Result;
+use ancho_core::{error::Result, storable::MAX_INDEX_COLUMNS};
 use arrow::array::RecordBatch;
 use arrow_flight::sql::{
     CommandGetSqlInfo, SqlInfo, SqlNullOrdering, SqlOuterJoinsSupportLevel, SqlSupportedCaseSensitivity,
-    SqlSupportedGroupBy, SqlSupportedResultSetType, SqlSupportedSubqueries, SqlSupportedTransaction,
-    SqlSupportedUnions, SqlTransactionIsolationLevel, SupportedSqlGrammar,
-    metadata::{SqlInfoData, SqlInfoDataBuilder},
+    SqlSupportedElementActions, SqlSupportedGroupBy, SqlSupportedResultSetConcurrency, SqlSupportedResultSetType,
+    SqlSupportedSubqueries, SqlSupportedTransaction, SqlSupportedUnions, SqlSupportsConvert,
+    SqlTransactionIsolationLevel, SupportedSqlGrammar, metadata::SqlInfoDataBuilder,
 };
 
 use super::metadata::metadata_error;
@@ -15,22 +15,26 @@ use super::metadata::metadata_error;
 /// Snapshot isolation is more than this level of the standard, and less than the next one.
 const ISOLATION: SqlTransactionIsolationLevel = SqlTransactionIsolationLevel::SqlTransactionRepeatableRead;
 
-static SQL_INFO: LazyLock<Result<SqlInfoData>> = LazyLock::new(|| {
+/// The most columns that a select list may have, by the limits on statements.
+const MAX_COLUMNS_IN_SELECT: i64 = 10_000;
+/// The most relations that a statement may name.
+const MAX_TABLES_IN_SELECT: i64 = 10_000;
+
+/// The infos asked for, ordered by number; all if none is named. Unknown numbers are left out, and so are the versions
+/// of Substrait, which is not supported.
+pub(super) fn sql_info(command: CommandGetSqlInfo, transaction_idle: Duration) -> Result<RecordBatch> {
     let mut info = SqlInfoDataBuilder::new();
-    server(&mut info);
+    server(&mut info, transaction_idle);
     names(&mut info);
     language(&mut info);
-    limits_and_transactions(&mut info);
-    info.build().map_err(metadata_error)
-});
-
-/// The infos asked for, ordered by number; all if none is named. Unknown numbers are left out.
-pub(super) fn sql_info(command: CommandGetSqlInfo) -> Result<RecordBatch> {
-    let info = SQL_INFO.as_ref().map_err(Clone::clone)?;
-    command.into_builder(info).build().map_err(metadata_error)
+    info.append(SqlInfo::SqlSupportsConvert, conversions());
+    limits(&mut info);
+    transactions_and_results(&mut info);
+    let info = info.build().map_err(metadata_error)?;
+    command.into_builder(&info).build().map_err(metadata_error)
 }
 
-fn server(info: &mut SqlInfoDataBuilder) {
+fn server(info: &mut SqlInfoDataBuilder, transaction_idle: Duration) {
     info.append(SqlInfo::FlightSqlServerName, "Ancho");
     info.append(SqlInfo::FlightSqlServerVersion, env!("CARGO_PKG_VERSION"));
     info.append(SqlInfo::FlightSqlServerArrowVersion, arrow::ARROW_VERSION);
@@ -38,16 +42,20 @@ fn server(info: &mut SqlInfoDataBuilder) {
     info.append(SqlInfo::FlightSqlServerSql, true);
     info.append(SqlInfo::FlightSqlServerSubstrait, false);
     info.append(SqlInfo::FlightSqlServerTransaction, SqlSupportedTransaction::Transaction as i32);
-    info.append(SqlInfo::FlightSqlServerCancel, false);
+    info.append(SqlInfo::FlightSqlServerCancel, true);
     info.append(SqlInfo::FlightSqlServerBulkIngestion, true);
     info.append(SqlInfo::FlightSqlServerIngestTransactionsSupported, true);
+    // This is the lifetime of prepared statements, which never expire.
     info.append(SqlInfo::FlightSqlServerStatementTimeout, 0);
-    info.append(SqlInfo::FlightSqlServerTransactionTimeout, 0);
+    info.append(
+        SqlInfo::FlightSqlServerTransactionTimeout,
+        i32::try_from(transaction_idle.as_millis()).unwrap_or(i32::MAX),
+    );
 }
 
 fn names(info: &mut SqlInfoDataBuilder) {
     info.append(SqlInfo::SqlDdlCatalog, false);
-    info.append(SqlInfo::SqlDdlSchema, false);
+    info.append(SqlInfo::SqlDdlSchema, true);
     info.append(SqlInfo::SqlDdlTable, true);
     info.append(SqlInfo::SqlIdentifierCase, SqlSupportedCaseSensitivity::SqlCaseSensitivityLowercase as i32);
     info.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
@@ -58,6 +66,11 @@ fn names(info: &mut SqlInfoDataBuilder) {
     info.append(SqlInfo::SqlSchemaTerm, "schema");
     info.append(SqlInfo::SqlCatalogTerm, "catalog");
     info.append(SqlInfo::SqlCatalogAtStart, true);
+    info.append(SqlInfo::SqlProcedureTerm, "procedure");
+    let in_indexes = SqlSupportedElementActions::SqlElementInIndexDefinitions as i32;
+    let in_privileges = SqlSupportedElementActions::SqlElementInPrivilegeDefinitions as i32;
+    info.append(SqlInfo::SqlSchemasSupportedActions, bits(&[in_indexes, in_privileges]));
+    info.append(SqlInfo::SqlCatalogsSupportedActions, bits(&[in_indexes, in_privileges]));
 }
 
 fn language(info: &mut SqlInfoDataBuilder) {
@@ -66,7 +79,7 @@ fn language(info: &mut SqlInfoDataBuilder) {
     info.append(SqlInfo::SqlKeywords, KEYWORDS);
     info.append(SqlInfo::SqlNumericFunctions, NUMERIC_FUNCTIONS);
     info.append(SqlInfo::SqlStringFunctions, STRING_FUNCTIONS);
-    info.append(SqlInfo::SqlSystemFunctions, &["arrow_typeof", "version"][..]);
+    info.append(SqlInfo::SqlSystemFunctions, SYSTEM_FUNCTIONS);
     info.append(SqlInfo::SqlDatetimeFunctions, DATETIME_FUNCTIONS);
     info.append(SqlInfo::SqlSupportsColumnAliasing, true);
     info.append(SqlInfo::SqlNullPlusNullIsNull, true);
@@ -84,6 +97,9 @@ fn language(info: &mut SqlInfoDataBuilder) {
         SqlInfo::SqlSupportedGrammar,
         bits(&[SupportedSqlGrammar::SqlMinimumGrammar as i32, SupportedSqlGrammar::SqlCoreGrammar as i32]),
     );
+    // Even the entry level has cursors and foreign keys.
+    info.append(SqlInfo::SqlAnsi92SupportedLevel, bits(&[]));
+    info.append(SqlInfo::SqlSupportedPositionedCommands, bits(&[]));
     info.append(SqlInfo::SqlSupportsIntegrityEnhancementFacility, false);
     info.append(SqlInfo::SqlOuterJoinsSupportLevel, bits(&[SqlOuterJoinsSupportLevel::SqlFullOuterJoins as i32]));
     info.append(SqlInfo::SqlSelectForUpdateSupported, false);
@@ -103,21 +119,72 @@ fn language(info: &mut SqlInfoDataBuilder) {
     );
 }
 
-fn limits_and_transactions(info: &mut SqlInfoDataBuilder) {
+/// Which casts exist between the types that Ancho has.
+fn conversions() -> BTreeMap<i32, Vec<i32>> {
+    use SqlSupportsConvert as To;
+    let numbers = [
+        To::SqlConvertBigint,
+        To::SqlConvertDecimal,
+        To::SqlConvertFloat,
+        To::SqlConvertInteger,
+        To::SqlConvertNumeric,
+        To::SqlConvertReal,
+        To::SqlConvertSmallint,
+        To::SqlConvertTinyint,
+    ];
+    let groups: [&[To]; 5] = [
+        &numbers,
+        &[To::SqlConvertBit],
+        &[To::SqlConvertDate, To::SqlConvertTimestamp],
+        &[To::SqlConvertTime],
+        &[To::SqlConvertVarbinary],
+    ];
+    // Each type converts within its group, and to and from text.
+    let texts = [To::SqlConvertChar, To::SqlConvertVarchar];
+    let mut map: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+    for group in groups {
+        for from in group.iter().chain(&texts) {
+            let targets = map.entry(*from as i32).or_default();
+            targets.extend(group.iter().chain(&texts).map(|to| *to as i32));
+            targets.sort_unstable();
+            targets.dedup();
+        }
+    }
+    map
+}
+
+fn limits(info: &mut SqlInfoDataBuilder) {
     // 0: no limit of its own.
     for limit in [
+        SqlInfo::SqlMaxBinaryLiteralLength,
+        SqlInfo::SqlMaxCharLiteralLength,
+        SqlInfo::SqlMaxColumnNameLength,
         SqlInfo::SqlMaxColumnsInGroupBy,
         SqlInfo::SqlMaxColumnsInOrderBy,
-        SqlInfo::SqlMaxColumnsInSelect,
         SqlInfo::SqlMaxColumnsInTable,
         SqlInfo::SqlMaxConnections,
+        SqlInfo::SqlMaxCursorNameLength,
+        SqlInfo::SqlMaxIndexLength,
+        SqlInfo::SqlDbSchemaNameLength,
+        SqlInfo::SqlMaxProcedureNameLength,
+        SqlInfo::SqlMaxCatalogNameLength,
+        SqlInfo::SqlMaxRowSize,
         SqlInfo::SqlMaxStatementLength,
         SqlInfo::SqlMaxStatements,
-        SqlInfo::SqlMaxTablesInSelect,
+        SqlInfo::SqlMaxTableNameLength,
+        SqlInfo::SqlMaxUsernameLength,
     ] {
         info.append(limit, 0_i64);
     }
-    info.append(SqlInfo::SqlDefaultTransactionIsolation, ISOLATION as i32);
+    info.append(SqlInfo::SqlMaxColumnsInIndex, i64::try_from(MAX_INDEX_COLUMNS).unwrap_or(0));
+    info.append(SqlInfo::SqlMaxColumnsInSelect, MAX_COLUMNS_IN_SELECT);
+    info.append(SqlInfo::SqlMaxTablesInSelect, MAX_TABLES_IN_SELECT);
+    info.append(SqlInfo::SqlMaxRowSizeIncludesBlobs, true);
+}
+
+fn transactions_and_results(info: &mut SqlInfoDataBuilder) {
+    // The specification says int32, but the JDBC driver fails unless it is an int64.
+    info.append(SqlInfo::SqlDefaultTransactionIsolation, ISOLATION as i64);
     info.append(SqlInfo::SqlTransactionsSupported, true);
     info.append(SqlInfo::SqlSupportedTransactionsIsolationLevels, bits(&[ISOLATION as i32]));
     info.append(SqlInfo::SqlDataDefinitionCausesTransactionCommit, true);
@@ -126,6 +193,17 @@ fn limits_and_transactions(info: &mut SqlInfoDataBuilder) {
         SqlInfo::SqlSupportedResultSetTypes,
         bits(&[SqlSupportedResultSetType::SqlResultSetTypeForwardOnly as i32]),
     );
+    info.append(
+        SqlInfo::SqlSupportedConcurrenciesForResultSetForwardOnly,
+        bits(&[SqlSupportedResultSetConcurrency::SqlResultSetConcurrencyReadOnly as i32]),
+    );
+    for other in [
+        SqlInfo::SqlSupportedConcurrenciesForResultSetUnspecified,
+        SqlInfo::SqlSupportedConcurrenciesForResultSetScrollSensitive,
+        SqlInfo::SqlSupportedConcurrenciesForResultSetScrollInsensitive,
+    ] {
+        info.append(other, bits(&[]));
+    }
     info.append(SqlInfo::SqlBatchUpdatesSupported, true);
     info.append(SqlInfo::SqlSavepointsSupported, false);
     info.append(SqlInfo::SqlNamedParametersSupported, false);
@@ -140,6 +218,9 @@ fn bits(positions: &[i32]) -> i32 {
 
 /// Words beyond SQL:2003's that the parser reserves.
 const KEYWORDS: &[&str] = &["ANTI", "EXPLAIN", "ILIKE", "LIMIT", "OFFSET", "PARTITION", "QUALIFY", "RLIKE", "SEMI"];
+
+const SYSTEM_FUNCTIONS: &[&str] =
+    &["arrow_typeof", "current_database", "current_schema", "current_setting", "current_user", "version"];
 
 #[rustfmt::skip]
 const NUMERIC_FUNCTIONS: &[&str] = &[

@@ -20,13 +20,17 @@ static TYPE_INFO: LazyLock<Result<XdbcTypeInfoData>> = LazyLock::new(|| {
         ("REAL", XdbcDataType::XdbcReal, 24),
         ("DOUBLE", XdbcDataType::XdbcDouble, 53),
     ] {
-        types.append(XdbcTypeInfo {
+        let number = |name: &str, unsigned: bool| XdbcTypeInfo {
             column_size: Some(bits),
-            unsigned_attribute: Some(false),
+            unsigned_attribute: Some(unsigned),
             auto_increment: Some(false),
             num_prec_radix: Some(2),
             ..of(name, code)
-        });
+        };
+        types.append(number(name, false));
+        if !matches!(code, XdbcDataType::XdbcReal | XdbcDataType::XdbcDouble) {
+            types.append(number(&format!("{name} UNSIGNED"), true));
+        }
     }
     types.append(XdbcTypeInfo {
         column_size: Some(76),
@@ -66,6 +70,13 @@ static TYPE_INFO: LazyLock<Result<XdbcTypeInfoData>> = LazyLock::new(|| {
         datetime_subcode: Some(XdbcDatetimeSubcode::XdbcSubcodeTimestamp),
         maximum_scale: Some(9),
         ..quoted("TIMESTAMP", XdbcDataType::XdbcTimestamp, "TIMESTAMP '")
+    });
+    types.append(XdbcTypeInfo {
+        column_size: Some(35),
+        sql_data_type: XdbcDataType::XdbcDatetime,
+        datetime_subcode: Some(XdbcDatetimeSubcode::XdbcSubcodeTimestampWithTimezone),
+        maximum_scale: Some(9),
+        ..quoted("TIMESTAMP WITH TIME ZONE", XdbcDataType::XdbcTimestamp, "TIMESTAMPTZ '")
     });
     types.append(quoted("INTERVAL", XdbcDataType::XdbcInterval, "INTERVAL '"));
     types.build().map_err(metadata_error)

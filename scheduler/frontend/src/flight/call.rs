@@ -1,0 +1,109 @@
+//! One Flight call: who makes it, in which session, and what its headers ask for.
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use ancho_core::error::Result;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tonic::{
+    Extensions, Response,
+    metadata::{MetadataMap, MetadataValue},
+};
+
+use super::{
+    bindings::{Bindings, statement_id},
+    deadline::deadline,
+    encode::message_limit,
+};
+use crate::{
+    caller::RequestId,
+    handle::StatementHandle,
+    jobs::Jobs,
+    request::{Protocol, RequestContext},
+    session::{Lease, Sessions},
+    statements::Statements,
+};
+
+/// What all calls share.
+#[derive(Default)]
+pub(super) struct Shared {
+    pub sessions: Sessions,
+    pub jobs: Jobs,
+    /// After so long without a statement a transaction is rolled back; zero if that is not known.
+    pub transaction_idle: Duration,
+    pub bindings: Bindings,
+    /// The IDs and owners of the tickets that were cancelled last.
+    pub cancelled: Mutex<VecDeque<(String, String)>>,
+}
+
+pub(super) struct Call {
+    pub statements: Statements,
+    pub shared: Arc<Shared>,
+    pub lease: Lease,
+    pub request: RequestId,
+    /// The largest message that the client takes.
+    pub limit: usize,
+    pub is_java: bool,
+}
+
+impl Call {
+    pub(super) fn new(
+        statements: &Statements,
+        shared: &Arc<Shared>,
+        metadata: &MetadataMap,
+        extensions: &Extensions,
+    ) -> Result<Self> {
+        let (context, lease) =
+            RequestContext::of_request(Protocol::Flight, metadata.as_ref(), extensions, &shared.sessions)?;
+        let agent = metadata.get("user-agent").and_then(|agent| agent.to_str().ok());
+        Ok(Self {
+            statements: statements.for_request(RequestContext { deadline: deadline(metadata), ..context }),
+            shared: Arc::clone(shared),
+            lease,
+            request: RequestId::of_call(metadata)?,
+            limit: message_limit(metadata)?,
+            is_java: agent.is_some_and(|agent| agent.contains("grpc-java")),
+        })
+    }
+
+    pub(super) fn owner(&self) -> &str {
+        self.statements.context().principal.owner()
+    }
+
+    /// A handle that only this user can run.
+    pub(super) fn encode(&self, handle: &StatementHandle) -> Result<Bytes> {
+        handle.encode_for(self.owner(), self.limit)
+    }
+
+    /// The statement of a prepared handle, with the parameters that were bound to it last.
+    pub(super) fn prepared(&self, bytes: &[u8]) -> Result<StatementHandle> {
+        let handle = StatementHandle::decode_for(self.owner(), bytes)?;
+        if handle.parameters.is_some() {
+            // This client keeps the new handle itself.
+            self.forget_binding(bytes);
+            return Ok(handle);
+        }
+        match statement_id(bytes).and_then(|id| self.shared.bindings.get(self.lease.session().id(), id)) {
+            Some(bound) => StatementHandle::decode_for(self.owner(), &bound),
+            None => Ok(handle),
+        }
+    }
+
+    pub(super) fn forget_binding(&self, handle: &[u8]) {
+        if let Some(id) = statement_id(handle) {
+            self.shared.bindings.forget(self.lease.session().id(), id);
+        }
+    }
+
+    /// A response, with the session cookie if the client's is out of date.
+    pub(super) fn respond<T>(&self, message: T) -> Response<T> {
+        with_cookie(message, self.lease.set_cookie(false))
+    }
+}
+
+pub(super) fn with_cookie<T>(message: T, cookie: Option<String>) -> Response<T> {
+    let mut response = Response::new(message);
+    if let Some(cookie) = cookie.and_then(|cookie| MetadataValue::try_from(cookie).ok()) {
+        response.metadata_mut().insert("set-cookie", cookie);
+    }
+    response
+}

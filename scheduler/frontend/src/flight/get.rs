@@ -1,0 +1,112 @@
+//! GetFlightInfo, GetSchema and DoGet: describing what a command asks for, and fetching it.
+use ancho_core::error::Result;
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use arrow_flight::{FlightDescriptor, FlightEndpoint, FlightInfo, Ticket, sql::Command};
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use prost::Message;
+
+use super::{
+    call::Call, decode_command, encode::schema_bytes, metadata::metadata_batch, refused, ticket::StatementTicket,
+    transaction,
+};
+use crate::{
+    handle::StatementHandle,
+    metrics::{Measured, StatementMeter},
+    service::StatementKind,
+    statements::EdgeRows,
+};
+
+impl Call {
+    /// The statement that a command names, and the schema of its result; `None` for another command.
+    pub(super) async fn planned(&self, command: &Command) -> Result<Option<(StatementHandle, SchemaRef)>> {
+        let handle = match command {
+            Command::CommandStatementQuery(query) => {
+                let transaction = transaction(query.transaction_id.as_ref())?;
+                let prepared = self.statements.prepare(&query.query, transaction).await?;
+                if prepared.handle.kind == StatementKind::Query {
+                    return Ok(Some((prepared.handle, prepared.schema)));
+                }
+                prepared.handle
+            }
+            Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?,
+            _ => return Ok(None),
+        };
+        let schema = self.statements.announced(&handle).await?;
+        Ok(Some((handle, schema)))
+    }
+
+    /// The answer to a metadata command.
+    fn metadata(&self, command: &Command) -> Result<RecordBatch> {
+        let (service, context) = (self.statements.service().as_ref(), self.statements.context());
+        metadata_batch(command, service, context, self.shared.transaction_idle)?.ok_or_else(|| refused(command))
+    }
+
+    /// The schema of what a descriptor asks for.
+    pub(super) async fn schema(&self, command: &Command) -> Result<SchemaRef> {
+        if let Command::TicketStatementQuery(ticket) = command {
+            let handle = StatementHandle::decode_for(self.owner(), &ticket.statement_handle)?;
+            return self.statements.announced(&handle).await;
+        }
+        match self.planned(command).await? {
+            Some((_, schema)) => Ok(schema),
+            None => Ok(self.metadata(command)?.schema()),
+        }
+    }
+
+    /// Schema and ticket of what a descriptor asks for. Applies it if it is an update.
+    pub(super) async fn info(&self, descriptor: FlightDescriptor, meter: &mut StatementMeter) -> Result<FlightInfo> {
+        let command = decode_command(&descriptor.cmd)?;
+        let (schema, ticket) = match self.planned(&command).await? {
+            None => (self.metadata(&command)?.schema(), Bytes::from(command.into_any().encode_to_vec())),
+            Some((mut handle, schema)) => {
+                if handle.kind == StatementKind::Update {
+                    handle = self.apply(handle, meter).await?;
+                }
+                (schema, StatementTicket::new(self.encode(&handle)?, self.statements.context()).to_bytes())
+            }
+        };
+        let endpoint = FlightEndpoint::new().with_ticket(Ticket::new(ticket));
+        let mut info = FlightInfo {
+            schema: schema_bytes(&schema)?,
+            ..FlightInfo::new().with_endpoint(endpoint).with_descriptor(descriptor).with_ordered(true)
+        };
+        // The descriptor repeats what the client sent, with the parameters that the ticket carries too.
+        if info.encoded_len() > self.limit {
+            info.flight_descriptor = None;
+        }
+        Ok(info)
+    }
+
+    /// Applies an update; the handle that tells its outcome, however often it is fetched.
+    async fn apply(&self, handle: StatementHandle, meter: &mut StatementMeter) -> Result<StatementHandle> {
+        meter.measure(Measured::Update);
+        let changed = self.statements.update(handle, self.request.clone()).await?;
+        meter.add_rows(usize::try_from(changed).unwrap_or(0));
+        Ok(StatementHandle { changed: Some(changed), ..StatementHandle::plain(String::new(), StatementKind::Update) })
+    }
+
+    /// Starts what a ticket asks for.
+    pub(super) async fn rows(&self, ticket: &Bytes) -> Result<EdgeRows> {
+        if let Some(ticket) = StatementTicket::read(ticket)? {
+            self.check_not_cancelled(&ticket)?;
+            if let Some(rows) = self.job_rows(&ticket)? {
+                return Ok(rows);
+            }
+            let handle = StatementHandle::decode_for(self.owner(), &ticket.handle)?;
+            let statements = self.statements.for_request(ticket.context(self.statements.context())?);
+            return statements.run(handle).await;
+        }
+        // A statement by its text is no ticket: it would be planned again with every fetch.
+        match decode_command(ticket)? {
+            Command::CommandPreparedStatementQuery(query) => {
+                let handle = self.prepared(&query.prepared_statement_handle)?;
+                self.statements.run(handle).await
+            }
+            command => {
+                let batch = self.metadata(&command)?;
+                Ok(EdgeRows { schema: batch.schema(), rows: stream::iter([Ok(batch)]).boxed() })
+            }
+        }
+    }
+}
