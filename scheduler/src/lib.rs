@@ -6,6 +6,7 @@
 //! * `service` – what the front ends call
 //! * `admin` – admin actions
 //! * `statements` – SQL statements
+//! * [`authentication`] – passwords, tokens, API keys and JWTs
 //! * `datasets` – tables that are loaded from a source
 //! * `context` – what all of these run on
 //! * `files` – the files that SQL names
@@ -16,6 +17,7 @@
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
 mod admin;
 mod audit;
+pub mod authentication;
 mod compat;
 mod context;
 mod datasets;

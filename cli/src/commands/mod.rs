@@ -1,5 +1,6 @@
 //! The commands of the binary, one module each.
 pub mod apply;
+mod auth_args;
 pub mod bench;
 pub mod cluster;
 pub mod completions;

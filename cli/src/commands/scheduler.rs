@@ -88,6 +88,8 @@ pub struct Args {
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<usize>,
     #[command(flatten)]
+    auth: super::auth_args::AuthArgs,
+    #[command(flatten)]
     tls: NodeTlsArgs,
     #[command(flatten)]
     client_tls: ClientTlsArgs,
@@ -111,6 +113,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.planning_timeout = args.planning_timeout;
     more.join = args.join.clone().filter(|url| !url.is_empty());
     more.refresh_concurrency = args.refresh_concurrency.into();
+    more.auth = args.auth.options()?;
     let handle = Scheduler::start_with(options(args)?, more).await?;
     let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
         address.map_or(String::new(), |a| format!(", {name} {}://{a}", tls_flags::scheme(port)))

@@ -129,7 +129,8 @@ impl StatementHandle {
         let unknown = || Error::not_found("unknown statement handle; prepare the statement again");
         let wire = bytes.strip_prefix(MAGIC).and_then(|rest| Wire::decode(rest).ok()).ok_or_else(unknown)?;
         if wire.owner != owner {
-            return Err(Error::permission_denied("the statement handle or ticket belongs to another user"));
+            let foreign = Error::permission_denied("the statement handle or ticket belongs to another user");
+            return Err(if owner.is_empty() { unknown() } else { foreign });
         }
         let rows = |bytes: Bytes| ipc::read_batch(&bytes).map_err(|_| unknown());
         let wanted = if wire.wanted.is_empty() { Arc::new(Schema::empty()) } else { rows(wire.wanted)?.schema() };
@@ -167,8 +168,8 @@ mod tests {
         let handle = StatementHandle::plain("SELECT 1".to_owned(), StatementKind::Query);
         let bytes = handle.encode_for("ann", DEFAULT_MESSAGE_BYTES).unwrap();
         assert_eq!(StatementHandle::decode_for("ann", &bytes).unwrap(), handle);
-        for other in ["bob", ""] {
-            assert_eq!(StatementHandle::decode_for(other, &bytes).unwrap_err().kind, ErrorKind::PermissionDenied);
+        for (other, kind) in [("bob", ErrorKind::PermissionDenied), ("", ErrorKind::NotFound)] {
+            assert_eq!(StatementHandle::decode_for(other, &bytes).unwrap_err().kind, kind);
         }
     }
 

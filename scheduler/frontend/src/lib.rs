@@ -15,7 +15,9 @@
 //! * [`http`] – health, readiness and SQL over HTTP
 //! * [`metrics`] – the Prometheus recorder and what is counted
 //! * [`connection`] – the peer of a request, and whether it uses TLS
+//! * [`auth`] – credentials, logins, and the rule of each route
 //! * [`server`] – sockets, and an orderly end
+pub mod auth;
 pub mod binding;
 mod boxed;
 pub mod caller;
@@ -30,6 +32,7 @@ mod message_size;
 pub mod metrics;
 pub mod placeholders;
 pub mod request;
+pub mod returned;
 pub mod script;
 pub mod server;
 pub mod service;

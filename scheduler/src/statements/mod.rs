@@ -16,3 +16,4 @@ mod show_create;
 pub mod snapshot_sql;
 pub mod statement;
 mod update;
+pub mod users;

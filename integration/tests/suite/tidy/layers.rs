@@ -26,6 +26,7 @@ const SCHEDULER: &[&str] = &[
     "service",
     "admin",
     "statements",
+    "authentication",
     "datasets",
     "context",
     "files",

@@ -44,6 +44,12 @@ pub struct Written {
 }
 
 impl Written {
+    /// The ID that the client chose. With authentication, a space and the user's ID follow it in the key.
+    #[must_use]
+    pub fn request_id(key: &str) -> &str {
+        key.split_once(' ').map_or(key, |(id, _)| id)
+    }
+
     /// What a request did, if it did and is still known.
     #[must_use]
     pub fn find(&self, request: &str) -> Option<&WrittenRecord> {
@@ -58,8 +64,9 @@ impl Written {
         let Some(record) = self.find(request) else { return Ok(None) };
         match (record.statement, statement) {
             (Some(before), Some(now)) if before != now => Err(Error::invalid(format!(
-                "request id {request} was used before, for another statement on table {}; nothing was changed now: give each \
+                "request id {} was used before, for another statement on table {}; nothing was changed now: give each \
                  statement an id of its own, and repeat one with the same text and values",
+                Self::request_id(request),
                 record.table_name
             ))),
             _ => Ok(Some(record)),

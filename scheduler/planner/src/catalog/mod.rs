@@ -8,6 +8,7 @@ mod refreshes;
 pub mod system;
 pub mod table;
 pub mod time_travel;
+mod users;
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ancho_common::partition::Partitioner;
 use ancho_control::{
     sessions,
-    state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot},
+    state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot, Written},
 };
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array},
@@ -20,8 +20,20 @@ use super::loads::{LoadStatus, RunningLoads};
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 10] =
-    ["executors", "leases", LOADS, "moves", "partitions", "refreshes", "snapshots", "tables", "versions", "writes"];
+pub const NAMES: [&str; 12] = [
+    "api_keys",
+    "executors",
+    "leases",
+    LOADS,
+    "moves",
+    "partitions",
+    "refreshes",
+    "snapshots",
+    "tables",
+    "users",
+    "versions",
+    "writes",
+];
 
 /// A `system` table as of a revision of the state.
 ///
@@ -50,6 +62,7 @@ pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
 
 fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Option<RecordBatch>> {
     Ok(Some(match name {
+        "api_keys" => batch(super::users::api_keys(state))?,
         "executors" => executors(state)?,
         "leases" => leases(state)?,
         LOADS => loads(&running.list())?,
@@ -58,6 +71,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "refreshes" => batch(super::refreshes::columns(state))?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,
+        "users" => batch(super::users::users(state))?,
         "versions" => versions(state)?,
         "writes" => writes(state)?,
         _ => return Ok(None),
@@ -273,7 +287,7 @@ fn writes(state: &ClusterState) -> Result<RecordBatch> {
     };
     let at = all.iter().map(|(_, record)| i64::try_from(record.at_ms).unwrap_or(i64::MAX));
     batch(vec![
-        ("request_id", text(all.iter().map(|(request, _)| (*request).clone()).collect())),
+        ("request_id", text(all.iter().map(|(request, _)| Written::request_id(request).to_owned()).collect())),
         ("table_name", text(all.iter().map(|(_, record)| record.table_name.clone()).collect())),
         ("write_id", Arc::new(all.iter().map(|(_, r)| r.write_id.map(|id| id.to_string())).collect::<StringArray>())),
         ("rows", number(&|record| record.rows)),
