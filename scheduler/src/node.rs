@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
     machine::spill_limit,
+    node_calls::NodeCalls,
     object_stores::ObjectStores,
     plan::{
         channels::Channels,
@@ -27,9 +28,12 @@ use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
+pub use crate::admission::AdmissionOptions;
 use crate::{
+    authentication::{AuthOptions, Authentication, warn_if_exposed},
     context::{Patience, QueryEngine},
     datasets::{federation, mirroring, refresher, reloading, streams},
+    queries::{self, service::Supervised},
     service::computed::Computed,
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
@@ -126,11 +130,24 @@ pub struct StartOptions {
     pub join: Option<String>,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
+    /// How clients authenticate. Without it, every client is admin.
+    pub auth: Option<AuthOptions>,
+    /// Longest time for a statement whose session sets none; zero for no limit.
+    pub statement_timeout: Duration,
+    /// How many statements run and wait.
+    pub admission: AdmissionOptions,
 }
 
 impl Default for StartOptions {
     fn default() -> Self {
-        Self { planning_timeout: DEFAULT_PLANNING_TIME, join: None, refresh_concurrency: 4 }
+        Self {
+            planning_timeout: DEFAULT_PLANNING_TIME,
+            join: None,
+            refresh_concurrency: 4,
+            auth: None,
+            statement_timeout: Duration::ZERO,
+            admission: AdmissionOptions::default(),
+        }
     }
 }
 
@@ -179,7 +196,7 @@ impl Scheduler {
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_with(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
-        let StartOptions { planning_timeout, join, refresh_concurrency } = more;
+        let StartOptions { statement_timeout, admission, planning_timeout, join, refresh_concurrency, auth } = more;
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
@@ -212,10 +229,12 @@ impl Scheduler {
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
+        let calls = NodeCalls::default();
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
             .max_frame_size(None)
             .add_service(service)
+            .add_service(calls.clone())
             .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()))
             .serve_with_incoming_shutdown(
                 Listener::new(listener, Port::Internal).incoming(),
@@ -241,6 +260,7 @@ impl Scheduler {
             options.local_files.clone().into(),
             options.placement.tolerance,
         ));
+        engine.registry.serve(&calls);
         let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
         tasks.push(tokio::spawn(async move {
             probing.await;
@@ -276,10 +296,18 @@ impl Scheduler {
             snapshot::metrics::describe();
             refresher::metrics::describe();
             streams::metrics::describe();
+            queries::describe_metrics();
         }
-        let extras = FrontendExtras::default();
+        let mut extras = FrontendExtras::default();
+        let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
+        warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
+        if let Some(auth) = auth {
+            extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
+        }
+        let registry = engine.registry.clone();
+        let computed = Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout));
         let frontends = Frontends::start_with(
-            Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),
+            Arc::new(Supervised::new(computed, registry, admission, statement_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
             extras,
         )

@@ -18,6 +18,7 @@ use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    auth::{ProtectedFlight, SharedAuthenticator, protect_http},
     flight::FlightFrontend,
     http::router,
     metrics::{UPKEEP_INTERVAL, install_recorder},
@@ -50,7 +51,10 @@ pub struct FrontendOptions {
 /// Optional parts of the front ends.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
-pub struct FrontendExtras {}
+pub struct FrontendExtras {
+    /// Checks the credentials of clients. Without it, every client is admin.
+    pub authenticator: Option<SharedAuthenticator>,
+}
 
 /// Starts front ends.
 pub struct Frontends;
@@ -81,13 +85,14 @@ impl Frontends {
             install_recorder()?;
         }
         let stop = CancellationToken::new();
-        let mut tasks = vec![serve_flight(flight, service.clone(), stop.clone())];
+        let mut tasks = vec![serve_flight(flight, service.clone(), &extras, stop.clone())];
         let draining = CancellationToken::new();
         let mut handle =
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
             let routes = router(service).layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
+            let routes = protect_http(routes, extras.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
@@ -165,13 +170,18 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
     }
 }
 
-fn serve_flight(listener: TcpListener, service: SharedService, stop: CancellationToken) -> JoinHandle<()> {
+fn serve_flight(
+    listener: TcpListener,
+    service: SharedService,
+    extras: &FrontendExtras,
+    stop: CancellationToken,
+) -> JoinHandle<()> {
     let incoming = Listener::new(listener, Port::Flight).incoming();
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .http2_max_header_list_size(MAX_HEADER_LIST_BYTES)
-        .add_service(FlightFrontend::new(service).into_server())
+        .add_service(ProtectedFlight::new(FlightFrontend::new(service).into_server(), extras.authenticator.clone()))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
     tokio::spawn(async move {
         if let Err(error) = server.await {

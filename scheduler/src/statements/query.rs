@@ -49,6 +49,10 @@ impl QueryEngine {
                 Statement::Explain { inner, analyze, verbose, tree } => {
                     return self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await;
                 }
+                Statement::User(statement) => {
+                    let run = async |engine: Self| statement.query(&engine).await;
+                    return Box::pin(self.at_once(statement.name(), run)).await.map(single);
+                }
                 other => {
                     return Err(match other.kind() {
                         StatementKind::Update => Error::invalid("this statement yields no rows; run it as an update"),

@@ -17,6 +17,7 @@ use super::{
     copy::{self, Copy},
     dml::{Change, check_clauses},
     snapshot_sql::SnapshotStatement,
+    users::UserStatement,
 };
 
 /// A statement, sorted by what runs it.
@@ -59,6 +60,8 @@ pub enum Statement {
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
     Snapshot(SnapshotStatement),
+    /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
+    User(UserStatement),
     /// `ANALYZE [[TABLE] …]`.
     Analyze {
         /// Table, as written; all tables without one.
@@ -72,6 +75,10 @@ impl Statement {
     /// # Errors
     /// `Invalid` for bad syntax, nothing, or several statements; `Unsupported` for statements that are not offered.
     pub fn parse(sql: &str) -> Result<Self> {
+        // First, since the errors of other parsers would quote a password.
+        if let Some(statement) = UserStatement::parse(sql) {
+            return statement.map(Self::User);
+        }
         let sql = as_of::rewritten(sql)?;
         if copy::is_copy(&sql) {
             return Ok(Self::Copy(Box::new(Copy::parse(&sql)?)));
@@ -222,6 +229,7 @@ impl Statement {
     #[must_use]
     pub fn kind(&self) -> StatementKind {
         match self {
+            Self::User(statement) => statement.kind(),
             Self::Query(_) | Self::Explain { .. } => StatementKind::Query,
             Self::CreateTable(_)
             | Self::Insert(_)

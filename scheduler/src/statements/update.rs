@@ -94,6 +94,10 @@ impl QueryEngine {
                 };
                 self.at_once("DROP TABLE", drop).await
             }
+            Statement::User(statement) => {
+                let run = async |engine: Self| statement.run(&engine, parameters).await;
+                Box::pin(self.at_once(statement.name(), run)).await
+            }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await

@@ -1,2 +1,3 @@
 //! TLS, authentication and authorization.
+mod authentication;
 mod tls;
