@@ -110,7 +110,7 @@ const UPDATES: &[(&str, &str, &str)] = &[
     ("ALTER TABLE nope RENAME TO n", "42P01", "table nope does not exist"),
     ("ALTER TABLE m RENAME TO k", "42P07", "table k"),
     ("CREATE VIEW v AS SELECT 1", "0A000", "WITH"),
-    ("SET search_path = x", "0A000", "settings"),
+    ("SET nope = 1", "42000", "nope"),
 ];
 
 /// What no user should have to read.

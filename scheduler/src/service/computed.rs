@@ -14,6 +14,7 @@ use bytes::Bytes;
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
 use futures::StreamExt;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
 /// Batches that a query may be ahead of its client.
 const AHEAD: usize = 1;
@@ -39,6 +40,10 @@ impl Computed {
         Self { planning_timeout, ..self }
     }
 
+    fn planning_limit(&self, context: &RequestContext) -> Duration {
+        context.settings.planning_timeout.map_or(self.planning_timeout, |own| own.min(self.planning_timeout))
+    }
+
     /// Runs `work` on a statement, under the limits on its text and on planning.
     async fn run_statement<T, F, Fut>(&self, context: &RequestContext, sql: &str, work: F) -> Result<T>
     where
@@ -46,12 +51,11 @@ impl Computed {
         F: FnOnce(SharedService, Arc<str>) -> Fut,
         Fut: Future<Output = Result<T>> + Send + 'static,
     {
-        let time_limit =
-            context.settings.planning_timeout.map_or(self.planning_timeout, |own| own.min(self.planning_timeout));
+        let time_limit = self.planning_limit(context);
         let (sql, abandoned) = (Arc::<str>::from(sql), CancellationToken::new());
         let _waiting = abandoned.clone().drop_guard();
         let work = work(Arc::clone(&self.inner), Arc::clone(&sql));
-        self.compute.run(async move { limits::watched(&sql, time_limit, abandoned, work).await }).await
+        self.compute.run(async move { limits::watched(&sql, time_limit, abandoned, work).await }.in_current_span()).await
     }
 
     async fn run<T, F, Fut>(&self, work: F) -> Result<T>
@@ -60,7 +64,7 @@ impl Computed {
         F: FnOnce(SharedService) -> Fut,
         Fut: Future<Output = Result<T>> + Send + 'static,
     {
-        self.compute.run(work(Arc::clone(&self.inner))).await
+        self.compute.run(work(Arc::clone(&self.inner)).in_current_span()).await
     }
 
     /// The stream, drawn by a task of the compute runtime.
@@ -95,7 +99,9 @@ impl Computed {
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let own = context.clone();
+        let mut own = context.clone();
+        // SHOW reports the limit that applies.
+        own.settings.planning_timeout = Some(self.planning_limit(context));
         let query = self
             .run_statement(context, sql, |inner, sql| async move { inner.query_with(&own, &sql, parameters).await })
             .await?;

@@ -69,6 +69,7 @@ impl QueryEngine {
                 (schema, wanted)
             }
             Statement::User(statement) => statement.schemas(),
+            Statement::Setting(statement) => (statement.schema(), none),
             Statement::Explain { inner, .. } => {
                 let plan = super::explain::logical(&attempt, &state, inner, None).await?;
                 (explain::schema(), plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))

@@ -46,6 +46,7 @@ impl QueryEngine {
             Some(cached) => Query { sql, cached: Some(cached), parsed: None },
             None => match Statement::parse(sql)? {
                 Statement::Query(statement) => Query { sql, cached: None, parsed: Some(statement) },
+                Statement::Setting(statement) => return self.show_settings(&statement).map(single),
                 Statement::Explain { inner, analyze, verbose, tree } => {
                     return self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await;
                 }

@@ -16,6 +16,7 @@ use super::{
     alter::AlterTable,
     copy::{self, Copy},
     dml::{Change, check_clauses},
+    settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
     users::UserStatement,
 };
@@ -56,6 +57,8 @@ pub enum Statement {
         /// Table, as written.
         name: ast::ObjectName,
     },
+    /// `SET`, `RESET`, `USE` and `SHOW` of a setting.
+    Setting(SettingStatement),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
@@ -78,6 +81,9 @@ impl Statement {
         // First, since the errors of other parsers would quote a password.
         if let Some(statement) = UserStatement::parse(sql) {
             return statement.map(Self::User);
+        }
+        if let Some(statement) = SettingStatement::parse(sql) {
+            return statement.map(Self::Setting);
         }
         let sql = as_of::rewritten(sql)?;
         if copy::is_copy(&sql) {
@@ -231,6 +237,7 @@ impl Statement {
         match self {
             Self::User(statement) => statement.kind(),
             Self::Query(_) | Self::Explain { .. } => StatementKind::Query,
+            Self::Setting(statement) => statement.kind(),
             Self::CreateTable(_)
             | Self::Insert(_)
             | Self::Change(_)
@@ -318,15 +325,14 @@ fn check_insert(insert: &Insert) -> Result<()> {
 }
 
 const COPY: &str = "COPY t FROM 'location' loads files, and `ancho apply` keeps a table like them";
-const SETTINGS: &str = "connections have no settings";
+const SETTINGS: &str = "send it as a statement of its own";
 const VIEWS: &str = "name the query in a WITH clause, or store its rows with CREATE TABLE … AS";
 
 /// What does the same, for statements that others offer.
 fn instead_of(statement: &Sql) -> &'static str {
     match statement {
         Sql::Copy { .. } | Sql::CopyIntoSnowflake { .. } | Sql::LoadData { .. } => COPY,
-        Sql::Set(_) => SETTINGS,
-        Sql::Use(_) => "write schema.table where a table is not in the schema public",
+        Sql::Set(_) | Sql::Use(_) => SETTINGS,
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
         Sql::ShowCreate { .. } => "SHOW CREATE TABLE is",
@@ -404,10 +410,8 @@ mod tests {
         for (sql, advice) in [
             ("select * from t for update", "FOR UPDATE"),
             ("select * from t fetch first 5 percent rows only", "FETCH"),
-            ("set a = 1", "settings"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
-            ("use other", "schema.table"),
             ("create view v as select 1", "WITH"),
             ("drop view v", "WITH"),
             ("show create view v", "SHOW CREATE TABLE"),

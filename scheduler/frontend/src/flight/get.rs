@@ -59,9 +59,10 @@ impl Call {
         let command = decode_command(&descriptor.cmd)?;
         let (schema, ticket) = match self.planned(&command).await? {
             None => (self.metadata(&command)?.schema(), Bytes::from(command.into_any().encode_to_vec())),
-            Some((mut handle, schema)) => {
+            Some((mut handle, mut schema)) => {
                 if handle.kind == StatementKind::Update {
                     handle = self.apply(handle, meter).await?;
+                    schema = self.statements.announced(&handle).await?;
                 }
                 (schema, StatementTicket::new(self.encode(&handle)?, self.statements.context()).to_bytes())
             }
@@ -81,9 +82,9 @@ impl Call {
     /// Applies an update; the handle that tells its outcome, however often it is fetched.
     async fn apply(&self, handle: StatementHandle, meter: &mut StatementMeter) -> Result<StatementHandle> {
         meter.measure(Measured::Update);
-        let changed = self.statements.update(handle, self.request.clone()).await?;
-        meter.add_rows(usize::try_from(changed).unwrap_or(0));
-        Ok(StatementHandle { changed: Some(changed), ..StatementHandle::plain(String::new(), StatementKind::Update) })
+        let done = self.statements.apply(handle, self.request.clone(), self.limit).await?;
+        meter.add_rows(usize::try_from(done.changed.unwrap_or(0)).unwrap_or(0));
+        Ok(done)
     }
 
     /// Starts what a ticket asks for.

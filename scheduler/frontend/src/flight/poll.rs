@@ -33,11 +33,17 @@ impl Call {
             return Ok(PollInfo { info: Some(info), progress: Some(1.0), ..PollInfo::default() });
         };
         let kind = handle.kind;
-        let request = self.request.clone();
+        let (request, limit) = (self.request.clone(), self.limit);
         let encoded = if kind == StatementKind::Query { self.encode(&handle)? } else { Bytes::new() };
         let schema = schema_bytes(&schema)?;
         let job = self.shared.jobs.start(&self.statements, kind, move |statements| {
-            Box::pin(async move { statements.run_as(handle, request).await.map(ScriptResult::Rows) })
+            Box::pin(async move {
+                let handle = match kind {
+                    StatementKind::Update => statements.apply(handle, request, limit).await?,
+                    StatementKind::Query => handle,
+                };
+                statements.run(handle).await.map(ScriptResult::Rows)
+            })
         })?;
         let ticket = StatementTicket::new(encoded, self.statements.context());
         self.report(&job, StatementTicket { id: job.id().to_owned(), is_job: true, schema, ..ticket }, FIRST_WAIT).await
@@ -67,7 +73,7 @@ impl Call {
             }
             JobState::Changed(_) => {}
         }
-        if ticket.handle.is_empty() {
+        if ticket.handle.is_empty() && info.total_records == 1 {
             // Clients often leave the count of an update unread.
             job.mark_delivered();
         }

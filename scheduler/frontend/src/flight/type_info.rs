@@ -20,17 +20,13 @@ static TYPE_INFO: LazyLock<Result<XdbcTypeInfoData>> = LazyLock::new(|| {
         ("REAL", XdbcDataType::XdbcReal, 24),
         ("DOUBLE", XdbcDataType::XdbcDouble, 53),
     ] {
-        let number = |name: &str, unsigned: bool| XdbcTypeInfo {
+        types.append(XdbcTypeInfo {
             column_size: Some(bits),
-            unsigned_attribute: Some(unsigned),
+            unsigned_attribute: Some(false),
             auto_increment: Some(false),
             num_prec_radix: Some(2),
             ..of(name, code)
-        };
-        types.append(number(name, false));
-        if !matches!(code, XdbcDataType::XdbcReal | XdbcDataType::XdbcDouble) {
-            types.append(number(&format!("{name} UNSIGNED"), true));
-        }
+        });
     }
     types.append(XdbcTypeInfo {
         column_size: Some(76),

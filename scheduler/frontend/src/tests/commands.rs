@@ -120,7 +120,9 @@ async fn tables_carry_a_schema_without_views() {
     let schema = Schema::try_from(IpcMessage(Bytes::from(bytes))).unwrap();
     let expected =
         Schema::new(vec![Field::new("id", DataType::Int64, false), Field::new("name", DataType::Utf8, true)]);
-    assert_eq!(schema, expected);
+    assert!(schema.contains(&expected), "{schema:?}");
+    let described = |key: &str| schema.field(0).metadata()[&format!("ARROW:FLIGHT:SQL:{key}")].clone();
+    assert_eq!(["TABLE_NAME", "TYPE_NAME", "PRECISION", "IS_READ_ONLY"].map(described), ["t", "BIGINT", "19", "0"]);
     assert!(try_schema_from_flatbuffer_bytes(&[]).is_err());
 }
 
@@ -281,7 +283,7 @@ async fn errors_keep_code_and_stay_short() {
     for garbage in [&b"garbage"[..], b""] {
         let fetched = setup.client.do_get(Ticket::new(garbage)).await;
         let code = status(fetched.err().unwrap()).code();
-        assert!(matches!(code, Code::InvalidArgument | Code::Unimplemented), "{code}");
+        assert_eq!(code, Code::InvalidArgument);
     }
 }
 

@@ -1,0 +1,230 @@
+//! Parses statements about settings. sqlparser reads their values as expressions, and lacks several forms.
+use ancho_common::{
+    error::{Error, Result},
+    sql_text::{Kind, Scanner, Token},
+};
+use ancho_frontend::session::{Settings, quoted};
+
+use super::SettingStatement;
+
+/// No statement about settings has more tokens, so longer ones are not collected.
+const MAX_TOKENS: usize = 256;
+
+impl SettingStatement {
+    /// `None` for any other statement, and for `SHOW` of something that is no setting.
+    pub(crate) fn parse(sql: &str) -> Option<Result<Self>> {
+        let mut tokens = Scanner::DEFAULT.tokens(sql).filter(|token| {
+            token.unterminated
+                || !(matches!(token.kind, Kind::LineComment | Kind::BlockComment) || token.text.trim().is_empty())
+        });
+        let first = tokens.next()?;
+        let verb = ["set", "reset", "show", "use"].into_iter().find(|verb| first.text.eq_ignore_ascii_case(verb))?;
+        let mut rest: Vec<Token<'_>> = tokens.take(MAX_TOKENS + 1).collect();
+        let is_whole = rest.len() <= MAX_TOKENS && !rest.iter().any(|token| token.unterminated);
+        while rest.pop_if(|token| token.text == ";").is_some() {}
+        match verb {
+            "show" if !is_whole => None,
+            "show" if is(&rest, &["all"]) => Some(Ok(Self::ShowAll)),
+            "show" => setting(&rest).ok().map(|name| Ok(Self::Show(name))),
+            _ if !is_whole => {
+                Some(Err(Error::invalid("the statement is too long, or a quote or comment is not closed")))
+            }
+            _ if rest.iter().any(|token| token.text == ";") => {
+                Some(Err(Error::invalid("several statements in one request; send them one by one")))
+            }
+            "reset" if is(&rest, &["all"]) => Some(Ok(Self::ResetAll)),
+            "reset" => Some(setting(&rest).map(|name| Self::Set { name, value: None })),
+            "use" => Some(parse_use(&rest)),
+            _ => Some(parse_set(&rest)),
+        }
+    }
+}
+
+/// The tokens after these keywords, if they begin with them.
+fn after<'a, 'b>(tokens: &'a [Token<'b>], words: &[&str]) -> Option<&'a [Token<'b>]> {
+    let (start, rest) = tokens.split_at_checked(words.len())?;
+    start.iter().zip(words).all(|(token, word)| token.text.eq_ignore_ascii_case(word)).then_some(rest)
+}
+
+fn is(tokens: &[Token<'_>], words: &[&str]) -> bool {
+    after(tokens, words).is_some_and(<[_]>::is_empty)
+}
+
+/// A word in lower case, or what is between single or double quotes.
+fn text(token: &Token<'_>) -> Option<String> {
+    if token.kind == Kind::Word {
+        return Some(token.text.to_ascii_lowercase());
+    }
+    ["'", "\""]
+        .into_iter()
+        .find_map(|quote| Some(token.text.strip_prefix(quote)?.strip_suffix(quote)?.replace(&quote.repeat(2), quote)))
+}
+
+/// The setting that the tokens name.
+fn setting(tokens: &[Token<'_>]) -> Result<&'static str> {
+    if is(tokens, &["time", "zone"]) {
+        return Ok("timezone");
+    }
+    if is(tokens, &["transaction", "isolation", "level"]) {
+        return Ok("transaction_isolation");
+    }
+    match tokens {
+        [name] => Settings::canonical(&text(name).unwrap_or_default()),
+        // What follows the name may be a secret.
+        [first, dot, second, ..] if dot.text == "." => Settings::canonical(&format!("{}.{}", first.text, second.text)),
+        _ => Err(Error::invalid("expected the name of a setting, as in SET name = value")),
+    }
+}
+
+fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
+    for scope in ["LOCAL", "GLOBAL", "ROLE"] {
+        if after(tokens, &[scope]).is_some() {
+            return Err(Error::unsupported(format!(
+                "SET {scope} is not supported; SET changes settings of the session"
+            )));
+        }
+    }
+    let tokens = after(tokens, &["session"]).unwrap_or(tokens);
+    if let Some(modes) =
+        after(tokens, &["transaction"]).or_else(|| after(tokens, &["characteristics", "as", "transaction"]))
+    {
+        return transaction_modes(modes);
+    }
+    let operator = tokens.iter().position(|token| token.text == "=" || token.text.eq_ignore_ascii_case("to"));
+    let (name, values) = if let Some(values) = after(tokens, &["time", "zone"]) {
+        ("timezone", after(values, &["="]).or_else(|| after(values, &["to"])).unwrap_or(values))
+    } else if let Some(at) = operator {
+        (setting(&tokens[..at])?, &tokens[at + 1..])
+    } else if let Some(values) = after(tokens, &["names"]) {
+        ("client_encoding", values)
+    } else if let Some(values) = after(tokens, &["schema"]) {
+        ("schema", values)
+    } else {
+        return Err(Error::invalid("expected SET name = value"));
+    };
+    if is(values, &["default"]) || (name == "timezone" && is(values, &["local"])) {
+        return Ok(SettingStatement::Set { name, value: None });
+    }
+    let value = value(name, values)
+        .ok_or_else(|| Error::invalid(format!("the value of {name} must be a string, a number or a name")))?;
+    Ok(match name {
+        "schema" => SettingStatement::Use { name: value, may_be_catalog: false },
+        _ => SettingStatement::Set { name, value: Some(value) },
+    })
+}
+
+/// The value in the form that [`Settings::set`] takes.
+fn value(name: &str, tokens: &[Token<'_>]) -> Option<String> {
+    if name == "timezone"
+        && let Some([amount, unit @ ..]) = after(tokens, &["interval"])
+    {
+        let is_offset = unit.is_empty() || is(unit, &["hour"]) || is(unit, &["hour", "to", "minute"]);
+        return text(amount).filter(|_| is_offset);
+    }
+    let items: Vec<String> =
+        tokens.split(|token| token.text == ",").map(|item| item_text(name, item)).collect::<Option<_>>()?;
+    (items.len() == 1 || ["search_path", "datestyle"].contains(&name)).then(|| items.join(", "))
+}
+
+fn item_text(name: &str, item: &[Token<'_>]) -> Option<String> {
+    match item {
+        // A string may hold the whole path, as in DuckDB.
+        [one] if name == "search_path" && one.text.starts_with('"') => text(one).map(|schema| quoted(&schema)),
+        [one] => text(one),
+        // The sign and the point of a number are tokens of their own.
+        _ => {
+            let number: String = item.iter().map(|token| token.text).collect();
+            let is_unbroken = item.windows(2).all(|pair| pair[0].kind != Kind::Word || pair[1].kind != Kind::Word);
+            (is_unbroken && number.parse::<f64>().is_ok()).then_some(number)
+        }
+    }
+}
+
+/// Accepts only the modes that every transaction has.
+fn transaction_modes(mut modes: &[Token<'_>]) -> Result<SettingStatement> {
+    let actual: [&[&str]; 2] = [&["isolation", "level", "repeatable", "read"], &["read", "write"]];
+    while let Some(rest) = actual.iter().find_map(|mode| after(modes, mode)) {
+        if rest.is_empty() {
+            return Ok(SettingStatement::Set { name: "transaction_isolation", value: None });
+        }
+        modes = after(rest, &[","]).unwrap_or(rest);
+    }
+    Err(Error::unsupported(
+        "this transaction mode is not supported; transactions are always ISOLATION LEVEL REPEATABLE READ, READ WRITE",
+    ))
+}
+
+fn parse_use(tokens: &[Token<'_>]) -> Result<SettingStatement> {
+    let name = |token: &Token<'_>| text(token).ok_or_else(|| Error::invalid("expected USE schema"));
+    if let Some([catalog]) = after(tokens, &["catalog"]) {
+        return Ok(SettingStatement::Set { name: "catalog", value: Some(name(catalog)?) });
+    }
+    let keyword = |word: &str| after(tokens, &[word]).filter(|rest| !rest.is_empty());
+    let of_schema = keyword("schema");
+    match of_schema.or_else(|| keyword("database")).unwrap_or(tokens) {
+        [schema] => Ok(SettingStatement::Use { name: name(schema)?, may_be_catalog: of_schema.is_none() }),
+        [catalog, dot, schema] if dot.text == "." => {
+            Settings::default().set("catalog", Some(&name(catalog)?))?;
+            Ok(SettingStatement::Use { name: name(schema)?, may_be_catalog: false })
+        }
+        _ => Err(Error::invalid("expected USE schema")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::error::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn the_forms_of_postgresql_and_duckdb_are_read() {
+        let set = |name: &'static str, value: &str| SettingStatement::Set { name, value: Some(value.to_owned()) };
+        let reset = |name: &'static str| SettingStatement::Set { name, value: None };
+        let using = |name: &str, may_be_catalog: bool| SettingStatement::Use { name: name.to_owned(), may_be_catalog };
+        for (sql, expected) in [
+            ("/* a */ SET TIME ZONE 'Europe/Madrid'; -- b", set("timezone", "Europe/Madrid")),
+            ("set time zone -5.5", set("timezone", "-5.5")),
+            ("SET TIME ZONE INTERVAL '+02:00' HOUR TO MINUTE", set("timezone", "+02:00")),
+            ("SET TIME ZONE LOCAL", reset("timezone")),
+            ("SET SESSION \"TimeZone\" TO UTC", set("timezone", "utc")),
+            ("SET search_path = A, \"B,c\", 'D'", set("search_path", "a, \"B,c\", D")),
+            ("SET application_name='it''s; to'", set("application_name", "it's; to")),
+            ("SET statement_timeout TO DEFAULT", reset("statement_timeout")),
+            ("SET NAMES 'UTF8'", set("client_encoding", "UTF8")),
+            ("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE", reset("transaction_isolation")),
+            ("SET SCHEMA 'a'", using("a", false)),
+            ("RESET TIME ZONE", reset("timezone")),
+            ("reset all", SettingStatement::ResetAll),
+            ("USE Sales", using("sales", true)),
+            ("USE SCHEMA \"a\"\"b\"", using("a\"b", false)),
+            ("USE ancho.public", using("public", false)),
+            ("SHOW TRANSACTION ISOLATION LEVEL", SettingStatement::Show("transaction_isolation")),
+            ("show all;", SettingStatement::ShowAll),
+        ] {
+            assert_eq!(SettingStatement::parse(sql).unwrap().unwrap(), expected, "{sql}");
+        }
+    }
+
+    #[test]
+    fn other_statements_pass_and_mistakes_are_refused() {
+        for sql in ["", "select 1", "SHOW TABLES", "SHOW datafusion.catalog.default_schema", "settle"] {
+            assert!(SettingStatement::parse(sql).is_none(), "{sql}");
+        }
+        for (sql, kind) in [
+            ("SET", ErrorKind::Invalid),
+            ("SET work_mem = 1", ErrorKind::Invalid),
+            ("SET timezone =", ErrorKind::Invalid),
+            ("SET timezone = 'a", ErrorKind::Invalid),
+            ("SET timezone = $1", ErrorKind::Invalid),
+            ("SET statement_timeout = 1 + 1", ErrorKind::Invalid),
+            ("SET statement_timeout = 1 1", ErrorKind::Invalid),
+            ("SET timezone = 'UTC'; SELECT 1", ErrorKind::Invalid),
+            ("SET LOCAL timezone = 'UTC'", ErrorKind::Unsupported),
+            ("SET TRANSACTION READ ONLY", ErrorKind::Unsupported),
+            ("USE other.public", ErrorKind::Unsupported),
+        ] {
+            assert_eq!(SettingStatement::parse(sql).unwrap().unwrap_err().kind, kind, "{sql}");
+        }
+    }
+}
