@@ -8,7 +8,8 @@ use std::{
 use ancho_common::{
     compute::{Compute, OnCompute},
     ids::ExecutorId,
-    plan::{host::ScanHost, session::plan_key},
+    node_calls::NodeCalls,
+    plan::{host::ScanHost, running::RunningQueries, session::plan_key},
 };
 use ancho_proto::v1 as proto;
 use datafusion::execution::memory_pool::MemoryPool;
@@ -205,10 +206,12 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let scans = scans.tracked_by(running.task_calls.clone());
     let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
     let statistics = OnCompute::new(statistics, compute.clone());
-    let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime);
+    let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
+    queries.tasks().serve(&calls);
+    let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
-    let routes = Routes::new(ingest).add_service(statistics);
+    let routes = Routes::new(ingest).add_service(statistics).add_service(calls);
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 

@@ -2,7 +2,7 @@
 use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, Result, is_join_out_of_memory},
+    error::{Error, ErrorKind, Result, is_join_out_of_memory},
     plan::channels::Channels,
 };
 use ancho_control::{
@@ -16,7 +16,7 @@ use ancho_planner::{
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
     options::PlanOptions,
-    refusal::PlanResult,
+    refusal::{PlanError, PlanResult},
     session::Sessions,
 };
 use datafusion::logical_expr::LogicalPlan;
@@ -28,6 +28,7 @@ use super::{
 use crate::{
     files::{AnnouncedFiles, CallOpener, Purpose},
     plan_cache::{RecentPlans, queries::QueryCache},
+    queries::Queries,
     snapshot::Publisher,
     write::{
         load::{Begun, TableLoad},
@@ -43,6 +44,8 @@ pub struct QueryEngine {
     channels: Channels,
     writer: Writer,
     publisher: Publisher,
+    /// The statements of all schedulers.
+    pub(crate) registry: Queries,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
     /// Wakes the task that applies retention policies.
@@ -91,7 +94,9 @@ impl QueryEngine {
         let writer = Writer::new(node.clone(), channels.clone());
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
+        let registry = Queries::new(node.clone(), channels.clone());
         Self {
+            registry,
             node,
             sessions,
             channels,
@@ -184,6 +189,8 @@ impl QueryEngine {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
+        session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
+        self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
         if self.disabled_rules != DisabledRules::default() {
             ancho_planner::session::renew_headers(session.config_mut(), &running)?;
@@ -237,10 +244,18 @@ impl QueryEngine {
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
             async move {
                 let outcome = Box::pin(work(state, attempt?)).await;
-                outcome.inspect_err(|failure| self.suspects().observe(&failure.error))
+                outcome.map_err(|failure| self.after_failure(failure))
             }
         })
         .await
+    }
+
+    /// A statement that was killed or has timed out is not tried again.
+    fn after_failure(&self, failure: PlanError) -> PlanError {
+        self.suspects().observe(&failure.error);
+        let is_retried =
+            matches!(failure.error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute | ErrorKind::Conflict);
+        self.registry.stop_reason(&self.request).filter(|_| is_retried).map_or(failure, PlanError::from)
     }
 
     /// As [`attempts`](Self::attempts), for work that other writes may come between: then it starts again.

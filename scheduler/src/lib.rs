@@ -13,9 +13,12 @@
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
 //! * `retry`, `plan_cache` – planning again, and not planning again
+//! * `queries`, `admission` – which statements run, and which may
+//! * `peers` – calls to the other schedulers
 //!
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
 mod admin;
+mod admission;
 mod audit;
 pub mod authentication;
 mod compat;
@@ -25,6 +28,7 @@ mod files;
 pub mod node;
 mod peers;
 mod plan_cache;
+mod queries;
 mod retry;
 mod service;
 mod snapshot;

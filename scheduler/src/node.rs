@@ -304,10 +304,10 @@ impl Scheduler {
         if let Some(auth) = auth {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
-        let registry = engine.registry.clone();
+        let (registry, audit) = (engine.registry.clone(), engine.audit.clone());
         let computed = Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout));
         let frontends = Frontends::start_with(
-            Arc::new(Supervised::new(computed, registry, admission, statement_timeout)),
+            Arc::new(Supervised::new(computed, registry, audit, admission, statement_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
             extras,
         )

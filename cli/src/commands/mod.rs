@@ -1,4 +1,5 @@
 //! The commands of the binary, one module each.
+mod admission;
 pub mod apply;
 mod auth_args;
 pub mod bench;

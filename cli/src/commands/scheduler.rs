@@ -10,6 +10,7 @@ use ancho_common::{machine::DefaultMemory, rpc::node_url, tls::Port};
 use ancho_scheduler::{Scheduler, SchedulerOptions, node::StartOptions, placement::PlacementPolicy};
 
 use super::{
+    admission::AdmissionArgs,
     server,
     tls_flags::{self, ClientTlsArgs, NodeTlsArgs},
 };
@@ -60,6 +61,8 @@ pub struct Args {
     /// Longest time for planning one statement; a statement that takes longer is refused
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     planning_timeout: Duration,
+    #[command(flatten)]
+    admission: AdmissionArgs,
     /// Time without a sign of life after which an executor's session ends; it is known to be down at most 2s later
     #[arg(long, value_name = "TIME", default_value = "8s", value_parser = duration)]
     session_ttl: Duration,
@@ -114,6 +117,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.join = args.join.clone().filter(|url| !url.is_empty());
     more.refresh_concurrency = args.refresh_concurrency.into();
     more.auth = args.auth.options()?;
+    args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;
     let optional = |name: &str, port: Port, address: Option<SocketAddr>| {
         address.map_or(String::new(), |a| format!(", {name} {}://{a}", tls_flags::scheme(port)))

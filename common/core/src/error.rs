@@ -241,6 +241,12 @@ impl Error {
         self.condition.map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
     }
 
+    /// The value of the header `retry-after`, in seconds, for an error that has one.
+    #[must_use]
+    pub fn retry_after(&self) -> Option<&'static str> {
+        (self.condition == Some(Condition::Overloaded)).then_some("1")
+    }
+
     /// Prefixes the text with what was being done. The ends of a [failed call](Self::failed_call) stay in front.
     #[must_use]
     pub fn context(mut self, doing: &str) -> Self {
@@ -290,6 +296,9 @@ impl From<Error> for tonic::Status {
             ("x-ancho-retryable", if error.kind.retryable() { "true" } else { "false" }),
         ] {
             metadata.insert(key, tonic::metadata::MetadataValue::from_static(value));
+        }
+        if let Some(seconds) = error.retry_after() {
+            metadata.insert("retry-after", tonic::metadata::MetadataValue::from_static(seconds));
         }
         status
     }

@@ -28,14 +28,19 @@ use crate::cluster::KnownCluster;
 pub fn query_worker(host: Arc<dyn ScanHost>, scheduler_urls: Vec<String>, runtime: Arc<RuntimeEnv>) -> Worker {
     let cluster = KnownCluster::default();
     cluster.set_schedulers(scheduler_urls);
-    cluster_worker(host, Arc::new(cluster), runtime)
+    cluster_worker(host, Arc::new(cluster), runtime, RunningQueries::default())
 }
 
 /// As [`query_worker`], with the schedulers that the session learns of.
-pub(crate) fn cluster_worker(host: Arc<dyn ScanHost>, cluster: Arc<KnownCluster>, runtime: Arc<RuntimeEnv>) -> Worker {
+pub(crate) fn cluster_worker(
+    host: Arc<dyn ScanHost>,
+    cluster: Arc<KnownCluster>,
+    runtime: Arc<RuntimeEnv>,
+    running: RunningQueries,
+) -> Worker {
     let channels = Channels::default();
     let assigner = Arc::new(SchedulerAssigner { cluster, channels: channels.clone() });
-    let parts = WorkerParts { host: Some(host), assigner, channels, runtime, running: RunningQueries::default() };
+    let parts = WorkerParts { host: Some(host), assigner, channels, runtime, running };
     worker_with_sources(parts, Some(ancho_sources::READER))
 }
 

@@ -1,5 +1,5 @@
 //! Who asks for a statement: whether they still wait for it, and by which id they know it.
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
@@ -9,7 +9,7 @@ use arrow::array::RecordBatch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::MetadataMap;
 
-use crate::request::RequestContext;
+use crate::{request::RequestContext, returned::ReturnedRows};
 
 /// Header by which a client names its request. A statement with an id that was applied before is not applied again, and
 /// another one with that id is refused.
@@ -24,10 +24,28 @@ const MAX_REQUEST_ID: usize = 128;
 #[derive(Debug, Clone)]
 pub struct Caller {
     gone: CancellationToken,
+    /// Set if it was a [`Stopper`] that cancelled `gone`.
+    stop_reason: Option<Arc<OnceLock<Error>>>,
     request: RequestId,
     /// The request's ID followed by a space and its owner, if a user chose it. IDs have no spaces.
     scoped: Option<Arc<str>>,
     context: RequestContext,
+    returned: Option<Arc<ReturnedRows>>,
+}
+
+/// Makes an update end as if its caller had gone: without effect, unless it is committing already.
+#[derive(Debug)]
+pub struct Stopper {
+    gone: CancellationToken,
+    reason: Arc<OnceLock<Error>>,
+}
+
+impl Stopper {
+    /// The update fails with `reason`, if it fails for this.
+    pub fn stop(self, reason: Error) {
+        let _ = self.reason.set(reason);
+        self.gone.cancel();
+    }
 }
 
 /// The id of a client's request.
@@ -84,8 +102,10 @@ impl Default for Caller {
     fn default() -> Self {
         Self {
             gone: CancellationToken::new(),
+            stop_reason: None,
             request: RequestId::default(),
             scoped: None,
+            returned: None,
             context: RequestContext::default(),
         }
     }
@@ -110,6 +130,25 @@ impl Caller {
         let owner = self.context.principal.owner();
         let scoped = (self.request.chosen && !owner.is_empty()).then(|| format!("{} {owner}", self.request.id).into());
         Self { scoped, ..self }
+    }
+
+    /// The same caller, who waits for the rows of `RETURNING` if there is a place for them.
+    #[must_use]
+    pub fn returning(self, returned: Option<Arc<ReturnedRows>>) -> Self {
+        Self { returned, ..self }
+    }
+
+    /// Where the rows of `RETURNING` go, if the statement has the clause and the caller wants them.
+    #[must_use]
+    pub fn returned(&self) -> Option<&ReturnedRows> {
+        self.returned.as_deref()
+    }
+
+    /// The same caller, and a way to stop its update.
+    #[must_use]
+    pub fn stoppable(self) -> (Self, Stopper) {
+        let stopper = Stopper { gone: self.gone.child_token(), reason: Arc::default() };
+        (Self { gone: stopper.gone.clone(), stop_reason: Some(Arc::clone(&stopper.reason)), ..self }, stopper)
     }
 
     /// The context of the request.
@@ -159,6 +198,9 @@ impl Caller {
     /// `Cancelled` if the caller has gone, `Deadline` if its time is over, else those of `work`.
     pub async fn unless_gone<T, E: From<Error>>(&self, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
         self.gone.run_until_cancelled(self.context.before_deadline(work)).await.unwrap_or_else(|| {
+            if let Some(reason) = self.stop_reason.as_ref().and_then(|reason| reason.get()) {
+                return Err(Error::new(reason.kind, format!("{}; nothing was changed", reason.message)).into());
+            }
             let text = "the client went away or its time ran out; nothing was changed";
             Err(Error::new(ErrorKind::Cancelled, text).into())
         })

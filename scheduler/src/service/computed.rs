@@ -55,7 +55,9 @@ impl Computed {
         let (sql, abandoned) = (Arc::<str>::from(sql), CancellationToken::new());
         let _waiting = abandoned.clone().drop_guard();
         let work = work(Arc::clone(&self.inner), Arc::clone(&sql));
-        self.compute.run(async move { limits::watched(&sql, time_limit, abandoned, work).await }.in_current_span()).await
+        self.compute
+            .run(async move { limits::watched(&sql, time_limit, abandoned, work).await }.in_current_span())
+            .await
     }
 
     async fn run<T, F, Fut>(&self, work: F) -> Result<T>

@@ -96,6 +96,7 @@ impl QueryEngine {
             }
             Statement::Copy(_)
             | Statement::DropTable { .. }
+            | Statement::Kill(_)
             | Statement::Optimize { .. }
             | Statement::Analyze { .. }
             | Statement::Snapshot(_)

@@ -65,6 +65,8 @@ pub enum Statement {
     Snapshot(SnapshotStatement),
     /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
     User(UserStatement),
+    /// `KILL QUERY`, with the ID.
+    Kill(String),
     /// `ANALYZE [[TABLE] …]`.
     Analyze {
         /// Table, as written; all tables without one.
@@ -88,6 +90,9 @@ impl Statement {
         let sql = as_of::rewritten(sql)?;
         if copy::is_copy(&sql) {
             return Ok(Self::Copy(Box::new(Copy::parse(&sql)?)));
+        }
+        if let Some(id) = super::kill::parse(&sql) {
+            return id.map(Self::Kill);
         }
         if let Some(statement) = SnapshotStatement::parse(&sql) {
             return statement.map(Self::Snapshot);
@@ -243,6 +248,7 @@ impl Statement {
             | Self::Change(_)
             | Self::Copy(_)
             | Self::DropTable { .. }
+            | Self::Kill(_)
             | Self::Optimize { .. }
             | Self::Analyze { .. }
             | Self::AlterTable(_)

@@ -67,6 +67,7 @@ impl QueryEngine {
             Statement::Change(change) => self.change(&change, parameters, caller).await,
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,
+            Statement::Kill(id) => Box::pin(self.kill(&id)).await,
             Statement::Optimize { name } => {
                 let name = &object_name(&name)?;
                 let rewrite = async |engine: Self| {

@@ -27,6 +27,8 @@ const TURN: Duration = Duration::from_millis(5);
 
 #[derive(Clone)]
 struct Counts {
+    /// Before any condition, for progress.
+    rows_scanned: Count,
     zones_pruned: Count,
     zone_rows_pruned: Count,
     pieces_skipped: Count,
@@ -73,6 +75,7 @@ impl BlockStream {
         let counter = |name: &'static str| MetricBuilder::new(&scan.metrics).counter(name, stream);
         counter("zones_total").add(pieces.iter().map(|piece| piece.zones.clone().count()).sum());
         let counts = Counts {
+            rows_scanned: counter("rows_scanned"),
             zones_pruned: counter("zones_pruned"),
             zone_rows_pruned: counter("zone_rows_pruned"),
             pieces_skipped: if scan.dynamic_filters.is_empty() { Count::new() } else { counter("file_pieces_skipped") },
@@ -272,6 +275,7 @@ impl Cursor {
         let (scan, positions, within) =
             (Arc::clone(&self.scan), self.file.zone_rows(zone), (zone % BLOCK_ZONES) as usize);
         let range = within * ZONE_ROWS..within * ZONE_ROWS + positions.clone().count();
+        self.counts.rows_scanned.add(range.len());
         let none = |counts: &Counts| {
             counts.zones_pruned.add(1);
             counts.zone_rows_pruned.add(range.len());

@@ -20,6 +20,7 @@
 //! * [`channels`] – connections between processes
 //! * [`calls`] – calls to workers: errors that name both ends, and tasks that are kept alive
 //! * [`reports`] – every task reports what it took
+//! * [`profile`] – what the stages of a statement did, and how far they are
 //! * [`running`] – queries whose stages run in this process
 //! * [`memory_settings`] – settings that a task chooses from the free memory
 //! * [`session`] – what every session has in common, on schedulers and executors
@@ -38,6 +39,7 @@ mod keep_alive;
 pub mod memory_settings;
 pub mod pace;
 pub mod pacing;
+pub mod profile;
 pub mod reports;
 pub mod router;
 pub mod running;

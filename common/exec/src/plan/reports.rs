@@ -26,7 +26,7 @@ use futures::{
 use http::HeaderMap;
 use parking_lot::Mutex;
 
-use super::task_root::is_analyzed;
+use super::{running::RunningQueries, task_root::is_analyzed};
 
 /// A connection to a worker whose tasks all report under `EXPLAIN ANALYZE`.
 pub struct Reporting(pub Box<dyn WorkerChannel>);
@@ -35,7 +35,7 @@ pub struct Reporting(pub Box<dyn WorkerChannel>);
 impl WorkerChannel for Reporting {
     async fn coordinator_channel(
         &mut self,
-        headers: HeaderMap,
+        mut headers: HeaderMap,
         request: SetPlanRequest,
         to_worker: BoxStream<'static, CoordinatorToWorkerMsg>,
         metrics: ExecutionPlanMetricsSet,
@@ -45,8 +45,20 @@ impl WorkerChannel for Reporting {
             MaybeEncoded::Decoded(plan) if is_analyzed(context.session_config()) => Some(nodes(plan)),
             _ => None,
         };
+        let (key, queries) = (request.task_key, context.session_config().get_extension::<RunningQueries>());
+        let profile = queries.and_then(|queries| queries.profile_of(&headers));
+        if let Some(profile) = &profile {
+            profile.task_sent(&key, request.target_worker_url.as_str(), &mut headers);
+        }
         let request = SetPlanRequest { plan: crate::sealed::encode_plan(request.plan, context)?, ..request };
         let messages = self.0.coordinator_channel(headers, request, to_worker, metrics, context).await?;
+        let messages = messages
+            .inspect(move |message| {
+                if let (Some(profile), Ok(WorkerToCoordinatorMsg::TaskMetrics(sent))) = (&profile, message) {
+                    profile.task_ended(&key, &sent.pre_order_plan_metrics);
+                }
+            })
+            .boxed();
         Ok(match nodes {
             Some(nodes) => reported(messages, nodes),
             None => messages,

@@ -7,19 +7,30 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use super::profile::{LiveTasks, Profile};
+
 /// Header that names a query in all its tasks.
 const QUERY_HEADER: HeaderName = HeaderName::from_static("x-ancho-query");
 
 /// The queries that run. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct RunningQueries(Arc<Mutex<HashMap<String, CancellationToken>>>);
+pub struct RunningQueries {
+    queries: Arc<Mutex<HashMap<String, Query>>>,
+    tasks: LiveTasks,
+}
+
+#[derive(Debug)]
+struct Query {
+    end: CancellationToken,
+    profile: Option<Arc<Profile>>,
+}
 
 impl RunningQueries {
     /// One more, until the last clone of what is returned is dropped.
     #[must_use]
     pub fn begin(&self) -> RunningQuery {
         let (id, end) = (Uuid::new_v4().to_string(), CancellationToken::new());
-        self.0.lock().insert(id.clone(), end.clone());
+        self.queries.lock().insert(id.clone(), Query { end: end.clone(), profile: None });
         RunningQuery(Arc::new(Running { id, end, all: self.clone() }))
     }
 
@@ -27,7 +38,19 @@ impl RunningQueries {
     #[must_use]
     pub fn end_of(&self, headers: &HeaderMap) -> Option<CancellationToken> {
         let id = headers.get(QUERY_HEADER)?.to_str().ok()?;
-        self.0.lock().get(id).cloned()
+        self.queries.lock().get(id).map(|query| query.end.clone())
+    }
+
+    /// The profile of that query, if it has one.
+    pub(super) fn profile_of(&self, headers: &HeaderMap) -> Option<Arc<Profile>> {
+        let id = headers.get(QUERY_HEADER)?.to_str().ok()?;
+        self.queries.lock().get(id)?.profile.clone()
+    }
+
+    /// The tasks that this process runs for the queries of others.
+    #[must_use]
+    pub fn tasks(&self) -> &LiveTasks {
+        &self.tasks
     }
 }
 
@@ -49,6 +72,19 @@ impl RunningQuery {
         self.0.end.clone()
     }
 
+    /// Records its plans in `profile` from now on.
+    pub fn set_profile(&self, profile: Arc<Profile>) {
+        if let Some(query) = self.0.all.queries.lock().get_mut(&self.0.id) {
+            query.profile = Some(profile);
+        }
+    }
+
+    /// Where its plans are recorded, if anywhere.
+    #[must_use]
+    pub fn profile(&self) -> Option<Arc<Profile>> {
+        self.0.all.queries.lock().get(&self.0.id)?.profile.clone()
+    }
+
     /// Names it in the headers of its tasks.
     pub fn name_in(&self, headers: &mut HeaderMap) {
         // A UUID is a header value.
@@ -60,7 +96,7 @@ impl RunningQuery {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.all.0.lock().remove(&self.id);
+        self.all.queries.lock().remove(&self.id);
         self.end.cancel();
     }
 }

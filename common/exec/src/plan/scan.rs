@@ -10,7 +10,11 @@
 //! bucketed alike.
 use std::{
     fmt::{self, Formatter},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    task::Poll,
 };
 
 use ancho_core::{error::Error, ids::TableId, row_ids};
@@ -126,6 +130,8 @@ pub struct CayenneScanExec {
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
     local: Arc<OnceCell<Arc<dyn ExecutionPlan>>>,
+    /// Streams that were read to their end.
+    ended: Arc<AtomicUsize>,
     /// Added by the joins above, where the task runs. They do not travel.
     join_filters: Arc<Mutex<Vec<ScanFilter>>>,
 }
@@ -205,6 +211,7 @@ impl CayenneScanExec {
             host: None,
             metrics: ExecutionPlanMetricsSet::new(),
             local: Arc::default(),
+            ended: Arc::default(),
             join_filters: Arc::default(),
         })
     }
@@ -368,6 +375,7 @@ impl CayenneScanExec {
             variant: Some(Variant { slot, partitions, stream_of }),
             metrics: ExecutionPlanMetricsSet::new(),
             local: Arc::default(),
+            ended: Arc::default(),
             join_filters: Arc::default(),
             ..self.clone()
         })
@@ -377,6 +385,11 @@ impl CayenneScanExec {
     pub(super) fn filterable_column(&self, output: usize) -> Option<usize> {
         let column = *self.projection.get(output)?;
         (self.limit.is_none() && column < row_ids::own_columns(&self.source.schema)).then_some(column)
+    }
+
+    /// The storage engine's plan once it is opened, and how many streams have ended.
+    pub(super) fn progress(&self) -> (Option<&Arc<dyn ExecutionPlan>>, usize) {
+        (self.local.get(), self.ended.load(Ordering::Relaxed))
     }
 
     /// Has no effect once the scan is executed.
@@ -548,6 +561,11 @@ impl ExecutionPlan for CayenneScanExec {
             ::metrics::counter!("ancho_scan_rows_total").increment(batch.num_rows() as u64);
             Ok(batch)
         });
+        let ended = Arc::clone(&self.ended);
+        let rows = rows.chain(futures::stream::poll_fn(move |_| {
+            ended.fetch_add(1, Ordering::Relaxed);
+            Poll::Ready(None)
+        }));
         Ok(counted(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)), figures))
     }
 

@@ -35,6 +35,7 @@ use super::{
     host::{HostExtension, ScanHost},
     memory_settings,
     pace::EndOfTask,
+    profile::Follower,
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
     source_scan::SourceReader,
@@ -208,6 +209,10 @@ fn worker_session(
         config.set_extension(Arc::new(switches));
     }
     config.set_distributed_worker_plan_rewrite_handler(with_own_operators);
+    let local = parts.running.profile_of(&context.headers);
+    if let Some(follower) = Follower::of_task(&context.headers, parts.running.tasks(), local) {
+        config.set_extension(Arc::new(follower));
+    }
     if let Some(name) = NodeName::read_from(&context.headers) {
         config.set_extension(Arc::new(name));
     }

@@ -1,5 +1,5 @@
 //! The root of a task's plan outside `EXPLAIN ANALYZE`: a leaf to datafusion-distributed, which would otherwise encode and
-//! send the metrics of every node. The node exists only in the process that runs the task.
+//! send the metrics of every node. It has a summary of them instead. The node exists only in the process that runs the task.
 use std::{fmt, sync::Arc};
 
 use datafusion::{
@@ -7,12 +7,17 @@ use datafusion::{
     error::Result,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::PhysicalExpr,
-    physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, repartition::RepartitionExec},
+    physical_plan::{
+        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, metrics::MetricsSet, repartition::RepartitionExec,
+    },
     prelude::SessionConfig,
 };
 use datafusion_distributed::BroadcastExec;
 
-use super::small_batches;
+use super::{
+    profile::{Follower, task::LiveTask},
+    small_batches,
+};
 
 /// Whether the statement's metrics are read.
 pub(super) fn is_analyzed(config: &SessionConfig) -> bool {
@@ -30,7 +35,9 @@ pub(super) fn wrap(plan: Arc<dyn ExecutionPlan>, config: &SessionConfig) -> Arc<
     let input = Arc::clone(shuffled.or(broadcast.map(BroadcastExec::input)).unwrap_or(&plan));
     let concatenates =
         broadcast.is_some_and(|head| head.input_partition_count() == 1 && head.consumer_task_count() > 1);
-    Arc::new(TaskRootExec { input, concatenates })
+    let follower = config.get_extension::<Follower>();
+    let live = follower.as_ref().and_then(|follower| follower.task_started(&input));
+    Arc::new(TaskRootExec { input, concatenates, follower, _live: live })
 }
 
 #[derive(Debug)]
@@ -38,6 +45,8 @@ struct TaskRootExec {
     input: Arc<dyn ExecutionPlan>,
     /// Each batch of a broadcast costs a message for every consumer.
     concatenates: bool,
+    follower: Option<Arc<Follower>>,
+    _live: Option<LiveTask>,
 }
 
 impl DisplayAs for TaskRootExec {
@@ -73,6 +82,11 @@ impl ExecutionPlan for TaskRootExec {
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let rows = self.input.execute(stream, context)?;
         Ok(if self.concatenates { small_batches::concatenated(rows) } else { rows })
+    }
+
+    /// The library asks once, when the task ends.
+    fn metrics(&self) -> Option<MetricsSet> {
+        self.follower.as_ref()?.task_ended(&self.input)
     }
 }
 

@@ -1,1 +1,2 @@
 //! Watching and stopping queries, admission control, telemetry and the console.
+mod queries;

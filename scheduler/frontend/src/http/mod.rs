@@ -107,12 +107,13 @@ impl From<Error> for HttpError {
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         let sqlstate = self.0.sqlstate();
+        let retry_after = self.0.retry_after().map(|seconds| [("retry-after", seconds)]);
         let Error { kind, message, .. } = self.0;
         let status = StatusCode::from_u16(kind.http()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let body = json!({
             "code": kind.code(), "sqlstate": sqlstate, "message": message, "retryable": kind.retryable(),
         });
-        (status, Json(body)).into_response()
+        (status, retry_after, Json(body)).into_response()
     }
 }
 

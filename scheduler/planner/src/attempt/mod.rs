@@ -291,10 +291,14 @@ impl Attempt {
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.planned_with(plan, memo).await?.physical;
         let context = crate::batch_size::task_context(&self.session, &physical);
+        let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let rows = execute_stream(physical, context)?;
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
-            let _ = (&running, &sources, rows);
+            let _ = (&running, &sources);
+            if let (Some(followed), Ok(rows)) = (&mut followed, rows) {
+                followed.returned(rows.num_rows());
+            }
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.inspect(held))))
     }

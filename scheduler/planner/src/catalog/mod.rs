@@ -4,6 +4,7 @@ pub mod federation;
 pub mod files;
 pub mod loads;
 pub mod published;
+pub mod queries;
 mod refreshes;
 pub mod system;
 pub mod table;

@@ -15,18 +15,22 @@ use datafusion::{
     error::Result,
 };
 
-use super::loads::{LoadStatus, RunningLoads};
+use super::{
+    loads::{LoadStatus, RunningLoads},
+    queries::{self, QueriesTable},
+};
 
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
     "api_keys",
     "executors",
     "leases",
     LOADS,
     "moves",
     "partitions",
+    queries::NAME,
     "refreshes",
     "snapshots",
     "tables",
@@ -48,6 +52,9 @@ pub(super) fn table_with_loads(
     state: &ClusterState,
     running: &RunningLoads,
 ) -> Result<Option<Arc<dyn TableProvider>>> {
+    if name == queries::NAME {
+        return Ok(Some(Arc::new(QueriesTable)));
+    }
     let Some(batch) = rows(name, state, running)? else { return Ok(None) };
     Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
 }
@@ -68,6 +75,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         LOADS => loads(&running.list())?,
         "moves" => moves(state)?,
         "partitions" => partitions(state)?,
+        queries::NAME => RecordBatch::new_empty(queries::schema()),
         "refreshes" => batch(super::refreshes::columns(state))?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,

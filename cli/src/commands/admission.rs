@@ -1,0 +1,36 @@
+//! The flags of `ancho scheduler` that limit statements.
+use std::time::Duration;
+
+use ancho_scheduler::node::StartOptions;
+
+use crate::values::duration;
+
+#[derive(Debug, clap::Args)]
+pub struct AdmissionArgs {
+    /// Longest time for a statement, queueing and reading its result included, unless the session sets statement_timeout; none by default
+    #[arg(long, value_name = "TIME", value_parser = timeout)]
+    statement_timeout: Option<Duration>,
+    /// Statements that run at a time on this scheduler, plus a quarter as many short ones; 0 for no limit
+    #[arg(long, value_name = "N", default_value_t = 32)]
+    max_concurrent_statements: usize,
+    /// Statements that may wait to run; further ones are refused
+    #[arg(long, value_name = "N", default_value_t = 512)]
+    max_queued_statements: usize,
+    /// Longest time that a statement waits to run before it is refused
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
+    queue_timeout: Duration,
+}
+
+impl AdmissionArgs {
+    pub fn apply(&self, options: &mut StartOptions) {
+        options.statement_timeout = self.statement_timeout.unwrap_or_default();
+        options.admission.max_concurrent = self.max_concurrent_statements;
+        options.admission.max_queued = self.max_queued_statements;
+        options.admission.queue_timeout = self.queue_timeout;
+    }
+}
+
+/// As in `SET statement_timeout`, 0 means none.
+fn timeout(text: &str) -> Result<Duration, String> {
+    if text == "0" { Ok(Duration::ZERO) } else { duration(text) }
+}

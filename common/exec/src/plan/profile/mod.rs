@@ -1,0 +1,223 @@
+//! What the stages of a statement did, and how far its scans are.
+//!
+//! Each task adds a summary to the message that ends it, so a profile costs no call. Executors are asked about running
+//! tasks only when somebody looks.
+mod stages;
+pub(super) mod task;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use ancho_core::node_calls::{self, decode, encode};
+use datafusion::physical_plan::{ExecutionPlan, metrics::MetricsSet};
+use datafusion_distributed::{DistributedExec, NetworkBoundaryExt, TaskKey};
+use futures::future::join_all;
+use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use self::{
+    stages::{Plan, Task},
+    task::{LiveTask, Summary, TASKS_CALL},
+};
+pub use self::{
+    stages::{PlanProfile, StageProfile},
+    task::{LiveTasks, Operator},
+};
+use super::channels::Channels;
+
+/// The header that names a task whose scheduler follows it.
+const TASK_HEADER: &str = "x-ancho-task";
+/// Most plans of a profile. The last place is that of the newest.
+const MAX_PLANS: usize = 16;
+/// How long an executor may take to say how far its tasks are.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The plans of one attempt at a statement: its subqueries that ran first, then the statement itself.
+#[derive(Debug, Default)]
+pub struct Profile(Mutex<Plans>);
+
+#[derive(Debug, Default)]
+struct Plans {
+    all: BTreeMap<usize, Plan>,
+    begun: usize,
+}
+
+impl Plans {
+    fn with_id(&mut self, id: Uuid) -> Option<&mut Plan> {
+        self.all.values_mut().find(|plan| plan.id == Some(id))
+    }
+
+    fn task(&mut self, key: &TaskKey) -> Option<&mut Task> {
+        self.with_id(key.query_id)?.tasks.get_mut(&(key.stage_id, key.task_number))
+    }
+}
+
+impl Profile {
+    /// Follows a plan that is about to run, until the result is dropped.
+    #[must_use]
+    pub fn follow(self: &Arc<Self>, physical: &Arc<dyn ExecutionPlan>) -> FollowedPlan {
+        let plan = Plan::of(physical);
+        let mut plans = self.0.lock();
+        if plans.all.len() >= MAX_PLANS {
+            plans.all.pop_last();
+        }
+        plans.begun += 1;
+        let number = plans.begun;
+        plans.all.insert(number, plan);
+        // A distributed plan runs copies of its nodes, so these would never have metrics.
+        let local = (!physical.is::<DistributedExec>()).then(|| Arc::clone(physical));
+        FollowedPlan { profile: Arc::clone(self), number, local, rows: 0 }
+    }
+
+    /// Notes where a task runs, and names it in its headers.
+    pub(super) fn task_sent(&self, key: &TaskKey, url: &str, headers: &mut HeaderMap) {
+        if let Some(plan) = self.0.lock().with_id(key.query_id)
+            && let Ok(name) = HeaderValue::from_str(&task_name(key))
+        {
+            let task = Task { running_at: Some(url.trim_end_matches('/').to_owned()), summary: None };
+            plan.tasks.insert((key.stage_id, key.task_number), task);
+            headers.insert(TASK_HEADER, name);
+        }
+    }
+
+    pub(super) fn task_ended(&self, key: &TaskKey, metrics: &[MetricsSet]) {
+        if let Some(ended) = self.0.lock().task(key) {
+            *ended = Task { running_at: None, summary: task::from_metrics(metrics) };
+        }
+    }
+
+    /// A task in the scheduler's own process does not know its stage, but knows the stages that it reads.
+    pub(super) fn local_task_ended(&self, root: &Arc<dyn ExecutionPlan>) {
+        let mut open = vec![root];
+        while let Some(node) = open.pop() {
+            let Some(input) = node.as_network_boundary().map(|boundary| boundary.input_stage()) else {
+                open.extend(node.children());
+                continue;
+            };
+            let summary = Some(Summary::of(root));
+            if let Some(plan) = self.0.lock().with_id(input.query_id())
+                && let Some(stage) = plan.reader_of(input.num())
+            {
+                plan.tasks.insert((stage, 0), Task { running_at: None, summary });
+            }
+            return;
+        }
+    }
+
+    /// Asks the executors how far the running tasks of these profiles are, in one call each. Tasks on an executor that
+    /// does not answer keep their last numbers.
+    pub async fn refresh(profiles: &[Arc<Self>], channels: &Channels) {
+        let mut by_executor: BTreeMap<String, Vec<(Arc<Self>, TaskKey)>> = BTreeMap::new();
+        for profile in profiles {
+            for (url, key) in profile.0.lock().all.values().flat_map(Plan::running_tasks) {
+                by_executor.entry(url).or_default().push((Arc::clone(profile), key));
+            }
+        }
+        let mut calls = Vec::new();
+        for (url, tasks) in by_executor {
+            calls.push(refresh_tasks(channels.clone(), url, tasks));
+        }
+        join_all(calls).await;
+    }
+
+    /// The share of the planned rows of tables that is scanned, if the statement scans any.
+    #[must_use]
+    pub fn progress(&self) -> Option<f64> {
+        let plans = self.0.lock();
+        let planned: u64 = plans.all.values().map(|plan| plan.planned_rows).sum();
+        let scanned: u64 = plans.all.values().map(Plan::scanned_rows).sum();
+        (planned > 0).then(|| scanned as f64 / planned as f64)
+    }
+
+    /// The plans in the order of their start.
+    #[must_use]
+    pub fn plans(&self) -> Vec<PlanProfile> {
+        self.0.lock().all.values().map(Plan::profile).collect()
+    }
+
+    /// About how much memory it takes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.0.lock().all.values().map(Plan::bytes).sum()
+    }
+}
+
+async fn refresh_tasks(channels: Channels, url: String, tasks: Vec<(Arc<Profile>, TaskKey)>) -> Option<()> {
+    let names: Vec<String> = tasks.iter().map(|(_, key)| task_name(key)).collect();
+    let (channel, body) = (channels.get(&url).ok()?, encode(&names).ok()?);
+    let answer = node_calls::call(channel, TASKS_CALL, body, REFRESH_TIMEOUT).await.ok()?;
+    let mut summaries: BTreeMap<String, String> = decode(&answer).ok()?;
+    for ((profile, key), name) in tasks.iter().zip(&names) {
+        if let Some(summary) = summaries.remove(name)
+            && let Some(task) = profile.0.lock().task(key).filter(|task| task.running_at.is_some())
+        {
+            task.summary = Some(summary);
+        }
+    }
+    Some(())
+}
+
+fn task_name(key: &TaskKey) -> String {
+    format!("{}/{}/{}", key.query_id, key.stage_id, key.task_number)
+}
+
+/// A plan that runs. Dropping it notes its end.
+#[derive(Debug)]
+pub struct FollowedPlan {
+    profile: Arc<Profile>,
+    number: usize,
+    local: Option<Arc<dyn ExecutionPlan>>,
+    rows: u64,
+}
+
+impl FollowedPlan {
+    /// Counts rows of its result.
+    pub fn returned(&mut self, rows: usize) {
+        self.rows += rows as u64;
+    }
+}
+
+impl Drop for FollowedPlan {
+    fn drop(&mut self) {
+        let summary = self.local.as_ref().map(Summary::of);
+        if let Some(plan) = self.profile.0.lock().all.get_mut(&self.number) {
+            plan.end(self.rows, summary);
+        }
+    }
+}
+
+/// In the session of a task: who gets its summary.
+#[derive(Debug)]
+pub(super) enum Follower {
+    /// A scheduler, which knows the task by this name.
+    Remote(String, LiveTasks),
+    /// A profile in this process.
+    Local(Arc<Profile>),
+}
+
+impl Follower {
+    pub(super) fn of_task(headers: &HeaderMap, tasks: &LiveTasks, local: Option<Arc<Profile>>) -> Option<Self> {
+        match headers.get(TASK_HEADER) {
+            Some(name) => Some(Self::Remote(name.to_str().ok()?.to_owned(), tasks.clone())),
+            None => local.map(Self::Local),
+        }
+    }
+
+    pub(super) fn task_started(&self, plan: &Arc<dyn ExecutionPlan>) -> Option<LiveTask> {
+        match self {
+            Self::Remote(name, tasks) => Some(tasks.add(name, plan)),
+            Self::Local(_) => None,
+        }
+    }
+
+    /// The metrics that the library is to send.
+    pub(super) fn task_ended(&self, plan: &Arc<dyn ExecutionPlan>) -> Option<MetricsSet> {
+        match self {
+            Self::Remote(..) => Some(task::as_metrics(plan)),
+            Self::Local(profile) => {
+                profile.local_task_ended(plan);
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! `system.queries`, `KILL QUERY`, statement timeouts, profiles and admission control.
+use std::time::Duration;
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    Client,
+    client::{Failure, first_column, single_integer},
+    cluster::in_process::ClusterBuilder,
+    run, turns, wait_until,
+};
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+
+const WAIT: Duration = Duration::from_secs(60);
+/// It would take days.
+const ENDLESS: &str = "SELECT count(*) FROM t a, t b, t c WHERE a.k + b.k <> c.k";
+
+async fn create_table(client: &Client) -> anyhow::Result<()> {
+    client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(4, k))").await?;
+    client.update("INSERT INTO t SELECT value FROM range(0, 20000)").await?;
+    Ok(())
+}
+
+fn named(client: &Client, id: &str) -> Result<Client, Failure> {
+    client.clone().with_header("x-ancho-query-id", id)
+}
+
+fn start(client: &Client, id: &str, sql: &str) -> JoinHandle<Result<(), Failure>> {
+    let (client, sql) = (named(client, id), sql.to_owned());
+    tokio::spawn(async move {
+        let client = client?;
+        if sql.starts_with("INSERT") { client.update(&sql).await.map(drop) } else { client.query(&sql).await.map(drop) }
+    })
+}
+
+async fn ask(client: &Client, action: &str, id: &str) -> anyhow::Result<Value> {
+    Ok(serde_json::from_slice(&client.action(action, json!({ "id": id }).to_string()).await?)?)
+}
+
+async fn wait_for_state(client: &Client, id: &str, state: &str) -> anyhow::Result<()> {
+    let sql = format!("SELECT state FROM system.queries WHERE query_id = '{id}'");
+    wait_until(&format!("{id} is {state}"), WAIT, || async {
+        Ok((first_column(&client.query(&sql).await?)? == [state]).then_some(()))
+    })
+    .await
+}
+
+async fn kill(client: &Client, id: &str, statement: JoinHandle<Result<(), Failure>>) -> anyhow::Result<()> {
+    ensure!(client.update(&format!("KILL QUERY '{id}'")).await? == 1, "{id} was not killed");
+    let failure = statement.await?.err().context("a killed statement fails")?;
+    ensure!(failure.kind() == ErrorKind::Cancelled && failure.error.message.contains("killed"), "{failure}");
+    Ok(())
+}
+
+#[test]
+fn statements_are_seen_and_stopped_from_another_scheduler() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().schedulers(3).start().await?;
+        let clients = cluster.clients()?;
+        let (here, there) = (&clients[0], &clients[1]);
+        create_table(here).await?;
+
+        let groups = named(here, "groups")?.query("SELECT k % 7, count(*) FROM t GROUP BY 1").await?;
+        let profile = ask(there, "ancho.query_profile", "groups").await?;
+        ensure!(groups.rows() == 7 && profile["rows"] == 7 && profile["progress"] == 1.0, "{profile}");
+        let stages = profile["plans"][0]["stages"].as_array().context("stages")?;
+        let mut operators = stages.iter().filter_map(|stage| stage["operators"].as_array()).flatten();
+        let scan = operators.find(|operator| operator["table"].is_string()).context("a scan")?;
+        ensure!(scan["rows"] == 20_000 && stages[0]["rows"] == 7 && stages[0]["inputs"][0].is_u64(), "{profile}");
+        ensure!(there.update("KILL QUERY 'groups'").await? == 0);
+        ensure!(there.update("KILL QUERY 'none'").await.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
+
+        for (id, sql) in [("read", ENDLESS.to_owned()), ("write", format!("INSERT INTO t {ENDLESS}"))] {
+            let statement = start(here, id, &sql);
+            wait_until("progress", WAIT, || async {
+                let status = ask(there, "ancho.query_status", id).await?;
+                Ok(status["progress"].as_f64().filter(|share| *share > 0.0 && *share < 1.0))
+            })
+            .await?;
+            wait_for_state(there, id, "running").await?;
+            kill(there, id, statement).await?;
+            wait_for_state(there, id, "cancelled").await?;
+        }
+
+        here.update("SET statement_timeout = '100ms'").await?;
+        for sql in [ENDLESS.to_owned(), format!("INSERT INTO t {ENDLESS}")] {
+            let failure = start(here, "late", &sql).await?.err().context("a timeout")?;
+            ensure!(failure.kind() == ErrorKind::Deadline, "{failure}");
+        }
+        ensure!(single_integer(&there.query("SELECT count(*) FROM t").await?)? == 20_000);
+        cluster.stop().await
+    });
+}
+
+mod full {
+    use ancho_integration::cluster::processes::{ProcessBuilder, Processes};
+    use arrow_flight::{error::FlightError, sql::client::FlightSqlServiceClient};
+    use futures::{TryStreamExt, future::join_all};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpStream,
+    };
+    use tonic::transport::Channel;
+
+    use super::*;
+
+    async fn wait_for_metric(cluster: &Processes, name: &str, value: f64) -> anyhow::Result<()> {
+        wait_until(name, WAIT, || async { Ok((cluster.metric(name).await? == value).then_some(())) }).await
+    }
+
+    async fn flight(url: String) -> anyhow::Result<FlightSqlServiceClient<Channel>> {
+        Ok(FlightSqlServiceClient::new(Channel::from_shared(url)?.connect().await?))
+    }
+
+    /// Its slot is freed, and a kill or a timeout ends it on every node.
+    async fn a_client_stops_reading(cluster: &Processes, client: &Client, other: &Client) -> anyhow::Result<()> {
+        for is_killed in [true, false] {
+            let mut reader = flight(client.url().to_owned()).await?;
+            if !is_killed {
+                reader.execute_update("SET statement_timeout = '2s'".to_owned(), None).await?;
+            }
+            reader.set_header("x-ancho-query-id", "unread");
+            let info = reader.execute("SELECT a.k, b.k AS j FROM t a, t b".to_owned(), None).await?;
+            let unread = reader.do_get(info.endpoint[0].ticket.clone().context("a ticket")?).await?;
+            if is_killed {
+                wait_for_metric(cluster, "ancho_admission_idle", 1.0).await?;
+                wait_for_metric(cluster, "ancho_admission_running", 0.0).await?;
+                ensure!(ask(other, "ancho.kill_query", "unread").await?["killed"] == true);
+            }
+            wait_for_metric(cluster, "ancho_plan_streams", 0.0).await?;
+            let error = unread.try_collect::<Vec<_>>().await.err().context("the rows end in an error")?;
+            ensure!(error.to_string().contains(if is_killed { "killed" } else { "statement timeout" }), "{error}");
+        }
+        Ok(())
+    }
+
+    async fn refusals_have_a_hint(cluster: &Processes, scheduler: usize) -> anyhow::Result<()> {
+        let sql = "INSERT INTO t VALUES (1)";
+        let refused = flight(cluster.flight_url(scheduler)).await?.execute_update(sql.to_owned(), None).await;
+        let Err(FlightError::Tonic(status)) = refused else { anyhow::bail!("not refused: {refused:?}") };
+        ensure!(status.code() == tonic::Code::ResourceExhausted && status.metadata().contains_key("retry-after"));
+
+        let mut socket = TcpStream::connect(cluster.http_address(scheduler)).await?;
+        let head = "POST /v1/sql HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length:";
+        socket.write_all(format!("{head} {}\r\n\r\n{sql}", sql.len()).as_bytes()).await?;
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await?;
+        ensure!(response.starts_with("HTTP/1.1 429") && response.contains("retry-after: 1"), "{response}");
+        Ok(())
+    }
+
+    #[test]
+    fn an_overloaded_scheduler_answers_or_refuses() {
+        run(async {
+            let _turn = turns::alone().await?;
+            let flags = "--max-concurrent-statements 1 --max-queued-statements 2";
+            let mut cluster = ProcessBuilder::default().schedulers(3).scheduler_flags(flags).start().await?;
+            let leader = cluster.wait_leader(WAIT).await?;
+            let (client, other) = (cluster.client(leader)?, cluster.client((leader + 1) % 3)?);
+            create_table(&client).await?;
+            // All that follows works without this one.
+            cluster.kill_scheduler((leader + 2) % 3)?;
+            a_client_stops_reading(&cluster, &client, &other).await?;
+
+            // The general slot, the reserved one that writes may take, and the queue.
+            let mut statements = Vec::new();
+            for (id, state) in [("w1", "running"), ("w2", "running"), ("w3", "queued"), ("w4", "queued")] {
+                statements.push((id, start(&client, id, &format!("INSERT INTO t {ENDLESS}"))));
+                wait_for_state(&client, id, state).await?;
+            }
+            refusals_have_a_hint(&cluster, leader).await?;
+            // A long query leaves the last slot to a short one.
+            statements.push(("long", start(&client, "long", ENDLESS)));
+            wait_for_state(&client, "long", "queued").await?;
+            ensure!(single_integer(&client.query("SELECT count(*) FROM t WHERE k = 5").await?)? == 1);
+            for (id, statement) in statements.into_iter().rev() {
+                kill(&client, id, statement).await?;
+            }
+
+            let outcomes = join_all((0..200).map(|_| client.query("SELECT sum(k) FROM t"))).await;
+            ensure!(outcomes.iter().any(Result::is_ok) && outcomes.iter().any(Result::is_err));
+            for outcome in outcomes {
+                match outcome {
+                    Ok(answer) => ensure!(single_integer(&answer)? == 199_990_000),
+                    Err(failure) => ensure!(failure.error.sqlstate() == "53300", "{failure}"),
+                }
+            }
+            for name in ["ancho_admission_running", "ancho_admission_queued", "ancho_plan_streams"] {
+                wait_for_metric(&cluster, name, 0.0).await?;
+            }
+            cluster.stop().await
+        });
+    }
+}

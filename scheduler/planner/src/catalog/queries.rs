@@ -1,0 +1,85 @@
+//! `system.queries`. Its rows depend on the user and the moment, so a scan gets them from its session.
+use std::{fmt, sync::Arc};
+
+use ancho_common::error::Result;
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
+};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::Session,
+    datasource::{MemTable, TableProvider},
+    error::Result as DfResult,
+    logical_expr::{Expr, TableType},
+    physical_plan::ExecutionPlan,
+};
+use futures::future::BoxFuture;
+
+pub(super) const NAME: &str = "queries";
+
+/// The columns of `system.queries`.
+#[must_use]
+pub fn schema() -> SchemaRef {
+    let columns = [
+        ("query_id", DataType::Utf8),
+        ("scheduler", DataType::UInt64),
+        ("user_name", DataType::Utf8),
+        ("client", DataType::Utf8),
+        ("application", DataType::Utf8),
+        ("sql", DataType::Utf8),
+        ("state", DataType::Utf8),
+        ("started_at", DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()))),
+        ("queued_ms", DataType::UInt64),
+        ("elapsed_ms", DataType::UInt64),
+        ("rows", DataType::UInt64),
+        ("progress", DataType::Float64),
+        ("error_code", DataType::Utf8),
+        ("error", DataType::Utf8),
+    ];
+    Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
+}
+
+/// In a session: fetches the rows that its user may see.
+pub struct QueryRows(Box<dyn Fn() -> BoxFuture<'static, Result<RecordBatch>> + Send + Sync>);
+
+impl QueryRows {
+    /// The batches of `fetch` have the columns of [`schema`].
+    pub fn new(fetch: impl Fn() -> BoxFuture<'static, Result<RecordBatch>> + Send + Sync + 'static) -> Self {
+        Self(Box::new(fetch))
+    }
+}
+
+impl fmt::Debug for QueryRows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("QueryRows")
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct QueriesTable;
+
+#[async_trait]
+impl TableProvider for QueriesTable {
+    fn schema(&self) -> SchemaRef {
+        schema()
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::View
+    }
+
+    async fn scan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        _: &[Expr],
+        _: Option<usize>,
+    ) -> DfResult<Arc<dyn ExecutionPlan>> {
+        let batch = match session.config().get_extension::<QueryRows>() {
+            Some(rows) => (rows.0)().await?,
+            None => RecordBatch::new_empty(schema()),
+        };
+        MemTable::try_new(schema(), vec![vec![batch]])?.scan(session, projection, &[], None).await
+    }
+}

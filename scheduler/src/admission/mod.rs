@@ -1,0 +1,282 @@
+//! Admission control: how many statements run at once on this scheduler, and what becomes of the others.
+//!
+//! A statement takes a *general* slot if one is free, and otherwise waits in a bounded queue. A few *reserved* slots
+//! serve that queue in short turns, so that short queries pass long ones without any estimate. A query that outlasts its
+//! turn goes back into the queue. A statement that waits for its client holds no slot.
+mod class;
+mod slots;
+
+use std::{
+    collections::HashMap,
+    future::pending,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use ancho_common::error::{Condition, Error, Result};
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+use parking_lot::Mutex;
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until, timeout},
+};
+
+pub(crate) use self::class::{Class, next_word};
+use self::slots::{Claim, Id, Slot, Slots};
+
+/// A query's first turn in a reserved slot. Each further one is twice as long.
+const FIRST_TURN: Duration = Duration::from_secs(1);
+/// How long a statement keeps its slot while it waits for its client.
+const IDLE_AFTER: Duration = Duration::from_secs(1);
+
+const GAUGES: [&str; 3] = ["ancho_admission_running", "ancho_admission_queued", "ancho_admission_idle"];
+const REFUSED: &str = "ancho_admission_refused_total";
+const PREEMPTED: &str = "ancho_admission_preempted_total";
+
+/// Describes the metrics, and makes the counters appear before they first count.
+pub(crate) fn describe_metrics() {
+    describe_gauge!(GAUGES[0], "Statements that hold a slot");
+    describe_gauge!(GAUGES[1], "Statements that wait for a slot");
+    describe_gauge!(GAUGES[2], "Statements that wait for their client");
+    describe_counter!(REFUSED, "Statements refused or ended because of overload");
+    describe_counter!(PREEMPTED, "Times that a query had to leave a reserved slot");
+    counter!(REFUSED).increment(0);
+    counter!(PREEMPTED).increment(0);
+}
+
+/// The limits of one scheduler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AdmissionOptions {
+    /// General slots; 0 for no limit. A quarter as many, at least two, are reserved for short statements in addition.
+    pub max_concurrent: usize,
+    /// Statements that may wait for a slot.
+    pub max_queued: usize,
+    /// How long a statement may wait for a slot in all.
+    pub queue_timeout: Duration,
+}
+
+impl Default for AdmissionOptions {
+    fn default() -> Self {
+        Self { max_concurrent: 32, max_queued: 512, queue_timeout: Duration::from_secs(60) }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Admission {
+    options: AdmissionOptions,
+    next_id: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    slots: Slots,
+    /// Tell queued statements their slots.
+    grants: HashMap<Id, oneshot::Sender<Slot>>,
+    /// Tell idle statements to end.
+    evictions: HashMap<Id, oneshot::Sender<()>>,
+}
+
+impl Admission {
+    pub(crate) fn new(options: AdmissionOptions) -> Arc<Self> {
+        let general = if options.max_concurrent == 0 { usize::MAX } else { options.max_concurrent };
+        let slots = Slots::new(general, options.max_queued);
+        let state = Mutex::new(State { slots, grants: HashMap::new(), evictions: HashMap::new() });
+        Arc::new(Self { options, next_id: AtomicU64::new(0), state })
+    }
+
+    /// A ticket for a new statement. It holds no slot yet.
+    pub(crate) fn ticket(self: &Arc<Self>) -> Ticket {
+        Ticket {
+            admission: Arc::clone(self),
+            id: self.next_id.fetch_add(1, Ordering::Relaxed),
+            claim: Claim { preemptible: true, turns: 0 },
+            turn_ends: None,
+            waited: Duration::ZERO,
+        }
+    }
+
+    /// Applies a change, then starts the statements that it made room for.
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state.lock();
+        let outcome = change(&mut state);
+        while let Some((id, slot)) = state.slots.start_next() {
+            if let Some(grant) = state.grants.remove(&id) {
+                // If nobody listens, the ticket is about to be dropped, which frees the slot.
+                let _ = grant.send(slot);
+            }
+        }
+        for (name, count) in GAUGES.into_iter().zip(state.slots.counts()) {
+            gauge!(name).set(count as f64);
+        }
+        outcome
+    }
+}
+
+impl State {
+    fn enqueue(&mut self, id: Id, claim: Claim) -> oneshot::Receiver<Slot> {
+        let (grant, granted) = oneshot::channel();
+        self.evictions.remove(&id);
+        self.grants.insert(id, grant);
+        self.slots.enqueue(id, claim);
+        granted
+    }
+}
+
+/// A statement's place in a slot or in the queue, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    admission: Arc<Admission>,
+    id: Id,
+    claim: Claim,
+    turn_ends: Option<Instant>,
+    waited: Duration,
+}
+
+impl Ticket {
+    /// Takes a general slot, if one is free.
+    pub(crate) fn try_enter(&self) -> bool {
+        self.admission.change(|state| state.slots.enter(self.id))
+    }
+
+    /// Waits for a slot.
+    ///
+    /// # Errors
+    /// `Exhausted` if the queue is full or the wait too long.
+    pub(crate) async fn enter(&mut self, class: Class) -> Result<()> {
+        let id = self.id;
+        if class == Class::Control || (class == Class::Metadata && self.admission.change(|s| s.slots.exempt(id))) {
+            return Ok(());
+        }
+        self.claim.preemptible = class != Class::Write;
+        let claim = self.claim;
+        let Some(granted) = self.admission.change(|s| s.slots.accepts(claim).then(|| s.enqueue(id, claim))) else {
+            let limit = self.admission.options.max_queued;
+            return Err(overloaded(&format!("its queue of {limit} statements is full (--max-queued-statements)")));
+        };
+        self.wait(granted).await
+    }
+
+    /// Returns at the end of a turn in a reserved slot, unless a general one is free then. [`restart`](Self::restart)
+    /// or [`resume`](Self::resume) must follow. Cancel safe.
+    pub(crate) async fn preempted(&mut self) {
+        if let Some(end) = self.turn_ends {
+            sleep_until(end).await;
+            self.turn_ends = None;
+            if !self.try_enter() {
+                self.claim.turns += 1;
+                counter!(PREEMPTED).increment(1);
+                return;
+            }
+        }
+        pending::<()>().await;
+    }
+
+    /// Gives the slot up and waits for another, for a query that starts again.
+    ///
+    /// # Errors
+    /// `Exhausted` if the wait is too long.
+    pub(crate) async fn restart(&mut self) -> Result<()> {
+        let granted = self.admission.change(|state| state.enqueue(self.id, self.claim));
+        self.wait(granted).await
+    }
+
+    /// The same for a query that has sent rows. It is never refused.
+    pub(crate) async fn resume(&mut self) {
+        let granted = self.admission.change(|state| state.enqueue(self.id, self.claim));
+        self.take(granted).await;
+    }
+
+    /// Marks the statement as one that must not wait for a slot once it runs: others may be waiting for it.
+    pub(crate) fn pin(&mut self) {
+        (self.claim.preemptible, self.turn_ends) = (false, None);
+    }
+
+    /// Waits for the client, without a slot if that takes long.
+    ///
+    /// # Errors
+    /// `Exhausted` if too many statements wait for their clients, and this one has done so longest.
+    pub(crate) async fn await_client<T>(&mut self, client: impl Future<Output = T>) -> Result<T> {
+        let (id, mut client) = (self.id, pin!(client));
+        if let Ok(outcome) = timeout(IDLE_AFTER, &mut client).await {
+            return Ok(outcome);
+        }
+        let (evict, evicted) = oneshot::channel();
+        self.admission.change(|state| {
+            state.evictions.insert(id, evict);
+            if let Some(evict) = state.slots.park(id).and_then(|longest| state.evictions.remove(&longest)) {
+                let _ = evict.send(());
+            }
+        });
+        let outcome = tokio::select! {
+            outcome = client => outcome,
+            _ = evicted => return Err(overloaded("too many statements wait for their clients, and this one did longest")),
+        };
+        if self.claim.preemptible {
+            self.resume().await;
+        } else {
+            self.admission.change(|state| {
+                state.evictions.remove(&id);
+                state.slots.force(id);
+            });
+        }
+        Ok(outcome)
+    }
+
+    async fn wait(&mut self, granted: oneshot::Receiver<Slot>) -> Result<()> {
+        let (limit, since) = (self.admission.options.queue_timeout, Instant::now());
+        let left = limit.saturating_sub(self.waited);
+        let outcome = timeout(left, self.take(granted)).await;
+        self.waited += since.elapsed();
+        outcome.map_err(|_| overloaded(&format!("the statement got no slot within {limit:?} (--queue-timeout)")))
+    }
+
+    async fn take(&mut self, granted: oneshot::Receiver<Slot>) {
+        let has_turn = matches!(granted.await, Ok(Slot::Reserved(_))) && self.claim.preemptible;
+        self.turn_ends = has_turn.then(|| Instant::now() + FIRST_TURN * (1_u32 << self.claim.turns));
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.admission.change(|state| {
+            state.slots.leave(self.id);
+            state.grants.remove(&self.id);
+            state.evictions.remove(&self.id);
+        });
+    }
+}
+
+fn overloaded(why: &str) -> Error {
+    counter!(REFUSED).increment(1);
+    Error::exhausted(format!("the scheduler is overloaded: {why}; try again later")).with(Condition::Overloaded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_statement_is_refused_with_a_hint_or_gets_the_slot_of_an_idle_one() {
+        let options = AdmissionOptions { max_concurrent: 1, max_queued: 1, queue_timeout: Duration::from_millis(10) };
+        let admission = Admission::new(options);
+        let [mut first, mut second, mut third] = [(); 3].map(|()| admission.ticket());
+        assert!(first.try_enter());
+        second.enter(Class::Write).await.unwrap();
+        let late = admission.ticket().enter(Class::Write).await.unwrap_err();
+        assert_eq!((late.sqlstate(), late.retry_after().is_some()), ("53300", true));
+        admission.ticket().enter(Class::Control).await.unwrap();
+
+        third.pin();
+        // The first one's client goes on only once the third has a slot.
+        first.await_client(third.resume()).await.unwrap();
+        drop((first, second, third));
+        let state = admission.state.lock();
+        assert_eq!((state.slots.counts(), state.grants.len(), state.evictions.len()), ([0; 3], 0, 0));
+    }
+}

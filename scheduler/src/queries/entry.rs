@@ -1,0 +1,285 @@
+//! One statement in the registry: who runs it, how far it is, and how to stop it.
+use std::{
+    future::pending,
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use ancho_common::{
+    clock::now_ms,
+    error::{Error, ErrorKind},
+    plan::profile::{PlanProfile, Profile},
+};
+use ancho_frontend::request::{Principal, RequestContext};
+use ancho_sql::redact::redacted;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+/// Bytes kept of a statement's text, and of an error's.
+const MAX_TEXT: usize = 2048;
+/// Scans may end long before their statement does.
+const MAX_RUNNING_PROGRESS: f64 = 0.99;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum State {
+    Queued,
+    Running,
+    Finished,
+    Failed,
+    Cancelled,
+}
+
+impl State {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Queued => "queued",
+            Self::Running => "running",
+            Self::Finished => "finished",
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+        }
+    }
+
+    pub(super) fn is_active(self) -> bool {
+        matches!(self, Self::Queued | Self::Running)
+    }
+}
+
+/// A statement as clients and other schedulers see it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct QueryInfo {
+    pub(super) id: String,
+    pub(super) scheduler: u64,
+    pub(super) user: String,
+    pub(super) client: Option<String>,
+    pub(super) application: Option<String>,
+    pub(super) sql: String,
+    pub(super) state: State,
+    pub(super) started_ms: u64,
+    pub(super) queued_ms: u64,
+    pub(super) elapsed_ms: u64,
+    pub(super) rows: u64,
+    pub(super) progress: Option<f64>,
+    pub(super) error_code: Option<String>,
+    pub(super) error: Option<String>,
+    /// In the answer to a kill: whether that is what ended the statement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) killed: Option<bool>,
+    /// In the answer to a request for the profile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) plans: Option<Vec<PlanProfile>>,
+}
+
+/// Who looks at statements.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Viewer {
+    pub(super) name: String,
+    owner: String,
+    is_admin: bool,
+}
+
+impl Viewer {
+    pub(crate) fn of(principal: &Principal) -> Self {
+        Self { name: principal.name().to_owned(), owner: principal.owner().to_owned(), is_admin: principal.is_admin() }
+    }
+
+    pub(super) fn sees(&self, entry: &Entry) -> bool {
+        self.is_admin || self.owner == entry.principal.owner()
+    }
+}
+
+/// Not `Debug`: its text may hold a password.
+pub(super) struct Entry {
+    pub(super) id: Arc<str>,
+    pub(super) principal: Principal,
+    /// Cancelled at its end.
+    pub(super) ended: CancellationToken,
+    client: Option<SocketAddr>,
+    application: Option<String>,
+    text: String,
+    /// Made when somebody first looks, so that statements do not pay for it.
+    redacted: OnceLock<String>,
+    started_ms: u64,
+    started: Instant,
+    timeout: Option<Duration>,
+    stop: CancellationToken,
+    stop_reason: OnceLock<Error>,
+    status: Mutex<Status>,
+}
+
+struct Status {
+    state: State,
+    /// When the state last changed.
+    since: Instant,
+    queued: Duration,
+    rows: u64,
+    error: Option<Error>,
+    /// That of the latest attempt.
+    profile: Option<Arc<Profile>>,
+}
+
+impl Status {
+    fn enter(&mut self, state: State) {
+        let now = Instant::now();
+        if self.state == State::Queued {
+            self.queued += now - self.since;
+        }
+        (self.state, self.since) = (state, now);
+    }
+}
+
+impl Entry {
+    pub(super) fn new(id: Arc<str>, context: &RequestContext, sql: &str) -> Self {
+        let started = Instant::now();
+        let status = Status {
+            state: State::Running,
+            since: started,
+            queued: Duration::ZERO,
+            rows: 0,
+            error: None,
+            profile: None,
+        };
+        Self {
+            id,
+            principal: context.principal.clone(),
+            ended: CancellationToken::new(),
+            client: context.peer,
+            application: context.settings.application_name.clone(),
+            text: shortened(sql),
+            redacted: OnceLock::new(),
+            started_ms: now_ms(),
+            started,
+            timeout: context.settings.statement_timeout.filter(|timeout| !timeout.is_zero()),
+            stop: CancellationToken::new(),
+            stop_reason: OnceLock::new(),
+            status: Mutex::new(status),
+        }
+    }
+
+    pub(super) fn state(&self) -> State {
+        self.status.lock().state
+    }
+
+    pub(super) fn set_state(&self, state: State) {
+        self.status.lock().enter(state);
+    }
+
+    pub(super) fn add_rows(&self, rows: u64) {
+        self.status.lock().rows += rows;
+    }
+
+    pub(super) fn profile(&self) -> Option<Arc<Profile>> {
+        self.status.lock().profile.clone()
+    }
+
+    pub(super) fn set_profile(&self, profile: Arc<Profile>) {
+        self.status.lock().profile = Some(profile);
+    }
+
+    /// Asks the statement to end. The first reason counts.
+    pub(super) fn stop(&self, reason: Error) {
+        let _ = self.stop_reason.set(reason);
+        self.stop.cancel();
+    }
+
+    pub(super) fn stop_reason(&self) -> Option<&Error> {
+        self.stop_reason.get()
+    }
+
+    /// Returns once the statement is killed or has timed out.
+    pub(super) async fn stopped(&self) -> Error {
+        let timed_out = async {
+            let end = self.timeout.and_then(|timeout| Some((self.started.checked_add(timeout)?, timeout)));
+            let Some((end, timeout)) = end else { return pending::<()>().await };
+            sleep_until(end).await;
+            self.stop(Error::new(ErrorKind::Deadline, format!("the statement timeout of {timeout:?} has passed")));
+        };
+        self.stop.run_until_cancelled(timed_out).await;
+        self.stop_reason().cloned().unwrap_or_else(|| Error::internal("a statement was stopped without a reason"))
+    }
+
+    /// Notes the outcome, and returns the time spent in the queue.
+    pub(super) fn end(&self, error: Option<&Error>) -> Duration {
+        let mut status = self.status.lock();
+        status.enter(match error {
+            None => State::Finished,
+            Some(error) if error.kind == ErrorKind::Cancelled => State::Cancelled,
+            Some(_) => State::Failed,
+        });
+        status.error = error.map(|error| Error::new(error.kind, shortened(&error.message)));
+        status.queued
+    }
+
+    /// About how much memory it takes.
+    pub(super) fn bytes(&self) -> usize {
+        size_of::<Self>() + 2 * self.text.len() + self.profile().map_or(0, |profile| profile.bytes())
+    }
+
+    pub(super) fn info(&self, scheduler: u64) -> QueryInfo {
+        let sql = self.redacted.get_or_init(|| redacted(&self.text));
+        let status = self.status.lock();
+        let (state, profile) = (status.state, status.profile.clone());
+        let now = if state.is_active() { Instant::now() } else { status.since };
+        let queued = status.queued + if state == State::Queued { now - status.since } else { Duration::ZERO };
+        let (rows, error) = (status.rows, status.error.clone());
+        drop(status);
+        let progress = match state {
+            State::Finished => Some(1.0),
+            State::Queued => Some(0.0),
+            _ => profile.and_then(|profile| profile.progress()).map(|share| share.min(MAX_RUNNING_PROGRESS)),
+        };
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        QueryInfo {
+            id: self.id.to_string(),
+            scheduler,
+            user: self.principal.name().to_owned(),
+            client: self.client.map(|client| client.to_string()),
+            application: self.application.clone(),
+            sql: sql.clone(),
+            state,
+            started_ms: self.started_ms,
+            queued_ms: millis(queued),
+            elapsed_ms: millis(now - self.started),
+            rows,
+            progress,
+            error_code: error.as_ref().map(|error| error.kind.code().to_owned()),
+            // An error may quote the statement, secrets included.
+            error: error.filter(|_| *sql == self.text).map(|error| error.message),
+            killed: None,
+            plans: None,
+        }
+    }
+}
+
+/// A long text is cut between words: half a URL might not be recognized as holding a password.
+fn shortened(text: &str) -> String {
+    if text.len() <= MAX_TEXT {
+        return text.to_owned();
+    }
+    let end = text.as_bytes()[..MAX_TEXT].iter().rposition(u8::is_ascii_whitespace).unwrap_or(0);
+    format!("{} ...", &text[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(sql: &str) -> QueryInfo {
+        let entry = Entry::new("q".into(), &RequestContext::default(), sql);
+        entry.end(Some(&Error::invalid(format!("cannot run {sql}"))));
+        entry.info(1)
+    }
+
+    #[test]
+    fn texts_are_short_and_hold_no_password() {
+        assert_eq!(failed("SELECT x").error.as_deref(), Some("cannot run SELECT x"));
+        assert_eq!(failed(&format!("SELECT '{}'", "ä".repeat(MAX_TEXT))).sql, "SELECT ...");
+        let info = failed("CREATE USER u PASSWORD 'hunter2'");
+        assert!(info.sql.starts_with("CREATE USER u") && !format!("{info:?}").contains("hunter2"), "{info:?}");
+        assert_eq!((info.state, info.error_code.as_deref()), (State::Failed, Some("invalid")));
+    }
+}

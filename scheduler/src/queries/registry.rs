@@ -1,0 +1,201 @@
+//! The statements of this scheduler: all active ones, and a bounded number of ended ones.
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
+
+use ancho_common::{
+    error::{Error, ErrorKind},
+    plan::{channels::Channels, profile::Profile},
+};
+use ancho_frontend::request::RequestContext;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::entry::{Entry, QueryInfo, State, Viewer};
+
+/// Ended statements that are kept, and the memory for them.
+const MAX_RECENT: usize = 1000;
+const MAX_RECENT_BYTES: usize = 32 << 20;
+/// How long a kill waits for its statement to end.
+pub(super) const KILL_WAIT: Duration = Duration::from_secs(5);
+
+/// What a client, or another scheduler in its name, wants of the registry.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Ask {
+    List,
+    Status(String),
+    Profile(String),
+    Kill(String),
+}
+
+impl Ask {
+    pub(super) fn id(&self) -> Option<&str> {
+        match self {
+            Self::List => None,
+            Self::Status(id) | Self::Profile(id) | Self::Kill(id) => Some(id),
+        }
+    }
+}
+
+pub(super) struct Registry {
+    scheduler: u64,
+    channels: Channels,
+    entries: Mutex<Entries>,
+}
+
+impl fmt::Debug for Registry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Registry")
+    }
+}
+
+#[derive(Default)]
+struct Entries {
+    /// By number, not by ID: clients choose IDs, and may fetch a ticket twice.
+    active: BTreeMap<u64, Arc<Entry>>,
+    added: u64,
+    /// Oldest first, each with its size.
+    recent: VecDeque<(Arc<Entry>, usize)>,
+    recent_bytes: usize,
+}
+
+impl Registry {
+    pub(super) fn new(scheduler: u64, channels: Channels) -> Self {
+        Self { scheduler, channels, entries: Mutex::default() }
+    }
+
+    /// Returns the number to [`retire`](Self::retire) it by.
+    pub(super) fn add(&self, entry: Arc<Entry>) -> u64 {
+        let mut entries = self.entries.lock();
+        entries.added += 1;
+        let number = entries.added;
+        entries.active.insert(number, entry);
+        number
+    }
+
+    pub(super) fn retire(&self, number: u64) {
+        let mut entries = self.entries.lock();
+        let Some(entry) = entries.active.remove(&number) else { return };
+        let bytes = entry.bytes();
+        entries.recent.push_back((entry, bytes));
+        entries.recent_bytes += bytes;
+        while (entries.recent.len() > MAX_RECENT || entries.recent_bytes > MAX_RECENT_BYTES)
+            && let Some((_, bytes)) = entries.recent.pop_front()
+        {
+            entries.recent_bytes -= bytes;
+        }
+    }
+
+    /// The active statement that a request runs.
+    pub(super) fn of_request(&self, request: &RequestContext) -> Option<Arc<Entry>> {
+        // The entry and its request share one allocation of the ID, which tells it from equal IDs.
+        let id = request.query_id.as_ref()?;
+        self.entries.lock().active.values().rev().find(|entry| Arc::ptr_eq(&entry.id, id)).cloned()
+    }
+
+    /// What `viewer` may see, oldest first. For an ID, the active statements that have it, or else the last one that did.
+    fn select(&self, viewer: &Viewer, id: Option<&str>) -> Vec<Arc<Entry>> {
+        let entries = self.entries.lock();
+        let is_wanted = |entry: &&Arc<Entry>| viewer.sees(entry) && id.is_none_or(|id| *entry.id == *id);
+        let active: Vec<_> = entries.active.values().filter(is_wanted).cloned().collect();
+        let mut recent = entries.recent.iter().map(|(entry, _)| entry).filter(is_wanted).cloned();
+        match id {
+            None => recent.chain(active).collect(),
+            Some(_) if active.is_empty() => recent.next_back().into_iter().collect(),
+            Some(_) => active,
+        }
+    }
+
+    pub(super) async fn answer(&self, viewer: &Viewer, ask: &Ask) -> Vec<QueryInfo> {
+        let entries = self.select(viewer, ask.id());
+        if matches!(ask, Ask::Kill(_)) {
+            return self.kill(viewer, entries).await;
+        }
+        let mut profiles = Vec::new();
+        for entry in &entries {
+            profiles.extend(entry.profile().filter(|_| entry.state() == State::Running));
+        }
+        Profile::refresh(&profiles, &self.channels).await;
+        let with_plans = matches!(ask, Ask::Profile(_));
+        let info = |entry: &Arc<Entry>| QueryInfo {
+            plans: with_plans.then(|| entry.profile().map(|profile| profile.plans()).unwrap_or_default()),
+            ..entry.info(self.scheduler)
+        };
+        entries.iter().map(info).collect()
+    }
+
+    /// Stops the statements, and waits to see what becomes of them: a write may be past its commit.
+    async fn kill(&self, viewer: &Viewer, entries: Vec<Arc<Entry>>) -> Vec<QueryInfo> {
+        let reason = Error::new(ErrorKind::Cancelled, format!("the statement was killed by user {}", viewer.name));
+        let mut stopped = Vec::new();
+        for entry in entries {
+            let was_active = entry.state().is_active();
+            entry.stop(reason.clone());
+            stopped.push((entry, was_active));
+        }
+        let deadline = tokio::time::Instant::now() + KILL_WAIT;
+        let mut answers = Vec::new();
+        for (entry, was_active) in stopped {
+            let _ = tokio::time::timeout_at(deadline, entry.ended.cancelled()).await;
+            let info = entry.info(self.scheduler);
+            answers.push(QueryInfo { killed: Some(was_active && info.state == State::Cancelled), ..info });
+        }
+        answers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::identity::{Identity, Role};
+    use ancho_frontend::request::Principal;
+
+    use super::*;
+
+    fn user(id: &str, role: Role) -> Principal {
+        let identity = Identity { name: "ann".into(), role: Some(role), id: id.into(), credential: Default::default() };
+        Principal::User(Arc::new(identity))
+    }
+
+    fn add(registry: &Registry, id: &str, principal: &Principal) -> (u64, Arc<Entry>) {
+        let mut context = RequestContext::default();
+        context.principal = principal.clone();
+        let entry = Arc::new(Entry::new(id.into(), &context, "SELECT 1"));
+        (registry.add(Arc::clone(&entry)), entry)
+    }
+
+    #[tokio::test]
+    async fn users_see_and_kill_only_their_own_statements() {
+        let registry = Registry::new(1, Channels::default());
+        let (owner, namesake, admin) = (user("1", Role::Read), user("2", Role::Write), user("3", Role::Admin));
+        let (_, entry) = add(&registry, "q", &owner);
+        for (principal, seen) in [(&owner, 1), (&namesake, 0), (&admin, 1)] {
+            assert_eq!(registry.answer(&Viewer::of(principal), &Ask::List).await.len(), seen);
+        }
+        let (kill, viewer) = (Ask::Kill("q".into()), Viewer::of(&admin));
+        assert!(registry.answer(&Viewer::of(&namesake), &kill).await.is_empty());
+        assert!(entry.stop_reason().is_none());
+
+        // A write that commits all the same was not killed.
+        let (answers, ()) = tokio::join!(registry.answer(&viewer, &kill), async {
+            assert_eq!(entry.stopped().await.kind, ErrorKind::Cancelled);
+            entry.end(None);
+            entry.ended.cancel();
+        });
+        assert_eq!((answers[0].state, answers[0].killed), (State::Finished, Some(false)));
+    }
+
+    #[test]
+    fn only_the_latest_ended_statements_are_kept() {
+        let registry = Registry::new(1, Channels::default());
+        add(&registry, "active", &Principal::Anonymous);
+        for number in 0..MAX_RECENT + 5 {
+            registry.retire(add(&registry, &number.to_string(), &Principal::Anonymous).0);
+        }
+        let kept = registry.select(&Viewer::of(&Principal::Anonymous), None);
+        assert_eq!((kept.len(), &*kept[0].id, &*kept[MAX_RECENT].id), (MAX_RECENT + 1, "5", "active"));
+    }
+}

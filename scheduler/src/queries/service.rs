@@ -1,0 +1,246 @@
+//! The service that the front ends call first. It runs on the network threads, so it is served however busy the
+//! compute threads are.
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use ancho_common::error::{Error, Result};
+use ancho_frontend::{
+    caller::Caller,
+    request::RequestContext,
+    service::{CatalogListing, Ingest, PreparedStatement, QueryStream, Readiness, SharedService},
+    sql_service,
+};
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use datafusion::{
+    error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
+};
+use futures::{StreamExt, future::BoxFuture, stream};
+use parking_lot::Mutex;
+use tracing::Instrument;
+
+use super::{
+    KILL_ACTION, Queries,
+    entry::{Entry, State},
+    run::{Run, Within},
+};
+use crate::{
+    admission::{Admission, AdmissionOptions, Ticket},
+    audit::AuditLog,
+};
+
+/// Registers, admits and times the statements of another service. Commits, rollbacks and actions pass straight through.
+pub(crate) struct Supervised {
+    inner: SharedService,
+    shared: Arc<Shared>,
+    within: Option<Within>,
+}
+
+struct Shared {
+    queries: Queries,
+    admission: Arc<Admission>,
+    audit: AuditLog,
+    /// For sessions that set none.
+    statement_timeout: Duration,
+    /// Of the transactions that have a call in progress.
+    turns: Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+impl Supervised {
+    pub(crate) fn new(
+        inner: SharedService,
+        queries: Queries,
+        audit: AuditLog,
+        admission: AdmissionOptions,
+        timeout: Duration,
+    ) -> Self {
+        let admission = Admission::new(admission);
+        let shared = Shared { queries, admission, audit, statement_timeout: timeout, turns: Mutex::default() };
+        Self { inner, shared: Arc::new(shared), within: None }
+    }
+
+    fn with_defaults(&self, context: &RequestContext) -> RequestContext {
+        let mut context = context.clone();
+        context.settings.statement_timeout.get_or_insert(self.shared.statement_timeout);
+        context
+    }
+
+    fn register(&self, context: &RequestContext, sql: &str) -> (Run, Ticket) {
+        let run = Run::begin(&self.shared.queries.local, self.with_defaults(context), sql, self.within.clone());
+        (run, self.shared.admission.ticket())
+    }
+
+    /// Runs a query up to its first rows. It starts again if it is preempted before.
+    async fn start(
+        &self,
+        run: &Run,
+        ticket: &mut Ticket,
+        sql: &str,
+        parameters: Option<RecordBatch>,
+    ) -> Result<QueryStream> {
+        let _turn = run.context.before_deadline(run.admit(ticket, sql, true)).await?;
+        loop {
+            tokio::select! {
+                biased;
+                started = self.inner.query_with(&run.context, sql, parameters.clone()) => return started,
+                () = ticket.preempted() => {}
+            }
+            run.entry.set_state(State::Queued);
+            run.context.before_deadline(ticket.restart()).await?;
+            run.entry.set_state(State::Running);
+        }
+    }
+
+    /// Runs a statement with effects. It is never dropped, but told to stop, which it does only before its commit.
+    async fn write<T>(
+        &self,
+        sql: &str,
+        caller: &Caller,
+        work: impl FnOnce(Caller, &mut Option<Ticket>, &Arc<Entry>) -> BoxFuture<'static, Result<T>>,
+    ) -> Result<T> {
+        let (run, mut ticket) = self.register(caller.context(), sql);
+        let (caller, stop) = caller.clone().with_context(run.context.clone()).stoppable();
+        let admitted = tokio::select! {
+            biased;
+            admitted = caller.unless_gone(run.admit(&mut ticket, sql, false)) => admitted,
+            reason = run.entry.stopped() => Err(Error { message: format!("{}; nothing was changed", reason.message), ..reason }),
+        };
+        ticket.pin();
+        let mut ticket = Some(ticket);
+        let outcome = match admitted {
+            Ok(_turn) => {
+                let mut work = work(caller, &mut ticket, &run.entry).instrument(run.span.clone());
+                tokio::select! {
+                    biased;
+                    outcome = &mut work => outcome,
+                    reason = run.entry.stopped() => {
+                        stop.stop(reason);
+                        work.await
+                    }
+                }
+            }
+            Err(error) => Err(error),
+        };
+        drop(ticket);
+        run.end(outcome).await
+    }
+}
+
+impl Supervised {
+    async fn prepare(
+        &self,
+        context: &RequestContext,
+        sql: &str,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<PreparedStatement> {
+        self.inner.prepare_with(&self.with_defaults(context), sql, parameters).await
+    }
+
+    async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
+        let (run, mut ticket) = self.register(context, sql);
+        let started = tokio::select! {
+            biased;
+            started = self.start(&run, &mut ticket, sql, parameters).instrument(run.span.clone()) => started,
+            reason = run.entry.stopped() => Err(reason),
+        };
+        match started {
+            Ok(QueryStream { schema, stream }) => Ok(QueryStream { schema, stream: run.deliver(ticket, stream) }),
+            Err(error) => {
+                drop(ticket);
+                run.end(Err(error)).await
+            }
+        }
+    }
+
+    async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+        self.write(sql, caller, |caller, _, entry| {
+            let (inner, sql, entry) = (Arc::clone(&self.inner), sql.to_owned(), Arc::clone(entry));
+            Box::pin(async move { counted(&entry, inner.update(&sql, parameters, &caller).await) })
+        })
+        .await
+    }
+
+    async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
+        self.write(sql, caller, |caller, _, entry| {
+            let (inner, sql, entry) = (Arc::clone(&self.inner), sql.to_owned(), Arc::clone(entry));
+            Box::pin(async move { counted(&entry, inner.update_many(&sql, parameters, &caller).await) })
+        })
+        .await
+    }
+
+    async fn ingest(&self, mut ingest: Ingest, caller: &Caller) -> Result<i64> {
+        let schema = ingest.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
+        let text = format!("INGEST INTO {schema}{}", ingest.table);
+        self.write(&text, caller, |caller, ticket, entry| {
+            if let Some(ticket) = ticket.take() {
+                ingest.rows = received(ingest.rows, ticket, Arc::clone(entry));
+            }
+            let inner = Arc::clone(&self.inner);
+            Box::pin(async move { inner.ingest(ingest, &caller).await })
+        })
+        .await
+    }
+
+    async fn begin(&self, context: &RequestContext) -> Result<String> {
+        self.inner.begin_with(context).await
+    }
+
+    async fn commit(&self, transaction: &str, caller: &Caller) -> Result<()> {
+        self.inner.commit(transaction, caller).await
+    }
+
+    async fn roll_back(&self, context: &RequestContext, transaction: &str) -> Result<()> {
+        self.inner.roll_back_with(context, transaction).await
+    }
+
+    fn within(&self, transaction: &str) -> Result<SharedService> {
+        let inner = self.inner.within(transaction)?;
+        let mut turns = self.shared.turns.lock();
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(transaction).and_then(Weak::upgrade).unwrap_or_default();
+        turns.insert(transaction.to_owned(), Arc::downgrade(&turn));
+        let within = Within { id: transaction.into(), service: Arc::clone(&self.inner), turn };
+        Ok(Arc::new(Self { inner, shared: Arc::clone(&self.shared), within: Some(within) }))
+    }
+
+    fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
+        self.inner.catalog_with(context)
+    }
+
+    async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
+        let answer = self.shared.queries.action(&context.principal, name, &body).await;
+        if name == KILL_ACTION {
+            self.shared.audit.record(context, name, &String::from_utf8_lossy(&body), answer.as_ref().map(|_| ()));
+        }
+        match answer? {
+            Some(answer) => Ok(answer),
+            None => self.inner.action_with(context, name, body).await,
+        }
+    }
+
+    fn ready(&self) -> Readiness {
+        self.inner.ready()
+    }
+}
+
+sql_service!(
+    Supervised: prepare, query, update, update_many, ingest, begin, commit, roll_back, within, catalog, action, ready
+);
+
+fn counted(entry: &Entry, changed: Result<i64>) -> Result<i64> {
+    changed.inspect(|rows| entry.add_rows(rows.unsigned_abs()))
+}
+
+/// The rows that a client sends, counted. They keep the slot, except while the client sends nothing.
+fn received(rows: SendableRecordBatchStream, ticket: Ticket, entry: Arc<Entry>) -> SendableRecordBatchStream {
+    let schema = rows.schema();
+    let rows = stream::try_unfold((rows, ticket, entry), |(mut rows, mut ticket, entry)| async move {
+        let Some(batch) = ticket.await_client(rows.next()).await?.transpose()? else { return Ok(None) };
+        entry.add_rows(batch.num_rows() as u64);
+        Ok::<_, DataFusionError>(Some((batch, (rows, ticket, entry))))
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, rows))
+}

@@ -1,0 +1,31 @@
+//! Statements as the rows of `system.queries`.
+use std::sync::Arc;
+
+use ancho_common::error::{Error, Result};
+use ancho_planner::catalog::queries::schema;
+use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array};
+
+use super::entry::QueryInfo;
+
+pub(super) fn batch(all: &[QueryInfo]) -> Result<RecordBatch> {
+    let text = |of: fn(&QueryInfo) -> Option<&str>| Arc::new(all.iter().map(of).collect::<StringArray>()) as ArrayRef;
+    let number = |of: fn(&QueryInfo) -> u64| Arc::new(UInt64Array::from_iter_values(all.iter().map(of))) as ArrayRef;
+    let started = all.iter().map(|info| i64::try_from(info.started_ms).unwrap_or(i64::MAX));
+    let columns: Vec<ArrayRef> = vec![
+        text(|info| Some(info.id.as_str())),
+        number(|info| info.scheduler),
+        text(|info| Some(info.user.as_str())),
+        text(|info| info.client.as_deref()),
+        text(|info| info.application.as_deref()),
+        text(|info| Some(info.sql.as_str())),
+        text(|info| Some(info.state.name())),
+        Arc::new(TimestampMillisecondArray::from_iter_values(started).with_timezone("UTC")),
+        number(|info| info.queued_ms),
+        number(|info| info.elapsed_ms),
+        number(|info| info.rows),
+        Arc::new(all.iter().map(|info| info.progress).collect::<Float64Array>()),
+        text(|info| info.error_code.as_deref()),
+        text(|info| info.error.as_deref()),
+    ];
+    RecordBatch::try_new(schema(), columns).map_err(|e| Error::internal(format!("system.queries: {e}")))
+}
