@@ -12,7 +12,7 @@ use ancho_control::{
 use ancho_frontend::{caller::Caller, request::RequestContext};
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{files::FileTables, loads::RunningLoads},
+    catalog::{files::FileTables, loads::RunningLoads, scope::Scope, session_functions::SessionValues},
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
     options::PlanOptions,
@@ -30,6 +30,7 @@ use crate::{
     plan_cache::{RecentPlans, queries::QueryCache},
     queries::Queries,
     snapshot::Publisher,
+    temporary::TemporarySchemas,
     write::{
         load::{Begun, TableLoad},
         transaction::{Transaction, Transactions},
@@ -48,6 +49,7 @@ pub struct QueryEngine {
     pub(crate) registry: Queries,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
+    pub(crate) temporary: Arc<TemporarySchemas>,
     /// Wakes the task that applies retention policies.
     pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
@@ -91,7 +93,7 @@ impl QueryEngine {
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
         let sessions = sessions.named(scheduler_name(&node)).collecting_statistics();
-        let writer = Writer::new(node.clone(), channels.clone());
+        let writer = Writer::new(node.clone(), channels.clone()).with_sessions(sessions.clone());
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
         let registry = Queries::new(node.clone(), channels.clone());
@@ -104,6 +106,7 @@ impl QueryEngine {
             publisher,
             recent,
             queries: Arc::default(),
+            temporary: Arc::default(),
             evictions: Arc::default(),
             patience,
             transactions,
@@ -120,6 +123,17 @@ impl QueryEngine {
     /// The same, for one request.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
         Self { request: request.clone(), ..self.clone() }
+    }
+
+    /// What the request's user and session change about the meaning of a statement.
+    pub(crate) fn scope(&self) -> Scope {
+        let RequestContext { principal, settings, session, .. } = &self.request;
+        Scope {
+            user: principal.name().to_owned(),
+            search_path: settings.search_path.clone(),
+            temporary: session.as_ref().and_then(|session| self.temporary.of(session)),
+            time_zone: settings.time_zone.as_deref().map(Arc::from),
+        }
     }
 
     /// The same, inside a transaction.
@@ -192,7 +206,11 @@ impl QueryEngine {
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
-        if self.disabled_rules != DisabledRules::default() {
+        let (scope, settings) = (self.scope(), self.request.settings.clone());
+        let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
+        SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
+        scope.apply(&mut session, state)?;
+        if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
             ancho_planner::session::renew_headers(session.config_mut(), &running)?;
         }
         Ok(Attempt::new(session, running))

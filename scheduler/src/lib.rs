@@ -33,6 +33,7 @@ mod retry;
 mod service;
 mod snapshot;
 mod statements;
+mod temporary;
 mod write;
 
 pub use ancho_control::{placement, raft, sessions, state};

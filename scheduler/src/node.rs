@@ -265,6 +265,11 @@ impl Scheduler {
         tasks.push(tokio::spawn(async move {
             probing.await;
         }));
+        let expiring = crate::temporary::run(node.clone(), Arc::clone(&engine.temporary));
+        let expiring = stop.clone().run_until_cancelled_owned(expiring);
+        tasks.push(tokio::spawn(async move {
+            expiring.await;
+        }));
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);

@@ -40,6 +40,7 @@ use crate::{
         federation::{DatasetSources, Federation},
         loads::RunningLoads,
         time_travel::TimeTravel,
+        time_zone::LocalCasts,
     },
     distribute::{
         handlers::{self, Workers},
@@ -154,13 +155,16 @@ impl Sessions {
         local: LocalWorkerContext,
         colocate: bool,
     ) -> Result<SessionState> {
+        let mut analyzer = analyzer_rules();
+        let coercion = analyzer.iter().position(|rule| rule.name() == "type_coercion");
+        analyzer.insert(coercion.map_or(analyzer.len(), |position| position + 1), Arc::new(LocalCasts));
         let mut base = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
             .with_type_planner(Arc::new(workarounds::float_precision::FloatPrecision))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
-            .with_analyzer_rules(analyzer_rules())
+            .with_analyzer_rules(analyzer)
             .with_optimizer_rules(workarounds::logical::rules())
             .with_physical_optimizer_rules(rules(colocate))
             .with_distributed_planner()

@@ -15,7 +15,7 @@ use std::{
 };
 
 use ancho_control::state::ClusterState;
-use ancho_planner::catalog::reads_outside_state;
+use ancho_planner::catalog::{reads_outside_state, scope::Scope};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::logical_expr::LogicalPlan;
 use parking_lot::Mutex;
@@ -32,6 +32,8 @@ const MAX_SQL_BYTES: usize = 32 * 1024;
 pub struct Planned {
     /// What it was planned on.
     pub state: Arc<ClusterState>,
+    /// Whom it was planned for.
+    pub scope: Scope,
     /// The plan, before it is optimized.
     pub plan: LogicalPlan,
     /// Its columns, as announced.
@@ -81,10 +83,12 @@ impl RecentPlans {
     }
 
     /// The plan of a query that was announced, once.
-    pub fn take(&self, sql: &str, parameters: Option<&RecordBatch>) -> Option<Planned> {
+    pub fn take(&self, sql: &str, parameters: Option<&RecordBatch>, scope: &Scope) -> Option<Planned> {
         let mut entries = self.entries.lock();
         drop_old(&mut entries);
-        let found = entries.iter().rposition(|e| e.sql == sql && e.parameters.as_ref() == parameters)?;
+        let found = entries
+            .iter()
+            .rposition(|e| e.sql == sql && e.parameters.as_ref() == parameters && e.planned.scope == *scope)?;
         entries.remove(found).map(|entry| entry.planned)
     }
 }
@@ -105,7 +109,7 @@ mod tests {
 
     fn planned(state: &Arc<ClusterState>) -> Planned {
         let plan = LogicalPlanBuilder::empty(true).build().unwrap();
-        Planned { state: Arc::clone(state), plan, schema: Arc::new(Schema::empty()) }
+        Planned { state: Arc::clone(state), scope: Scope::default(), plan, schema: Arc::new(Schema::empty()) }
     }
 
     fn row(value: i64) -> RecordBatch {
@@ -118,14 +122,16 @@ mod tests {
         let recent = RecentPlans::default();
         recent.put("select $1", Some(&row(1)), planned(&state));
         recent.put("select 1", None, planned(&state));
-        assert!(recent.take("select $1", None).is_none());
-        assert!(recent.take("select $1", Some(&row(2))).is_none());
-        assert!(recent.take("select $1", Some(&row(1))).is_some());
-        assert!(recent.take("select $1", Some(&row(1))).is_none());
+        let other = Scope { user: "ann".into(), ..Scope::default() };
+        assert!(recent.take("select 1", None, &other).is_none());
+        assert!(recent.take("select $1", None, &Scope::default()).is_none());
+        assert!(recent.take("select $1", Some(&row(2)), &Scope::default()).is_none());
+        assert!(recent.take("select $1", Some(&row(1)), &Scope::default()).is_some());
+        assert!(recent.take("select $1", Some(&row(1)), &Scope::default()).is_none());
         if let Some(entry) = recent.entries.lock().front_mut() {
             entry.made -= MAX_AGE + Duration::from_secs(1);
         }
-        assert!(recent.take("select 1", None).is_none());
+        assert!(recent.take("select 1", None, &Scope::default()).is_none());
     }
 
     #[test]
@@ -137,8 +143,8 @@ mod tests {
         for n in 0..=MAX_KEPT {
             recent.put(&format!("select {n}"), None, planned(&state));
         }
-        assert!(recent.take("select 0", None).is_none());
-        let kept = recent.take("select 1", None).unwrap();
+        assert!(recent.take("select 0", None, &Scope::default()).is_none());
+        let kept = recent.take("select 1", None, &Scope::default()).unwrap();
         assert!(kept.holds_on(&state));
         assert!(!kept.holds_on(&Arc::new(ClusterState::default())));
     }

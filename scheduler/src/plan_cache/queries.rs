@@ -1,4 +1,4 @@
-//! Plans of the queries that ran last, by their text and parameters.
+//! Plans of the queries that ran last, by their text, parameters and scope.
 use std::{
     collections::VecDeque,
     sync::Arc,
@@ -6,7 +6,7 @@ use std::{
 };
 
 use ancho_control::state::ClusterState;
-use ancho_planner::reuse::ReusablePlan;
+use ancho_planner::{catalog::scope::Scope, reuse::ReusablePlan};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use parking_lot::Mutex;
 
@@ -24,10 +24,19 @@ const MAX_IDLE: Duration = Duration::from_secs(600);
 #[derive(Debug)]
 pub(crate) struct CachedQuery {
     pub(crate) plan: ReusablePlan,
+    /// Whom it was planned for.
+    pub(crate) scope: Scope,
     /// Its columns.
     pub(crate) schema: SchemaRef,
     /// The types that it wants for its parameters, if it was prepared.
     pub(crate) wanted: Option<SchemaRef>,
+}
+
+impl CachedQuery {
+    /// Whether planning its text on `state` would give the same plan.
+    pub(crate) fn is_valid_on(&self, state: &ClusterState) -> bool {
+        self.plan.is_valid_on(state) && !self.plan.named().iter().any(|name| self.scope.shadows(state, name))
+    }
 }
 
 struct Entry {
@@ -40,8 +49,8 @@ struct Entry {
 }
 
 impl Entry {
-    fn is_of(&self, sql: &str, parameters: Option<&RecordBatch>) -> bool {
-        self.sql == sql && self.parameters.as_ref() == parameters
+    fn is_of(&self, sql: &str, parameters: Option<&RecordBatch>, scope: &Scope) -> bool {
+        self.sql == sql && self.parameters.as_ref() == parameters && self.query.scope == *scope
     }
 
     fn has_expired(&self, now: Instant) -> bool {
@@ -69,11 +78,17 @@ impl std::fmt::Debug for QueryCache {
 
 impl QueryCache {
     /// The query, if it is known. The caller checks that its plan is valid on the state at hand.
-    pub(crate) fn get(&self, sql: &str, parameters: Option<&RecordBatch>, now: Instant) -> Option<Arc<CachedQuery>> {
+    pub(crate) fn get(
+        &self,
+        sql: &str,
+        parameters: Option<&RecordBatch>,
+        scope: &Scope,
+        now: Instant,
+    ) -> Option<Arc<CachedQuery>> {
         let mut entries = self.entries.lock();
         // Here too, since plans grow when they first run.
         evict(&mut entries, now);
-        let found = entries.iter().rposition(|entry| entry.is_of(sql, parameters))?;
+        let found = entries.iter().rposition(|entry| entry.is_of(sql, parameters, scope))?;
         let entry = Entry { used: now, ..entries.remove(found)? };
         let query = Arc::clone(&entry.query);
         entries.push_back(entry);
@@ -95,7 +110,7 @@ impl QueryCache {
     ) {
         let key_bytes = sql.len() + parameters.map_or(0, RecordBatch::get_array_memory_size);
         let mut entries = self.entries.lock();
-        entries.retain(|entry| !entry.is_of(sql, parameters) && !entry.query.plan.is_outdated_by(state));
+        entries.retain(|entry| !entry.is_of(sql, parameters, &query.scope) && !entry.query.plan.is_outdated_by(state));
         let (sql, parameters) = (sql.to_owned(), parameters.cloned());
         entries.push_back(Entry { sql, parameters, key_bytes, made: now, used: now, query });
         evict(&mut entries, now);
@@ -125,7 +140,7 @@ mod tests {
         let statement = of_query(parse_query(sql).unwrap()).unwrap();
         let plan = session.create_logical_plan(sql).await.unwrap();
         let plan = ReusablePlan::of(&session, &ClusterState::default(), &statement, &plan).unwrap();
-        Arc::new(CachedQuery { plan, schema: Arc::new(Schema::empty()), wanted: None })
+        Arc::new(CachedQuery { plan, scope: Scope::default(), schema: Arc::new(Schema::empty()), wanted: None })
     }
 
     fn row(values: impl IntoIterator<Item = i64>) -> RecordBatch {
@@ -137,13 +152,18 @@ mod tests {
         let (cache, state, now) = (QueryCache::default(), ClusterState::default(), Instant::now());
         cache.put(("a", Some(&row([1]))), query("SELECT 1").await, &state, now);
         cache.put(("b", None), query("SELECT now()").await, &state, now);
-        assert!(cache.get("a", None, now).is_none() && cache.get("a", Some(&row([2])), now).is_none());
-        assert!(cache.get("b", None, now + MAX_AGE).is_some());
-        assert!(cache.get("b", None, now + 2 * MAX_AGE).is_none());
+        assert!(
+            cache.get("a", None, &Scope::default(), now).is_none()
+                && cache.get("a", Some(&row([2])), &Scope::default(), now).is_none()
+        );
+        assert!(cache.get("b", None, &Scope::default(), now + MAX_AGE).is_some());
+        assert!(cache.get("b", None, &Scope::default(), now + 2 * MAX_AGE).is_none());
+        let other = Scope { time_zone: Some("Asia/Tokyo".into()), ..Scope::default() };
+        assert!(cache.get("a", Some(&row([1])), &other, now).is_none());
         for turn in 1..=2 {
-            assert!(cache.get("a", Some(&row([1])), now + turn * MAX_IDLE).is_some());
+            assert!(cache.get("a", Some(&row([1])), &Scope::default(), now + turn * MAX_IDLE).is_some());
         }
-        assert!(cache.get("a", Some(&row([1])), now + 4 * MAX_IDLE).is_none());
+        assert!(cache.get("a", Some(&row([1])), &Scope::default(), now + 4 * MAX_IDLE).is_none());
     }
 
     #[tokio::test]
@@ -152,9 +172,12 @@ mod tests {
         let one = query("SELECT 1").await;
         for n in 0..=MAX_QUERIES {
             cache.put((&n.to_string(), None), Arc::clone(&one), &state, now);
-            assert!(cache.get("0", None, now).is_some());
+            assert!(cache.get("0", None, &Scope::default(), now).is_some());
         }
-        assert!(cache.get("1", None, now).is_none() && cache.get("2", None, now).is_some());
+        assert!(
+            cache.get("1", None, &Scope::default(), now).is_none()
+                && cache.get("2", None, &Scope::default(), now).is_some()
+        );
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl QueryEngine {
 
     /// What an earlier call made of a query, on whatever state.
     pub(super) fn cached(&self, sql: &str, parameters: Option<&RecordBatch>) -> Option<Arc<CachedQuery>> {
-        self.query_cache()?.get(sql, parameters, Instant::now())
+        self.query_cache()?.get(sql, parameters, &self.scope(), Instant::now())
     }
 
     /// Caches the plan that `attempt` made on `state`, if it can be reused.
@@ -40,7 +40,7 @@ impl QueryEngine {
     ) -> Option<Arc<CachedQuery>> {
         let cache = self.query_cache().filter(|_| QueryCache::admits(sql, parameters))?;
         let plan = ReusablePlan::of(attempt.session(), state, statement, plan)?;
-        let query = Arc::new(CachedQuery { plan, schema: Arc::clone(schema), wanted });
+        let query = Arc::new(CachedQuery { plan, scope: self.scope(), schema: Arc::clone(schema), wanted });
         cache.put((sql, parameters), Arc::clone(&query), state, Instant::now());
         Some(query)
     }

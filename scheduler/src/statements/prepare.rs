@@ -37,14 +37,14 @@ impl QueryEngine {
             && let Some(wanted) = query.wanted.clone()
         {
             let state = self.state().await?;
-            if query.plan.is_valid_on(&state) {
+            if query.is_valid_on(&state) {
                 let schema = Arc::clone(&query.schema);
                 return Ok(PreparedStatement { schema, parameters: wanted, kind: StatementKind::Query });
             }
         }
-        let statement = Statement::parse(sql)?;
-        let kind = statement.kind();
         let state = self.state().await?;
+        let statement = self.parse(sql, &state)?;
+        let kind = statement.kind();
         let attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());
         let (schema, parameters) = match &statement {
@@ -62,8 +62,10 @@ impl QueryEngine {
                     false => attempt.announced(&plan)?,
                 };
                 let parsed = Parsed { sql, parameters, statement: written };
-                if self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, Some(Arc::clone(&wanted))).is_none() {
-                    let planned = Planned { state: Arc::clone(&state), plan, schema: Arc::clone(&schema) };
+                if self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, Some(Arc::clone(&wanted))).is_none()
+                    && !ancho_planner::catalog::views::are_large(attempt.session())
+                {
+                    let planned = Planned { state: Arc::clone(&state), scope: self.scope(), plan, schema: Arc::clone(&schema) };
                     self.recent.put(sql, parameters, planned);
                 }
                 (schema, wanted)
@@ -95,6 +97,7 @@ impl QueryEngine {
                 (none, parameters)
             }
             Statement::Copy(_)
+            | Statement::Catalog(_)
             | Statement::DropTable { .. }
             | Statement::Kill(_)
             | Statement::Optimize { .. }

@@ -2,6 +2,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use ancho_common::error::{Error, Result};
+use ancho_control::state::ClusterState;
 use ancho_frontend::service::{QueryStream, StatementKind};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::array::RecordBatch;
@@ -29,11 +30,11 @@ struct Query<'a> {
 }
 
 impl Query<'_> {
-    fn statement(&self) -> Result<Cow<'_, DfStatement>> {
+    fn statement(&self, engine: &QueryEngine, state: &ClusterState) -> Result<Cow<'_, DfStatement>> {
         if let Some(statement) = &self.parsed {
             return Ok(Cow::Borrowed(statement));
         }
-        match Statement::parse(self.sql)? {
+        match engine.parse(self.sql, state)? {
             Statement::Query(statement) => Ok(Cow::Owned(statement)),
             _ => Err(Error::internal("a cached statement is no query")),
         }
@@ -44,7 +45,7 @@ impl QueryEngine {
     pub(crate) async fn run_query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
         let statement = match self.cached(sql, parameters.as_ref()) {
             Some(cached) => Query { sql, cached: Some(cached), parsed: None },
-            None => match Statement::parse(sql)? {
+            None => match self.parsed(sql).await? {
                 Statement::Query(statement) => Query { sql, cached: None, parsed: Some(statement) },
                 Statement::Setting(statement) => return self.show_settings(&statement).map(single),
                 Statement::Explain { inner, analyze, verbose, tree } => {
@@ -62,7 +63,7 @@ impl QueryEngine {
                 }
             },
         };
-        let announced = self.recent.take(sql, parameters.as_ref());
+        let announced = self.recent.take(sql, parameters.as_ref(), &self.scope());
         let engine = self.hinted(sql)?;
         let error = match engine.rows(&statement, parameters.as_ref(), announced).await {
             Ok(rows) => return Ok(rows),
@@ -83,7 +84,7 @@ impl QueryEngine {
     ) -> Result<QueryStream> {
         let announced = announced.as_ref();
         self.attempts(|state, mut attempt| async move {
-            let cached = query.cached.as_ref().filter(|cached| cached.plan.is_valid_on(&state));
+            let cached = query.cached.as_ref().filter(|cached| cached.is_valid_on(&state));
             let announced = announced.filter(|planned| planned.holds_on(&state));
             let (schema, stream) = if let Some(cached) = cached {
                 (Arc::clone(&cached.schema), attempt.stream_reusing(&cached.plan).await)
@@ -93,7 +94,7 @@ impl QueryEngine {
                 }
                 (Arc::clone(&planned.schema), attempt.stream(planned.plan.clone()).await)
             } else {
-                let statement = query.statement()?;
+                let statement = query.statement(self, &state)?;
                 let plan = attempt.logical(super::show_create::resolved(&statement, &state)?, parameters).await?;
                 if let Some(batch) = local_answer(&attempt, &plan).await? {
                     return Ok(single(batch));

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use ancho_control::state::{Table, TableName, lookup::existing, read_only};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{federation::check_stores_rows, object_name};
+use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
 use ancho_sql::parse::after_word;
 use datafusion::{
     common::{Column, ScalarValue},
@@ -105,6 +105,12 @@ impl SnapshotStatement {
             Token::EOF => Ok(Self { table, ask }),
             other => Err(format!("{other} is too much")),
         }
+    }
+
+    /// The same, with the schema in the name of its table.
+    pub(super) fn qualified(mut self, names: &Names<'_>) -> Result<Self> {
+        names.existing(&mut self.table)?;
+        Ok(self)
     }
 
     /// How it begins.

@@ -1,6 +1,7 @@
 //! What a text asks for.
 use ancho_common::error::{Error, Result, unknown_explain_format};
 use ancho_frontend::service::StatementKind;
+use ancho_planner::catalog::names::Names;
 use ancho_sql::{
     parse::{after_word, as_of, parse_query, parse_with},
     passes::{self, of_query},
@@ -14,6 +15,7 @@ use datafusion::{
 
 use super::{
     alter::AlterTable,
+    catalog::CatalogStatement,
     copy::{self, Copy},
     dml::{Change, check_clauses},
     settings::SettingStatement,
@@ -59,6 +61,8 @@ pub enum Statement {
     },
     /// `SET`, `RESET`, `USE` and `SHOW` of a setting.
     Setting(SettingStatement),
+    /// About views, schemas or comments.
+    Catalog(Box<CatalogStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
@@ -80,6 +84,11 @@ impl Statement {
     /// # Errors
     /// `Invalid` for bad syntax, nothing, or several statements; `Unsupported` for statements that are not offered.
     pub fn parse(sql: &str) -> Result<Self> {
+        Self::parse_in(sql, &Names::Public)
+    }
+
+    /// The same, giving each name of a table or view its schema.
+    pub(crate) fn parse_in(sql: &str, names: &Names<'_>) -> Result<Self> {
         // First, since the errors of other parsers would quote a password.
         if let Some(statement) = UserStatement::parse(sql) {
             return statement.map(Self::User);
@@ -89,17 +98,20 @@ impl Statement {
         }
         let sql = as_of::rewritten(sql)?;
         if copy::is_copy(&sql) {
-            return Ok(Self::Copy(Box::new(Copy::parse(&sql)?)));
+            return Ok(Self::Copy(Box::new(Copy::parse(&sql)?.qualified(names)?)));
         }
         if let Some(id) = super::kill::parse(&sql) {
             return id.map(Self::Kill);
         }
         if let Some(statement) = SnapshotStatement::parse(&sql) {
-            return statement.map(Self::Snapshot);
+            return statement?.qualified(names).map(Self::Snapshot);
+        }
+        if let Some(statement) = CatalogStatement::parse_alter_view(&sql, names)? {
+            return Ok(Self::Catalog(Box::new(statement)));
         }
         if let Some(rest) = after_word(&sql, "TABLE") {
             // `TABLE t` stands for this, but the parser does not know it.
-            return Self::parse(&format!("SELECT * FROM {rest}"));
+            return Self::parse_in(&format!("SELECT * FROM {rest}"), names);
         }
         let mut parsed = parse_with(&sql, |parser| parser.parse_statements().map_err(unreadable))?;
         let first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
@@ -109,15 +121,19 @@ impl Statement {
                 parsed.len() + 1
             )));
         }
-        Self::classify(first)
+        if let Some(statement) = CatalogStatement::of(&first, &sql, names)? {
+            return Ok(Self::Catalog(Box::new(statement)));
+        }
+        Self::classify(first, names)
     }
 
-    fn classify(statement: DfStatement) -> Result<Self> {
+    fn classify(statement: DfStatement, names: &Names<'_>) -> Result<Self> {
         match statement {
             DfStatement::Explain(explain) => {
                 let tree = is_tree(&explain.options)?;
                 let ExplainStatementOptions { analyze, verbose, .. } = explain.options;
-                Ok(Self::Explain { inner: Box::new(Self::classify(*explain.statement)?), analyze, verbose, tree })
+                let inner = Box::new(Self::classify(*explain.statement, names)?);
+                Ok(Self::Explain { inner, analyze, verbose, tree })
             }
             DfStatement::CopyTo(_) => Err(not_offered("this form of COPY", COPY)),
             DfStatement::CreateExternalTable(_) => {
@@ -126,6 +142,7 @@ impl Statement {
             DfStatement::Reset(_) => Err(not_offered("RESET", SETTINGS)),
             DfStatement::Statement(mut sql) => {
                 passes::run_on_statement(&mut sql)?;
+                names.qualify(&mut sql)?;
                 Self::classify_sql(*sql, None)
             }
         }
@@ -163,7 +180,7 @@ impl Statement {
             Sql::Query(query) => Self::classify_query(query),
             query @ (Sql::ShowTables { .. }
             | Sql::ShowColumns { .. }
-            | Sql::ShowCreate { obj_type: ast::ShowCreateObject::Table, .. }
+            | Sql::ShowCreate { obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View, .. }
             | Sql::ShowVariable { .. }
             | Sql::ShowFunctions { .. }
             | Sql::ExplainTable { .. }) => Ok(Self::Query(DfStatement::Statement(Box::new(query)))),
@@ -247,6 +264,7 @@ impl Statement {
             | Self::Insert(_)
             | Self::Change(_)
             | Self::Copy(_)
+            | Self::Catalog(_)
             | Self::DropTable { .. }
             | Self::Kill(_)
             | Self::Optimize { .. }
@@ -332,7 +350,7 @@ fn check_insert(insert: &Insert) -> Result<()> {
 
 const COPY: &str = "COPY t FROM 'location' loads files, and `ancho apply` keeps a table like them";
 const SETTINGS: &str = "send it as a statement of its own";
-const VIEWS: &str = "name the query in a WITH clause, or store its rows with CREATE TABLE … AS";
+const VIEWS: &str = "use CREATE OR REPLACE VIEW, or store the rows with CREATE TABLE … AS";
 
 /// What does the same, for statements that others offer.
 fn instead_of(statement: &Sql) -> &'static str {
@@ -341,12 +359,12 @@ fn instead_of(statement: &Sql) -> &'static str {
         Sql::Set(_) | Sql::Use(_) => SETTINGS,
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
-        Sql::ShowCreate { .. } => "SHOW CREATE TABLE is",
+        Sql::ShowCreate { .. } => "SHOW CREATE TABLE and SHOW CREATE VIEW are",
         _ => OFFERED,
     }
 }
 
-const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
+const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, CREATE VIEW, CREATE SCHEMA, COMMENT ON, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
                        UNPIN SNAPSHOT, RESTORE TABLE, ANALYZE, SHOW, DESCRIBE and EXPLAIN are";
 
 fn not_offered(what: &str, instead: &str) -> Error {
@@ -418,9 +436,9 @@ mod tests {
             ("select * from t fetch first 5 percent rows only", "FETCH"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
-            ("create view v as select 1", "WITH"),
-            ("drop view v", "WITH"),
-            ("show create view v", "SHOW CREATE TABLE"),
+            ("create materialized view v as select 1", "TABLE … AS"),
+            ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
+            ("show create function f", "SHOW CREATE TABLE"),
             ("create index i on t (a)", "no names"),
             ("insert into t values (1) on conflict do nothing", "MERGE"),
             ("insert into t values (1) returning a", "RETURNING"),

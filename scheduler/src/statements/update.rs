@@ -40,7 +40,7 @@ impl QueryEngine {
     }
 
     async fn changed(&self, sql: &str, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        let statement = Statement::parse(sql)?;
+        let statement = self.parsed(sql).await?;
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());
         let caller = unnamed.as_ref().unwrap_or(caller);
@@ -100,6 +100,10 @@ impl QueryEngine {
                 let run = async |engine: Self| statement.run(&engine, parameters).await;
                 Box::pin(self.at_once(statement.name(), run)).await
             }
+            Statement::Catalog(statement) => {
+                let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
+                self.at_once(statement.name(), run).await
+            }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await
@@ -154,6 +158,7 @@ impl QueryEngine {
         let state = self.node().linearizable().await?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
         let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        Box::pin(self.provide_schema(&request.table.name)).await?;
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
         }

@@ -50,15 +50,26 @@ impl Drop for Restore {
 
 impl Watch {
     /// Runs `work` under this watch.
-    pub async fn run<F: Future>(self, work: F) -> F::Output {
+    pub async fn run<F: Future>(mut self, work: F) -> F::Output {
         let mut work = Box::pin(work);
         poll_fn(move |context| {
             let poll = Poll { watch: self.clone(), started: Instant::now(), constants: 0 };
             let _restore = Restore(CURRENT.replace(Some(poll)));
-            stacker::maybe_grow(self.stack_bytes, self.stack_bytes, || work.as_mut().poll(context))
+            let polled = stacker::maybe_grow(self.stack_bytes, self.stack_bytes, || work.as_mut().poll(context));
+            self.stack_bytes = CURRENT.with_borrow(|poll| poll.as_ref().map_or(0, |poll| poll.watch.stack_bytes));
+            polled
         })
         .await
     }
+}
+
+/// Gives the statement at least so much stack from its next poll on.
+pub fn require_stack(bytes: usize) {
+    CURRENT.with_borrow_mut(|poll| {
+        if let Some(poll) = poll {
+            poll.watch.stack_bytes = poll.watch.stack_bytes.max(bytes);
+        }
+    });
 }
 
 /// Fails if planning is to end. Outside of a watch it never does.

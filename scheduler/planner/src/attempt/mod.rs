@@ -284,6 +284,9 @@ impl Attempt {
     /// # Errors
     /// As [`Attempt::stream`].
     pub async fn stream_reusing(&mut self, reusable: &ReusablePlan) -> PlanResult<SendableRecordBatchStream> {
+        if reusable.has_large_views {
+            crate::catalog::views::reserve_stack().await;
+        }
         self.session.execution_props_mut().alias_generator = Arc::clone(&reusable.aliases);
         self.stream_with(reusable.plan().clone(), &reusable.memo).await
     }

@@ -1,21 +1,30 @@
 //! Files as tables: plans statements that call `read_parquet` and its kind.
-use std::sync::Arc;
+use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    walk::Walk,
+};
 use ancho_sql::{
     ast::file_calls::{self, FileCall, STAND_IN, stand_in},
     passes,
 };
 use datafusion::{
     catalog::{TableFunctionArgs, TableFunctionImpl},
+    common::TableReference,
     datasource::TableProvider,
     error::Result as DfResult,
     execution::SessionState,
-    logical_expr::{LogicalPlan, TableScan},
+    logical_expr::{
+        LogicalPlan, TableScan,
+        sqlparser::ast::{ObjectNamePart, TableFactor, VisitorMut},
+    },
     sql::parser::Statement,
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+
+use super::{time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -56,34 +65,70 @@ impl FileTables {
     }
 }
 
-/// As [`passes::plan`], after opening the files that the statement reads.
+/// As [`passes::plan`], after opening the files and planning the views that the statement reads.
 ///
 /// # Errors
 /// The statement is wrong, or its files cannot be opened.
 pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    let has_views = views::prepare(session, &mut statement).await?;
+    let plan = plan_tagged(session, statement, "").await?;
+    if has_views {
+        views::check_size(&plan)?;
+    }
+    Ok(plan)
+}
+
+/// The same once its views are planned. `tag` tells its scans of files from those of other parts of the final plan.
+pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement, tag: &str) -> Result<LogicalPlan> {
     let calls = match &mut statement {
-        Statement::Statement(sql) => file_calls::take(sql)?,
+        Statement::Statement(sql) => {
+            let calls = file_calls::take(sql)?;
+            if !calls.is_empty() && !tag.is_empty() {
+                let _: ControlFlow<()> = sql.walk_mut(&mut Tag(tag));
+            }
+            calls
+        }
         _ => Vec::new(),
     };
     let with_files = match calls.is_empty() {
         true => None,
-        false => Some(Box::pin(with_tables(session, calls)).await?),
+        false => Some(Box::pin(with_tables(session, calls, tag)).await?),
     };
     passes::plan(with_files.as_deref().unwrap_or(session), statement).await
 }
 
 /// The session with the stand-ins of the calls.
-async fn with_tables(session: &SessionState, calls: Vec<FileCall>) -> Result<Box<SessionState>> {
+async fn with_tables(session: &SessionState, calls: Vec<FileCall>, tag: &str) -> Result<Box<SessionState>> {
     let files = session.config().get_extension::<FileTables>();
     let files = files.ok_or_else(|| Error::unsupported("files cannot be read in this session"))?;
     let mut extended = Box::new(session.clone());
     for (index, call) in calls.into_iter().enumerate() {
-        let table = files.table(session, call).await?;
-        extended.register_udtf(&stand_in(index), Arc::new(Opened(table)));
+        let (name, mut table) = (format!("{}{tag}", stand_in(index)), files.table(session, call).await?);
+        if let Some(zone) = time_zone::of(session) {
+            table = time_zone::localized(table, TableReference::bare(name.as_str()), &zone)?;
+        }
+        extended.register_udtf(&name, Arc::new(Opened(table)));
     }
     // The limit on planning time applies to one poll, and inspecting files is not planning.
     tokio::task::yield_now().await;
     Ok(extended)
+}
+
+/// Appends a text to the name of each stand-in.
+struct Tag<'a>(&'a str);
+
+impl VisitorMut for Tag<'_> {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor
+            && let [ObjectNamePart::Identifier(function)] = name.0.as_mut_slice()
+            && function.value.starts_with(STAND_IN)
+        {
+            function.value.push_str(self.0);
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// Whether a scan is that of a call.

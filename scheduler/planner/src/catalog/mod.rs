@@ -1,20 +1,26 @@
-//! The catalog `ancho`: the schema `public` with the tables of the replicated state, and `system`.
+//! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
+mod comments;
 pub mod definition;
 pub mod federation;
 pub mod files;
 pub mod loads;
+pub mod names;
 pub mod published;
 pub mod queries;
 mod refreshes;
+pub mod scope;
+pub mod session_functions;
 pub mod system;
 pub mod table;
 pub mod time_travel;
+pub mod time_zone;
 mod users;
+pub mod views;
 
 use std::sync::Arc;
 
 use ancho_common::error::{Error, Result as CommonResult};
-use ancho_control::state::{ClusterState, Table, TableName, lookup::awaited};
+use ancho_control::state::{ClusterState, Table, TableName, is_internal_schema, lookup::awaited};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
@@ -33,6 +39,7 @@ use self::{
     federation::{DatasetTable, Federation},
     loads::RunningLoads,
     table::AnchoTable,
+    views::ViewTable,
 };
 
 /// Name of the catalog.
@@ -44,6 +51,12 @@ pub const SYSTEM_SCHEMA: &str = "system";
 
 /// Name of a schema that is not listed: the tables of [`DEFAULT_SCHEMA`] with the names of their rows behind their columns.
 pub const ROWS_SCHEMA: &str = "__ancho_rows";
+
+/// The unlisted schema that has this table with the IDs of its rows.
+#[must_use]
+pub fn rows_schema(table: &TableName) -> String {
+    if table.schema == DEFAULT_SCHEMA { ROWS_SCHEMA.to_owned() } else { format!("{ROWS_SCHEMA}_{}", table.schema) }
+}
 
 /// The schema that describes the catalog.
 pub const INFORMATION_SCHEMA: &str = "information_schema";
@@ -80,14 +93,13 @@ pub fn table_name(reference: &TableReference) -> CommonResult<TableName> {
             "{schema}.{} is a system table: system tables cannot be created, changed, renamed or dropped",
             reference.table()
         ))),
-        Some(schema) => {
-            Err(Error::not_found(format!("schema {schema} does not exist; tables live in schema {DEFAULT_SCHEMA}")))
-        }
+        Some(schema) if is_internal_schema(schema) => Err(Error::not_found(format!("schema {schema} does not exist"))),
+        Some(schema) => Ok(TableName { schema: schema.to_owned(), table: reference.table().to_owned() }),
     }
 }
 
-/// Whether a plan reads what can change while the cluster state stays the same: files, sources, rows that expire, or
-/// the running loads.
+/// Whether a plan reads what can change while the cluster state stays the same: files, sources, rows that expire,
+/// the running loads, or the session.
 #[must_use]
 pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
     let walk = plan.apply_with_subqueries(|node| {
@@ -96,7 +108,7 @@ pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
         let is_outside = is_loads || files::is_file_scan(scan) || DatasetTable::of(scan).is_some();
         Ok(if is_outside { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
-    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+    !matches!(walk, Ok(TreeNodeRecursion::Continue)) || session_functions::are_called(plan)
 }
 
 /// One revision of the state as a catalog.
@@ -129,16 +141,21 @@ impl AnchoCatalog {
 
 impl CatalogProvider for AnchoCatalog {
     fn schema_names(&self) -> Vec<String> {
-        vec![DEFAULT_SCHEMA.into(), SYSTEM_SCHEMA.into()]
+        self.state.schema_names().chain([SYSTEM_SCHEMA]).map(str::to_owned).collect()
     }
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
-        let tables = |row_ids, federation| TableSchema { state: Arc::clone(&self.state), row_ids, federation };
+        let tables = |schema: &str, row_ids, federation| {
+            let tables = TableSchema { state: Arc::clone(&self.state), name: schema.to_owned(), row_ids, federation };
+            self.state.has_schema(schema).then(|| Arc::new(tables) as Arc<dyn SchemaProvider>)
+        };
         match name {
-            DEFAULT_SCHEMA => Some(Arc::new(tables(false, self.federation.clone()))),
-            ROWS_SCHEMA => Some(Arc::new(tables(true, None))),
+            ROWS_SCHEMA => tables(DEFAULT_SCHEMA, true, None),
             SYSTEM_SCHEMA => Some(Arc::new(SystemSchema { state: Arc::clone(&self.state), loads: self.loads.clone() })),
-            _ => None,
+            _ => match name.strip_prefix(ROWS_SCHEMA).and_then(|rest| rest.strip_prefix('_')) {
+                Some(schema) => tables(schema, true, None),
+                None => tables(name, false, self.federation.clone()),
+            },
         }
     }
 }
@@ -146,20 +163,31 @@ impl CatalogProvider for AnchoCatalog {
 #[derive(Debug)]
 struct TableSchema {
     state: Arc<ClusterState>,
+    name: String,
     /// Tables name their rows.
     row_ids: bool,
     /// `None` for the targets of DML, which are just the stored rows.
     federation: Option<Arc<Federation>>,
 }
 
+impl TableSchema {
+    fn full_name(&self, table: &str) -> TableName {
+        TableName { schema: self.name.clone(), table: table.to_owned() }
+    }
+}
+
 #[async_trait]
 impl SchemaProvider for TableSchema {
     fn table_names(&self) -> Vec<String> {
-        self.state.listed().filter(|t| !t.name.is_pinned_copy()).map(|t| t.name.table.clone()).collect()
+        let names = self.state.listed().map(|table| &table.name).chain(self.state.views().map(|view| &view.name));
+        names.filter(|name| name.schema == self.name).map(|name| name.table.clone()).collect()
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        let name = TableName::public(name);
+        let name = self.full_name(name);
+        if let Some(view) = self.state.view(&name) {
+            return Ok(Some(Arc::new(ViewTable::described(view))));
+        }
         let table = self.state.table(&name).map(|table| self.state.pinned_copy(table).unwrap_or(table));
         if let Some(dataset) = self.state.awaited(&name) {
             return Err(awaited(&name, dataset).into());
@@ -175,7 +203,8 @@ impl SchemaProvider for TableSchema {
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        self.state.table(&TableName::public(name)).is_some()
+        let name = self.full_name(name);
+        self.state.table(&name).is_some() || self.state.view(&name).is_some()
     }
 
     fn register_table(&self, name: String, _: Arc<dyn TableProvider>) -> Result<Option<Arc<dyn TableProvider>>> {
@@ -212,7 +241,7 @@ impl SchemaProvider for SystemSchema {
 /// A name as written in `DROP TABLE` or `ALTER TABLE`.
 ///
 /// # Errors
-/// It has too many parts, or names another catalog or schema.
+/// It has too many parts, or names another catalog or a reserved schema.
 pub fn object_name(name: &ObjectName) -> CommonResult<TableName> {
     let parts: Option<Vec<String>> = name
         .0

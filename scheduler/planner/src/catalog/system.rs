@@ -23,8 +23,9 @@ use super::{
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 13] = [
+pub const NAMES: [&str; 14] = [
     "api_keys",
+    "comments",
     "executors",
     "leases",
     LOADS,
@@ -70,6 +71,7 @@ pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
 fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Option<RecordBatch>> {
     Ok(Some(match name {
         "api_keys" => batch(super::users::api_keys(state))?,
+        "comments" => batch(super::comments::columns(state))?,
         "executors" => executors(state)?,
         "leases" => leases(state)?,
         LOADS => loads(&running.list())?,

@@ -17,7 +17,7 @@ use datafusion::{
     logical_expr::Expr,
 };
 
-use super::{table::AnchoTable, table_name};
+use super::{scope::Scope, table::AnchoTable, table_name, time_zone};
 use crate::distribute::topology::Topology;
 
 /// Owners may count the time since a version was superseded a little faster.
@@ -53,7 +53,8 @@ impl TimeTravel {
         let topology = args.session().config().get_extension::<Topology>();
         let topology =
             topology.ok_or_else(|| Error::internal(format!("{} is planned outside a query", self.name())))?;
-        let table = topology.state.table(&name);
+        let scope = args.session().config().get_extension::<Scope>().unwrap_or_default();
+        let table = topology.state.table(&name).filter(|_| scope.sees(&name.schema));
         let table = table.ok_or_else(|| Error::not_found(format!("table {name} does not exist")))?;
         if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {
             return Err(Error::unsupported(format!(
@@ -62,7 +63,7 @@ impl TimeTravel {
         }
         let version = match self {
             Self::Version => whole_number(wanted)?,
-            Self::Time => table.version_at(millis(wanted)?)?,
+            Self::Time => table.version_at(millis(wanted, scope.time_zone.clone())?)?,
         };
         let former =
             table.as_of(version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN)).map_err(|mut error| {
@@ -82,7 +83,11 @@ impl TimeTravel {
                 moved.id
             )));
         }
-        Ok(Arc::new(AnchoTable::new(Arc::new(former))))
+        let former = Arc::new(AnchoTable::new(Arc::new(former)));
+        match &scope.time_zone {
+            Some(zone) => Ok(time_zone::localized(former, TableReference::bare(format!("{name}@{version}")), zone)?),
+            None => Ok(former),
+        }
     }
 }
 
@@ -108,10 +113,10 @@ fn whole_number(expr: &Expr) -> Result<u64> {
     }
 }
 
-/// Texts and timestamps without a zone are in UTC.
-fn millis(expr: &Expr) -> Result<u64> {
+/// Texts and timestamps without a zone are in the session's.
+fn millis(expr: &Expr, zone: Option<Arc<str>>) -> Result<u64> {
     let value = literal(expr, "a time")?;
-    let to = DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
+    let to = DataType::Timestamp(TimeUnit::Millisecond, zone.or_else(|| Some("UTC".into())));
     let fits = value.data_type().is_string() || matches!(value.data_type(), DataType::Timestamp(..) | DataType::Date32);
     let cast = if fits { value.cast_to(&to).ok() } else { None };
     match cast {

@@ -10,7 +10,7 @@ pub(crate) mod memo;
 
 use std::sync::Arc;
 
-use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_control::state::{ClusterState, Table, TableName, View};
 use datafusion::{
     common::alias::AliasGenerator,
     execution::SessionState,
@@ -19,7 +19,7 @@ use datafusion::{
 };
 
 use self::memo::Memo;
-use crate::catalog::table_name;
+use crate::catalog::{session_functions, table_name, views};
 
 /// The plan of a query before optimization, and what its runs have made of it.
 #[derive(Debug)]
@@ -27,8 +27,12 @@ pub struct ReusablePlan {
     plan: LogicalPlan,
     bytes: usize,
     reads_clock: bool,
-    /// Every table that the statement names, even where the plan does not read it.
+    /// The tables and views that the statement itself names.
+    named: Vec<TableName>,
+    /// Every table that the statement or one of its views names, even where the plan does not read it.
     tables: Vec<(TableName, Arc<Table>)>,
+    views: Vec<Arc<View>>,
+    pub(crate) has_large_views: bool,
     pub(crate) memo: Memo,
     /// One for all runs, so that an alias made in one run differs from those in the plans of an earlier run.
     pub(crate) aliases: Arc<AliasGenerator>,
@@ -42,17 +46,30 @@ impl ReusablePlan {
         if !matches!(statement, Statement::Statement(sql) if matches!(sql.as_ref(), Sql::Query(_))) {
             return None;
         }
+        if session_functions::are_called(plan) {
+            return None;
+        }
+        let references = session.resolve_table_references(statement).ok()?;
+        let named: Vec<TableName> = references.iter().map(|name| table_name(name).ok()).collect::<Option<_>>()?;
+        let views = state.views_below(&named).ok()?;
         let mut tables = Vec::new();
-        for reference in session.resolve_table_references(statement).ok()? {
-            let name = table_name(&reference).ok()?;
-            let table = Arc::clone(resolve(state, &name)?);
-            tables.push((name, table));
+        for name in named.iter().chain(views.iter().flat_map(|view| &view.reads)) {
+            if state.view(name).is_none() {
+                tables.push((name.clone(), Arc::clone(resolve(state, name)?)));
+            }
         }
         let read: Vec<Arc<Table>> = tables.iter().map(|(_, table)| Arc::clone(table)).collect();
         let inspect::Findings { bytes, reads_clock } = inspect::inspect(plan, &read)?;
         // The optimizer folds `now()` into a constant.
         let memo = if reads_clock { Memo::default() } else { Memo::over(read) };
-        Some(Self { plan: plan.clone(), bytes, reads_clock, tables, memo, aliases: Arc::default() })
+        let (plan, has_large_views) = (plan.clone(), views::are_large(session));
+        Some(Self { plan, bytes, reads_clock, named, tables, views, has_large_views, memo, aliases: Arc::default() })
+    }
+
+    /// The tables and views that its statement names, without those that only its views read.
+    #[must_use]
+    pub fn named(&self) -> &[TableName] {
+        &self.named
     }
 
     /// The plan before optimization.
@@ -65,6 +82,7 @@ impl ReusablePlan {
     #[must_use]
     pub fn is_valid_on(&self, state: &ClusterState) -> bool {
         self.tables.iter().all(|(name, table)| resolve(state, name).is_some_and(|found| Arc::ptr_eq(found, table)))
+            && self.views.iter().all(|view| state.view(&view.name).is_some_and(|found| Arc::ptr_eq(found, view)))
     }
 
     /// Whether one of its tables has changed or is gone. Cheaper than [`Self::is_valid_on`], which also checks names.

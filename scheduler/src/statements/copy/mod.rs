@@ -14,6 +14,7 @@ use ancho_common::{
     spec::source::SourceSpec,
 };
 use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::names::Names;
 use arrow::record_batch::RecordBatch;
 use datafusion::logical_expr::sqlparser::{
     ast::{Ident, ObjectName, Query},
@@ -78,6 +79,15 @@ impl Copy {
         }
         let files = files::source(&location, options)?;
         Ok(Self { what, from, files })
+    }
+
+    /// The same, with the schema in each name of a table or view.
+    pub(super) fn qualified(mut self, names: &Names<'_>) -> Result<Self> {
+        match &mut self.what {
+            What::Table(name, _) => names.existing(name)?,
+            What::Query(query) => drop(names.qualify(query)?),
+        }
+        Ok(self)
     }
 }
 

@@ -1,4 +1,4 @@
-//! `AT TIME ZONE` as in PostgreSQL with a session in UTC.
+//! `AT TIME ZONE` as in PostgreSQL.
 //!
 //! A timestamp with a zone becomes the local time there, without a zone; one without a zone is read as local time there.
 //! DataFusion only relabels the former (<https://github.com/apache/datafusion/pull/25165>).
@@ -18,6 +18,7 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, plan_err, utils::take_function_args},
+    config::ConfigOptions,
     logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
 };
 
@@ -28,13 +29,17 @@ pub const NAME: &str = "ancho_at_time_zone";
 pub(super) const UTC: &str = "+00:00";
 
 /// The function.
-pub(super) fn function() -> Arc<ScalarUDF> {
-    Arc::new(ScalarUDF::from(AtTimeZone { signature: Signature::user_defined(Volatility::Immutable) }))
+#[must_use]
+pub fn function() -> Arc<ScalarUDF> {
+    let signature = Signature::user_defined(Volatility::Immutable);
+    Arc::new(ScalarUDF::from(AtTimeZone { signature, session_zone: UTC.into() }))
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct AtTimeZone {
     signature: Signature,
+    /// The zone of results that have one.
+    session_zone: Arc<str>,
 }
 
 impl ScalarUDFImpl for AtTimeZone {
@@ -51,6 +56,11 @@ impl ScalarUDFImpl for AtTimeZone {
         &self.signature
     }
 
+    fn with_updated_config(&self, config: &ConfigOptions) -> Option<ScalarUDF> {
+        let session_zone = config.execution.time_zone.as_deref()?.into();
+        Some(ScalarUDF::from(Self { signature: self.signature.clone(), session_zone }))
+    }
+
     fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
         let [value, zone] = take_function_args(NAME, arguments)?;
         let value = match value {
@@ -58,7 +68,7 @@ impl ScalarUDFImpl for AtTimeZone {
             DataType::Dictionary(_, values) if matches!(**values, DataType::Timestamp(..)) => values.as_ref().clone(),
             // PostgreSQL reads these as timestamps with a zone.
             other if other.is_string() || matches!(other, DataType::Null | DataType::Date32 | DataType::Date64) => {
-                DataType::Timestamp(TimeUnit::Nanosecond, Some(UTC.into()))
+                DataType::Timestamp(TimeUnit::Nanosecond, Some(Arc::clone(&self.session_zone)))
             }
             other => return plan_err!("AT TIME ZONE takes a timestamp, not {other}"),
         };
@@ -71,7 +81,9 @@ impl ScalarUDFImpl for AtTimeZone {
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match arguments {
-            [DataType::Timestamp(unit, zone), _] => Ok(DataType::Timestamp(*unit, zone.is_none().then(|| UTC.into()))),
+            [DataType::Timestamp(unit, zone), _] => {
+                Ok(DataType::Timestamp(*unit, zone.is_none().then(|| Arc::clone(&self.session_zone))))
+            }
             other => plan_err!("AT TIME ZONE takes a timestamp and a zone, not {other:?}"),
         }
     }

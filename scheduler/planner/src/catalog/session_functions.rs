@@ -1,0 +1,151 @@
+//! `current_user`, `current_schema()`, `current_setting()` and their synonyms. They become constants before a plan runs.
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
+
+use ancho_common::error::{Error, Result};
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{
+        ScalarValue,
+        tree_node::{TreeNode, TreeNodeRecursion},
+    },
+    error::Result as DfResult,
+    execution::{FunctionRegistry, SessionState},
+    logical_expr::{
+        ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
+        Volatility, lit,
+        simplify::{ExprSimplifyResult, SimplifyContext},
+    },
+};
+
+use super::CATALOG;
+
+const SETTING: &str = "current_setting";
+const NAMES: [&str; 7] =
+    ["current_catalog", "current_database", "current_schema", SETTING, "current_user", "session_user", "user"];
+
+/// What the functions return in one statement.
+pub struct SessionValues {
+    /// The name of the user.
+    pub user: String,
+    /// The first schema of the search path that exists.
+    pub schema: Option<String>,
+    /// The value of a setting.
+    pub setting: Box<dyn Fn(&str) -> Result<String> + Send + Sync>,
+}
+
+impl SessionValues {
+    /// Gives the session the functions.
+    ///
+    /// # Errors
+    /// Never; the library's signature allows it.
+    pub fn register(self, session: &mut SessionState) -> Result<()> {
+        let values = Arc::new(self);
+        for name in NAMES {
+            let signature = if name == SETTING {
+                let forms = [vec![DataType::Utf8], vec![DataType::Utf8, DataType::Boolean]];
+                Signature::one_of(forms.map(TypeSignature::Exact).into(), Volatility::Stable)
+            } else {
+                Signature::nullary(Volatility::Stable)
+            };
+            let function = SessionFunction { name, signature, values: Arc::clone(&values) };
+            session.register_udf(Arc::new(ScalarUDF::from(function)))?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether a plan calls one, and so holds for its own session only.
+pub(crate) fn are_called(plan: &LogicalPlan) -> bool {
+    let is_call = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name())));
+    let walk = plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| {
+            Ok(if expr.exists(is_call)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        })
+    });
+    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}
+
+struct SessionFunction {
+    name: &'static str,
+    signature: Signature,
+    values: Arc<SessionValues>,
+}
+
+impl SessionFunction {
+    fn value(&self, arguments: &[&ScalarValue]) -> Result<ScalarValue> {
+        Ok(ScalarValue::Utf8(match self.name {
+            "current_catalog" | "current_database" => Some(CATALOG.to_owned()),
+            "current_schema" => self.values.schema.clone(),
+            SETTING => {
+                let missing_ok = matches!(arguments.get(1), Some(ScalarValue::Boolean(Some(true))));
+                let name = arguments.first().and_then(|name| name.try_as_str().flatten());
+                let value = name.map(|name| (self.values.setting)(name)).transpose();
+                if missing_ok { value.unwrap_or_default() } else { value? }
+            }
+            _ => Some(self.values.user.clone()),
+        }))
+    }
+}
+
+fn not_constant() -> Error {
+    Error::unsupported(format!("the arguments of {SETTING} must be constants"))
+}
+
+impl ScalarUDFImpl for SessionFunction {
+    fn name(&self) -> &str {
+        self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> DfResult<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn simplify(&self, arguments: Vec<Expr>, _: &SimplifyContext) -> DfResult<ExprSimplifyResult> {
+        // Executors do not know these functions.
+        if arguments.iter().any(|argument| argument.any_column_refs() || argument.is_volatile()) {
+            return Err(not_constant().into());
+        }
+        let literals: Option<Vec<&ScalarValue>> = arguments.iter().map(Expr::as_literal).collect();
+        Ok(match literals.map(|literals| self.value(&literals)).transpose()? {
+            Some(value) => ExprSimplifyResult::Simplified(lit(value)),
+            None => ExprSimplifyResult::Original(arguments),
+        })
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
+        let mut scalars = Vec::new();
+        for argument in &call.args {
+            let ColumnarValue::Scalar(value) = argument else { return Err(not_constant().into()) };
+            scalars.push(value);
+        }
+        Ok(ColumnarValue::Scalar(self.value(&scalars)?))
+    }
+}
+
+impl fmt::Debug for SessionFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+impl PartialEq for SessionFunction {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && Arc::ptr_eq(&self.values, &other.values)
+    }
+}
+
+impl Eq for SessionFunction {}
+
+impl Hash for SessionFunction {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name.hash(state);
+    }
+}

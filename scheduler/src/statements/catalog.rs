@@ -1,0 +1,204 @@
+//! Statements about views, schemas and comments.
+use std::collections::BTreeSet;
+
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+    release::ClusterVersion,
+};
+use ancho_control::state::{
+    Command, CommentTarget, DropBehavior, ObjectChange, TableName, is_temporary_schema, lookup::existing,
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{CATALOG, names::Names, object_name};
+use ancho_sql::parse::{after_word, parse_with};
+use datafusion::{
+    error::DataFusionError,
+    logical_expr::sqlparser::{
+        ast::{CommentObject, ObjectName, ObjectType, SchemaName, Statement as Sql},
+        keywords::Keyword,
+        parser::{Parser, ParserError},
+        tokenizer::Token,
+    },
+    sql::parser::Statement as DfStatement,
+};
+
+use super::views::CreateView;
+use crate::context::QueryEngine;
+
+/// Such a statement, with full names.
+#[derive(Debug, Clone)]
+pub enum CatalogStatement {
+    /// `CREATE VIEW`.
+    CreateView(Box<CreateView>),
+    /// `DROP TABLE` with `CASCADE` or `RESTRICT`, which concern the views on the tables.
+    DropTables {
+        /// The tables.
+        names: Vec<TableName>,
+        /// A missing one is fine.
+        if_exists: bool,
+        /// Which of the two.
+        behavior: DropBehavior,
+    },
+    /// One that is a command as it stands.
+    Change(Box<ObjectChange>),
+}
+
+impl CatalogStatement {
+    /// Parses `ALTER VIEW [IF EXISTS] name RENAME TO name`, which the parser does not know; `None` for other statements.
+    pub(super) fn parse_alter_view(sql: &str, names: &Names<'_>) -> Result<Option<Self>> {
+        let Some(rest) = after_word(sql, "ALTER").and_then(|rest| after_word(rest, "VIEW")) else { return Ok(None) };
+        let read = parse_with(rest, |parser| Ok(read_rename(&mut parser.parser).map_err(DataFusionError::from)?))?;
+        let Some((if_exists, mut name, mut to)) = read else {
+            return Err(Error::unsupported("ALTER VIEW supports only RENAME TO; use CREATE OR REPLACE VIEW"));
+        };
+        names.existing(&mut name)?;
+        names.renamed(&name, &mut to)?;
+        let change = ObjectChange::RenameView { name: object_name(&name)?, to: object_name(&to)?, if_exists };
+        Ok(Some(Self::Change(Box::new(change))))
+    }
+
+    /// The statement that was parsed from `text`, if it is one of these.
+    pub(super) fn of(statement: &DfStatement, text: &str, names: &Names<'_>) -> Result<Option<Self>> {
+        let DfStatement::Statement(sql) = statement else { return Ok(None) };
+        let change = match sql.as_ref() {
+            Sql::CreateView(create) => {
+                return Ok(Some(Self::CreateView(Box::new(CreateView::of(create, text, names)?))));
+            }
+            Sql::CreateSchema {
+                schema_name: SchemaName::Simple(name),
+                if_not_exists,
+                with: None,
+                options: None,
+                default_collate_spec: None,
+                clone: None,
+            } => ObjectChange::CreateSchema { name: schema_name(name)?, if_not_exists: *if_not_exists },
+            Sql::CreateSchema { .. } => {
+                return Err(Error::unsupported("CREATE SCHEMA supports only a name; use GRANT for privileges"));
+            }
+            Sql::Drop { object_type, if_exists, names: written, cascade, restrict, .. } => {
+                let behavior = match (cascade, restrict) {
+                    (true, _) => DropBehavior::Cascade,
+                    (_, true) => DropBehavior::Restrict,
+                    _ => DropBehavior::Keep,
+                };
+                let relations = || written.iter().map(|name| relation(name, names)).collect::<Result<Vec<_>>>();
+                let (if_exists, cascade) = (*if_exists, *cascade);
+                match object_type {
+                    ObjectType::Table if behavior != DropBehavior::Keep => {
+                        return Ok(Some(Self::DropTables { names: relations()?, if_exists, behavior }));
+                    }
+                    ObjectType::View => ObjectChange::DropViews { names: relations()?, if_exists, behavior },
+                    ObjectType::Schema => {
+                        let names = written.iter().map(schema_name).collect::<Result<_>>()?;
+                        ObjectChange::DropSchemas { names, if_exists, cascade }
+                    }
+                    _ => return Ok(None),
+                }
+            }
+            Sql::Comment { object_type, object_name: name, comment, if_exists } => {
+                let target = comment_target(object_type, name, names)?;
+                ObjectChange::Comment { target, text: comment.clone(), if_exists: *if_exists }
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Self::Change(Box::new(change))))
+    }
+
+    /// How it begins.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::CreateView(_) => "CREATE VIEW",
+            Self::DropTables { .. } => "DROP TABLE",
+            Self::Change(change) => match change.as_ref() {
+                ObjectChange::CreateView { .. } => "CREATE VIEW",
+                ObjectChange::DropViews { .. } => "DROP VIEW",
+                ObjectChange::RenameView { .. } => "ALTER VIEW",
+                ObjectChange::DropSchemas { .. } => "DROP SCHEMA",
+                ObjectChange::Comment { .. } => "COMMENT ON",
+                ObjectChange::CreateSchema { .. }
+                | ObjectChange::CreateTemporarySchema { .. }
+                | ObjectChange::RenewTemporarySchemas { .. } => "CREATE SCHEMA",
+            },
+        }
+    }
+
+    /// Carries it out.
+    pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+        let state = engine.node().linearizable().await?;
+        if !matches!(self, Self::DropTables { .. }) {
+            state.require(ClusterVersion::V2, self.name())?;
+        }
+        let (names, if_exists, behavior) = match self {
+            Self::CreateView(create) => return Box::pin(create.run(engine, &state, caller)).await,
+            Self::Change(change) => return engine.define(Command::ChangeObjects(change.clone()), caller).await,
+            Self::DropTables { names, if_exists, behavior } => (names, *if_exists, *behavior),
+        };
+        // No view may go with a table that cannot be dropped.
+        for name in names.iter().filter(|name| state.awaited(name).is_none()) {
+            if !if_exists || state.has_relation(name) {
+                existing(&state, name)?;
+            }
+        }
+        let views: BTreeSet<TableName> = state.views_dropped_with(names, behavior)?;
+        if !views.is_empty() {
+            let drop = ObjectChange::DropViews { names: views.into_iter().collect(), if_exists: true, behavior };
+            engine.define(Command::ChangeObjects(Box::new(drop)), &caller.unnamed()).await?;
+        }
+        for (number, name) in names.iter().enumerate() {
+            // The last step records the request, so a repetition is recognized only if all are done.
+            let step = if number + 1 == names.len() { caller.clone() } else { caller.unnamed() };
+            engine.define(Command::DropTable { name: name.clone(), if_exists }, &step).await?;
+        }
+        Ok(0)
+    }
+}
+
+fn read_rename(parser: &mut Parser<'_>) -> Result<Option<(bool, ObjectName, ObjectName)>, ParserError> {
+    let if_exists = parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+    let name = parser.parse_object_name(false)?;
+    if !parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {
+        return Ok(None);
+    }
+    let to = parser.parse_object_name(false)?;
+    while parser.consume_token(&Token::SemiColon) {}
+    parser.expect_token(&Token::EOF)?;
+    Ok(Some((if_exists, name, to)))
+}
+
+fn relation(name: &ObjectName, names: &Names<'_>) -> Result<TableName> {
+    let mut name = name.clone();
+    names.existing(&mut name)?;
+    object_name(&name)
+}
+
+fn schema_name(name: &ObjectName) -> Result<String> {
+    let parts: Option<Vec<String>> = name.0.iter().map(|part| part.as_ident().map(folded)).collect();
+    match parts.as_deref() {
+        Some([catalog, _]) if catalog != CATALOG => Err(Error::not_found(format!("catalog {catalog} does not exist"))),
+        Some([schema] | [_, schema]) if is_temporary_schema(schema) => {
+            Err(Error::invalid(format!("schema {schema} is reserved for temporary tables")))
+        }
+        Some([schema] | [_, schema]) => Ok(schema.clone()),
+        _ => Err(Error::invalid(format!("{name} is not a schema name"))),
+    }
+}
+
+fn comment_target(kind: &CommentObject, name: &ObjectName, names: &Names<'_>) -> Result<CommentTarget> {
+    Ok(match kind {
+        CommentObject::Schema => CommentTarget::Schema(schema_name(name)?),
+        CommentObject::Table => CommentTarget::Table(relation(name, names)?),
+        CommentObject::View => CommentTarget::View(relation(name, names)?),
+        CommentObject::Column => {
+            let mut table = name.clone();
+            let column = table.0.pop().and_then(|part| part.as_ident().map(folded)).filter(|_| !table.0.is_empty());
+            let column = column.ok_or_else(|| Error::invalid("COMMENT ON COLUMN needs table.column"))?;
+            CommentTarget::Column(relation(&table, names)?, column)
+        }
+        other => {
+            let text = format!("COMMENT ON {other} is not supported; TABLE, VIEW, COLUMN and SCHEMA are");
+            return Err(Error::unsupported(text));
+        }
+    })
+}

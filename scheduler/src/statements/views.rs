@@ -1,0 +1,170 @@
+//! `CREATE VIEW`.
+use std::{collections::BTreeSet, sync::Arc};
+
+use ancho_common::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+};
+use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{names::Names, object_name, time_zone, views::ViewQuery};
+use ancho_sql::{ast::file_calls, redact::redacted};
+use arrow::datatypes::{Field, Schema as ArrowSchema};
+use datafusion::{
+    logical_expr::sqlparser::{
+        ast::{self, CreateTableOptions},
+        dialect::GenericDialect,
+        keywords::Keyword,
+        tokenizer::{Location, Token, Tokenizer},
+    },
+    sql::parser::Statement as DfStatement,
+};
+
+use crate::context::QueryEngine;
+
+/// A `CREATE VIEW`.
+#[derive(Debug, Clone)]
+pub struct CreateView {
+    /// The view.
+    pub name: TableName,
+    /// Its query.
+    pub query: ViewQuery,
+    /// It may replace a view of that name.
+    pub or_replace: bool,
+    if_not_exists: bool,
+    /// Names for the first columns.
+    columns: Vec<String>,
+    /// The query as written. Printing a syntax tree does not always give the same query back.
+    sql: String,
+}
+
+impl CreateView {
+    /// `text` is what `create` was parsed from.
+    pub(super) fn of(create: &ast::CreateView, text: &str, names: &Names<'_>) -> Result<Self> {
+        if create.materialized {
+            return Err(Error::unsupported("materialized views are not supported; use CREATE OR REPLACE TABLE … AS"));
+        }
+        let refused = [
+            (create.or_alter, "OR ALTER"),
+            (create.secure, "SECURE"),
+            (create.options != CreateTableOptions::None || create.params.is_some(), "options"),
+            (!create.cluster_by.is_empty(), "CLUSTER BY"),
+            (create.comment.is_some(), "COMMENT"),
+            (create.with_no_schema_binding, "NO SCHEMA BINDING"),
+            (create.copy_grants, "COPY GRANTS"),
+            (create.to.is_some(), "TO"),
+            (create.columns.iter().any(|c| c.data_type.is_some() || c.options.is_some()), "column types or options"),
+        ];
+        if let Some((_, clause)) = refused.iter().find(|(given, _)| *given) {
+            return Err(Error::unsupported(format!("CREATE VIEW with {clause} is not supported")));
+        }
+        if create.or_replace && create.if_not_exists {
+            return Err(Error::invalid("IF NOT EXISTS and OR REPLACE exclude each other; write one of them"));
+        }
+        let mut name = create.name.clone();
+        names.created(&mut name, create.temporary)?;
+        let sql = query_text(text).ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
+        Ok(Self {
+            name: object_name(&name)?,
+            query: ViewQuery::parse(sql, names)?,
+            or_replace: create.or_replace,
+            if_not_exists: create.if_not_exists,
+            columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
+            sql: sql.to_owned(),
+        })
+    }
+
+    pub(super) async fn run(&self, engine: &QueryEngine, state: &Arc<ClusterState>, caller: &Caller) -> Result<u64> {
+        if self.if_not_exists && state.has_relation(&self.name) {
+            return Ok(0);
+        }
+        self.check_no_secret()?;
+        let attempt = engine.announcing(state)?;
+        let plan = attempt.logical(self.query.statement.clone(), None).await?;
+        if !plan.get_parameter_names()?.is_empty() {
+            return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
+        }
+        let outputs = time_zone::stored(&*attempt.announced(&plan)?, attempt.session());
+        let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
+        let view = View {
+            name: self.name.clone(),
+            sql: self.sql.clone(),
+            columns: self.named(&outputs)?,
+            outputs: by_name.map(|field| field.name().clone()).collect(),
+            bindings: self.query.bindings.clone(),
+            reads: self.query.reads.clone(),
+            comments: Comments::default(),
+        };
+        engine.provide_schema(&self.name).await?;
+        let change = ObjectChange::CreateView { view, or_replace: self.or_replace, if_not_exists: self.if_not_exists };
+        engine.define(Command::ChangeObjects(Box::new(change)), caller).await
+    }
+
+    /// The query goes into the Raft log, and to everybody who may see the view.
+    fn check_no_secret(&self) -> Result<()> {
+        let DfStatement::Statement(mut sql) = self.query.statement.clone() else { return Ok(()) };
+        if !file_calls::take(&mut sql)?.is_empty() && redacted(&self.sql) != self.sql {
+            return Err(Error::invalid(
+                "a view cannot contain credentials; let the nodes take them from their environment, or declare a dataset",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The columns of the view, given those of its query.
+    fn named(&self, outputs: &ArrowSchema) -> Result<Schema> {
+        let (given, available) = (self.columns.len(), outputs.fields().len());
+        if given > available {
+            return Err(Error::invalid(format!(
+                "view {} names {given} columns, but its query has {available}",
+                self.name
+            )));
+        }
+        let (mut fields, mut seen) = (Vec::new(), BTreeSet::new());
+        for (index, output) in outputs.fields().iter().enumerate() {
+            let name = self.columns.get(index).unwrap_or_else(|| output.name());
+            if !seen.insert(name) {
+                let text = format!("view {} has column {name} more than once; give each its own name", self.name);
+                return Err(Error::invalid(text).with(Condition::DuplicateColumn));
+            }
+            fields.push(Field::new(name, output.data_type().clone(), true).with_metadata(output.metadata().clone()));
+        }
+        Ok(Schema(Arc::new(ArrowSchema::new(fields))))
+    }
+}
+
+/// What follows the first `AS`, without the semicolons and comments at its end.
+fn query_text(sql: &str) -> Option<&str> {
+    let tokens = Tokenizer::new(&GenericDialect, sql).tokenize_with_location().ok()?;
+    let is_as = |token: &Token| matches!(token, Token::Word(word) if word.keyword == Keyword::AS);
+    let after_as = tokens.iter().position(|token| is_as(&token.token))? + 1;
+    let last = tokens.iter().rposition(|token| !matches!(token.token, Token::Whitespace(_) | Token::SemiColon))?;
+    let offset = |index: usize| {
+        let Some(token) = tokens.get(index) else { return sql.len() };
+        let mut at = Location::new(1, 1);
+        for (offset, letter) in sql.char_indices() {
+            if at >= token.span.start {
+                return offset;
+            }
+            at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
+        }
+        sql.len()
+    };
+    sql.get(offset(after_as)..offset(last + 1)).map(str::trim)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_query_is_kept_as_written() {
+        for (sql, query) in [
+            ("CREATE VIEW v AS SELECT - -1 AS a", "SELECT - -1 AS a"),
+            ("/* as */ create view \"as\" (ä)\nas(select 'é'''';') ; -- done", "(select 'é'''';')"),
+            ("CREATE VIEW v AS\n  -- why\n  SELECT 1 -- one\n;", "-- why\n  SELECT 1"),
+        ] {
+            assert_eq!(query_text(sql), Some(query));
+        }
+    }
+}
