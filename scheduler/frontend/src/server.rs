@@ -16,13 +16,16 @@ use axum::{
 use http::{StatusCode, header};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
+use tower::util::MapResponseLayer;
 
 use super::{
     auth::{ProtectedFlight, SharedAuthenticator, protect_http},
-    flight::FlightFrontend,
-    http::router,
+    flight::{FlightFrontend, undecodable_as_invalid},
+    http::router_with,
+    jobs::Jobs,
     metrics::{UPKEEP_INTERVAL, install_recorder},
     service::{Readiness, SharedService},
+    session::Sessions,
 };
 
 /// Interval of HTTP/2 pings on an idle connection, which keep it through load balancers and find dead peers.
@@ -54,6 +57,12 @@ pub struct FrontendOptions {
 pub struct FrontendExtras {
     /// Checks the credentials of clients. Without it, every client is admin.
     pub authenticator: Option<SharedAuthenticator>,
+    /// The sessions of both front ends.
+    pub sessions: Sessions,
+    /// The statements that run in the background.
+    pub jobs: Jobs,
+    /// The idle timeout of transactions, which `GetSqlInfo` reports.
+    pub transaction_idle: Duration,
 }
 
 /// Starts front ends.
@@ -91,7 +100,8 @@ impl Frontends {
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router(service).layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
+            let routes = router_with(service, extras.sessions.clone())
+                .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
             let routes = protect_http(routes, extras.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
@@ -177,11 +187,14 @@ fn serve_flight(
     stop: CancellationToken,
 ) -> JoinHandle<()> {
     let incoming = Listener::new(listener, Port::Flight).incoming();
+    let flight =
+        FlightFrontend::new(service).sharing(extras.sessions.clone(), extras.jobs.clone(), extras.transaction_idle);
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .http2_max_header_list_size(MAX_HEADER_LIST_BYTES)
-        .add_service(ProtectedFlight::new(FlightFrontend::new(service).into_server(), extras.authenticator.clone()))
+        .layer(MapResponseLayer::new(undecodable_as_invalid::<tonic::body::Body>))
+        .add_service(ProtectedFlight::new(flight.into_server(), extras.authenticator.clone()))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
     tokio::spawn(async move {
         if let Err(error) = server.await {

@@ -1,1 +1,2 @@
 //! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.
+mod sessions;

@@ -37,8 +37,8 @@ impl Call {
             return Ok(CancelStatus::NotCancellable);
         }
         self.remember_cancelled(&ticket);
-        kill_query(&self.statements, ticket.effective_query_id()).await?;
-        Ok(CancelStatus::Cancelled)
+        let has_stopped = kill_query(&self.statements, ticket.effective_query_id()).await?;
+        Ok(if has_stopped { CancelStatus::Cancelled } else { CancelStatus::Cancelling })
     }
 
     fn remember_cancelled(&self, ticket: &StatementTicket) {

@@ -132,7 +132,9 @@ impl Job {
     pub async fn cancel(&self, statements: &Statements) -> Result<()> {
         match (self.0.kind, self.state()) {
             (StatementKind::Query, _) => self.stop(),
-            (StatementKind::Update, JobState::Running) => kill_query(statements, self.query_id()).await?,
+            (StatementKind::Update, JobState::Running) => {
+                kill_query(statements, self.query_id()).await?;
+            }
             (StatementKind::Update, _) => {}
         }
         Ok(())
@@ -208,14 +210,15 @@ impl Job {
     }
 }
 
-/// Stops the query with this ID at whichever scheduler runs it. It is fine if none does.
+/// Stops the query with this ID at whichever scheduler runs it. `false` if it is still stopping.
 ///
 /// # Errors
 /// Those of the action `ancho.kill_query`.
-pub async fn kill_query(statements: &Statements, id: &str) -> Result<()> {
+pub async fn kill_query(statements: &Statements, id: &str) -> Result<bool> {
     let body = json!({ "id": id }).to_string().into();
     match statements.service().action_with(statements.context(), "ancho.kill_query", body).await {
+        Err(error) if error.kind == ErrorKind::Deadline => Ok(false),
         Err(error) if error.kind != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
+        _ => Ok(true),
     }
 }

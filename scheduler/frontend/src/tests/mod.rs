@@ -4,6 +4,7 @@ mod double;
 mod edge;
 mod http;
 mod prepared;
+mod protocol;
 mod requests;
 mod sizes;
 

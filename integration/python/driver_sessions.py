@@ -1,0 +1,152 @@
+"""Sessions, parameters and polling through ADBC, flightsql-dbapi and pyarrow.
+
+usage: driver_sessions.py URL OTHER_URL
+"""
+
+import sys
+from collections.abc import Callable
+from typing import Any
+from urllib.parse import urlsplit
+
+import adbc_driver_flightsql.dbapi as adbc
+import flightsql.sqlalchemy
+import pyarrow as pa
+import sqlalchemy
+from pyarrow import flight
+
+from checks import check, connect, fails, run, same
+
+URL, OTHER_URL = sys.argv[1:3]
+OPTION = "adbc.flight.sql.session.option."
+
+
+def value(connection: Any, sql: str) -> Any:
+    with connection.cursor() as cursor:
+        cursor.execute(sql)
+        return cursor.fetchone()[0]
+
+
+def dbapi_client() -> Any:
+    return flightsql.FlightSQLClient(host=urlsplit(URL).hostname, port=urlsplit(URL).port, insecure=True)
+
+
+def setup() -> None:
+    with connect(URL) as connection:
+        value(connection, "CREATE TABLE d_items (k BIGINT, name VARCHAR) PARTITION BY (bucket(2, k))")
+        value(connection, "INSERT INTO d_items VALUES (1, 'one'), (2, 'two')")
+
+
+def adbc_settings_belong_to_the_connection() -> None:
+    for options in [{}, {"adbc.flight.sql.rpc.with_cookie_middleware": "true"}]:
+        with adbc.connect(URL, db_kwargs=options, autocommit=True) as one, connect(URL) as other:
+            value(one, "SET TIME ZONE 'Asia/Tokyo'")
+            same(value(one, "SHOW timezone"), "Asia/Tokyo", f"own time zone with {options}")
+            same(value(other, "SHOW timezone"), "UTC", "time zone of another connection")
+            value(one, "RESET timezone")
+            same(value(one, "SHOW timezone"), "UTC", "time zone after RESET")
+
+
+def adbc_session_options() -> None:
+    with connect(URL) as connection:
+        raw = connection.adbc_connection
+        raw.set_options(**{OPTION + "application_name": "report"})
+        same(value(connection, "SHOW application_name"), "report", "the option in SQL")
+        same(raw.get_option(OPTION + "application_name"), "report", "the option")
+        fails(lambda: raw.set_options(**{OPTION + "nope": "1"}), "nope")
+        same((connection.adbc_current_catalog, connection.adbc_current_db_schema), ("ancho", "public"), "defaults")
+        connection.adbc_current_db_schema = "system"
+        same(value(connection, "SHOW search_path"), "system", "search path")
+        fails(lambda: setattr(connection, "adbc_current_db_schema", "nope"), "schema")
+
+
+def adbc_polls() -> None:
+    with connect(URL) as connection, connection.cursor() as cursor:
+        cursor.adbc_statement.set_options(**{"adbc.statement.exec.incremental": "true"})
+        partitions, _ = cursor.adbc_execute_partitions("SELECT k FROM d_items ORDER BY k")
+        same(len(partitions), 1, "partitions")
+        same(cursor.adbc_statement.get_option_float("adbc.statement.exec.progress"), 1.0, "progress")
+        with connection.cursor() as reader:
+            reader.adbc_read_partition(partitions[0])
+            same(reader.fetchall(), [(1,), (2,)], "rows of the partition")
+
+
+def adbc_ingests_categories_of_polars() -> None:
+    colors = pa.DictionaryArray.from_arrays(pa.array([0, 0], pa.uint32()), pa.array(["red"], pa.string_view()))
+    with connect(URL) as connection, connection.cursor() as cursor:
+        same(cursor.adbc_ingest("d_colors", pa.table({"color": colors})), 2, "rows")
+        same(value(connection, "SELECT max(color) FROM d_colors"), "red", "stored value")
+
+
+def dbapi_binds_parameters() -> None:
+    cursor = flightsql.connect(dbapi_client()).cursor()
+    cursor.executemany("INSERT INTO d_items VALUES (?, ?)", [(3, "it's"), (4, "four")])
+    for key, name in [(2, "two"), (3, "it's"), (4, "four")]:
+        same(cursor.execute("SELECT name FROM d_items WHERE k = ?", (key,)).fetchall(), [[name]], f"name of {key}")
+    cursor.execute("SET application_name = 'dbapi'")
+    same(cursor.execute("SHOW application_name").fetchall(), [["dbapi"]], "setting")
+
+
+def sqlalchemy_binds_parameters() -> None:
+    url = f"datafusion+flightsql://{urlsplit(URL).netloc}?insecure=true&feature-sqlalchemy-prepared-statements=on"
+    with sqlalchemy.create_engine(url).connect() as connection:
+        rows = connection.execute(sqlalchemy.text("SELECT name FROM d_items WHERE k = :k"), {"k": 1})
+        same([tuple(row) for row in rows], [("one",)], "rows")
+
+
+def cookie_jar() -> Any:
+    jar: dict[str, str] = {}
+
+    class Middleware(flight.ClientMiddleware):
+        def sending_headers(self) -> dict[str, str]:
+            return dict(jar)
+
+        def received_headers(self, headers: dict[str, list[str]]) -> None:
+            for cookie in headers.get("set-cookie", []):
+                jar["cookie"] = cookie.split(";")[0]
+
+    class Factory(flight.ClientMiddlewareFactory):
+        def start_call(self, info: Any) -> Middleware:
+            return Middleware()
+
+    return Factory()
+
+
+def a_cookie_carries_settings_to_another_scheduler() -> None:
+    jar = cookie_jar()
+    first, second = (
+        flightsql.connect(flightsql.FlightSQLClient(host=at.hostname, port=at.port, insecure=True, middleware=[jar]))
+        for at in map(urlsplit, [URL, OTHER_URL])
+    )
+    first.execute("SET statement_timeout = '90s'")
+    same(second.execute("SHOW statement_timeout").fetchall(), [["90s"]], "setting at the other scheduler")
+
+
+def an_undecodable_command_is_invalid() -> None:
+    with flight.FlightClient(URL) as client:
+        calls: list[Callable[[], object]] = [
+            lambda: client.get_flight_info(flight.FlightDescriptor.for_command(b"\xff")),
+            lambda: list(client.do_action(flight.Action("SetSessionOptions", b"\xff"))),
+            # A Protobuf string must be UTF-8, so the transport cannot decode this request.
+            lambda: client.get_flight_info(flight.FlightDescriptor.for_path(b"\xff")),
+        ]
+        for number, call in enumerate(calls):
+            try:
+                call()
+            except pa.ArrowInvalid:
+                continue
+            check(False, f"call {number} was accepted")
+
+
+run(
+    [
+        setup,
+        adbc_settings_belong_to_the_connection,
+        adbc_session_options,
+        adbc_polls,
+        adbc_ingests_categories_of_polars,
+        dbapi_binds_parameters,
+        sqlalchemy_binds_parameters,
+        a_cookie_carries_settings_to_another_scheduler,
+        an_undecodable_command_is_invalid,
+    ]
+)
