@@ -124,12 +124,13 @@ impl Slots {
         self.running.len() < self.general || self.count(|slot| slot == Slot::General) < self.general
     }
 
-    /// Half of the reserved slots are kept for first turns of queries.
+    /// Writes get half of the reserved slots at most, and so do the later turns of queries.
     fn has_reserved(&self, claim: Claim) -> bool {
-        let lasting = || self.count(|slot| matches!(slot, Slot::Reserved(held) if !held.is_brief()));
+        let is_alike = |held: Claim| !held.is_brief() && held.preemptible == claim.preemptible;
+        let alike = || self.count(|slot| matches!(slot, Slot::Reserved(held) if is_alike(held)));
         claim.turns < MAX_TURNS
             && self.count(|slot| matches!(slot, Slot::Reserved(_))) < self.reserved
-            && (claim.is_brief() || lasting() < self.reserved / 2)
+            && (claim.is_brief() || alike() < self.reserved / 2)
     }
 
     fn count(&self, is_counted: impl Fn(Slot) -> bool) -> usize {
@@ -176,6 +177,11 @@ mod tests {
             assert_eq!(started(&mut slots), [6]);
             assert!(!slots.accepts(QUERY) && slots.exempt(7));
         }
+    }
+
+    #[test]
+    fn writes_do_not_keep_a_query_from_its_second_turn() {
+        assert_eq!(started(&mut busy(&[Claim { turns: 1, ..QUERY }, WRITE, WRITE])), [3, 1]);
     }
 
     #[test]

@@ -111,7 +111,7 @@ mod full {
     }
 
     async fn flight(url: String) -> anyhow::Result<FlightSqlServiceClient<Channel>> {
-        Ok(FlightSqlServiceClient::new(Channel::from_shared(url)?.connect().await?))
+        Ok(FlightSqlServiceClient::new(Channel::from_shared(url.replace("grpc:", "http:"))?.connect().await?))
     }
 
     /// Its slot is freed, and a kill or a timeout ends it on every node.
@@ -171,9 +171,12 @@ mod full {
                 wait_for_state(&client, id, state).await?;
             }
             refusals_have_a_hint(&cluster, leader).await?;
+            for (id, statement) in statements.split_off(2) {
+                kill(&client, id, statement).await?;
+            }
             // A long query leaves the last slot to a short one.
             statements.push(("long", start(&client, "long", ENDLESS)));
-            wait_for_state(&client, "long", "queued").await?;
+            wait_for_state(&client, "long", "running").await?;
             ensure!(single_integer(&client.query("SELECT count(*) FROM t WHERE k = 5").await?)? == 1);
             for (id, statement) in statements.into_iter().rev() {
                 kill(&client, id, statement).await?;
