@@ -66,7 +66,7 @@ const QUERIES: &[(&str, &str, &str)] = &[
     ("SELECT substring(name) FROM m", "42601", "FROM 2"),
     ("SELECT * FROM m JOIN k ON m.id", "42804", "boolean"),
     ("SELECT id FROM m FOR UPDATE", "0A000", "FOR UPDATE"),
-    ("SHOW CREATE VIEW m", "0A000", "SHOW CREATE TABLE"),
+    ("SHOW CREATE FUNCTION m", "0A000", "SHOW CREATE TABLE"),
     ("EXPLAIN ANALYZE DELETE FROM m", "0A000", "ANALYZE"),
 ];
 
@@ -109,7 +109,7 @@ const UPDATES: &[(&str, &str, &str)] = &[
     ("DROP TABLE nope", "42P01", "table nope does not exist"),
     ("ALTER TABLE nope RENAME TO n", "42P01", "table nope does not exist"),
     ("ALTER TABLE m RENAME TO k", "42P07", "table k"),
-    ("CREATE VIEW v AS SELECT 1", "0A000", "WITH"),
+    ("CREATE MATERIALIZED VIEW v AS SELECT 1", "0A000", "TABLE … AS"),
     ("SET nope = 1", "42000", "nope"),
 ];
 

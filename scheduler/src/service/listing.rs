@@ -2,8 +2,10 @@
 use std::sync::Arc;
 
 use ancho_common::error::Result;
+use ancho_control::state::Comments;
 use ancho_frontend::service::{CatalogListing, TableInfo, TableType};
-use ancho_planner::catalog::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, information_schema, system};
+use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA, information_schema, system};
+use arrow::datatypes::{Field, Schema, SchemaRef};
 
 use crate::context::QueryEngine;
 use ancho_frontend::request::RequestContext;
@@ -11,18 +13,27 @@ use ancho_frontend::request::RequestContext;
 impl QueryEngine {
     pub(super) fn catalog(&self, _: &RequestContext) -> Result<CatalogListing> {
         let state = self.node().state();
+        let scope = self.scope();
         let mut tables: Vec<TableInfo> = state
             .listed()
-            .filter(|t| !t.name.is_pinned_copy())
+            .filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema))
             .map(|t| TableInfo {
                 catalog: CATALOG.into(),
                 schema: t.name.schema.clone(),
                 name: t.name.table.clone(),
                 table_type: TableType::Table,
-                columns: Arc::clone(&t.schema.0),
+                columns: with_remarks(&t.schema.0, state.comments(t)),
                 primary_key: t.primary_key.clone(),
             })
             .collect();
+        tables.extend(state.views().filter(|view| scope.sees(&view.name.schema)).map(|view| TableInfo {
+            catalog: CATALOG.into(),
+            schema: view.name.schema.clone(),
+            name: view.name.table.clone(),
+            table_type: TableType::View,
+            columns: with_remarks(&view.columns.0, Some(&view.comments)),
+            primary_key: Vec::new(),
+        }));
         for name in system::NAMES {
             tables.push(TableInfo {
                 catalog: CATALOG.into(),
@@ -43,7 +54,19 @@ impl QueryEngine {
                 primary_key: Vec::new(),
             });
         }
-        let schemas = [DEFAULT_SCHEMA, SYSTEM_SCHEMA, INFORMATION_SCHEMA];
-        Ok(CatalogListing { schemas: schemas.iter().map(|s| (CATALOG.into(), (*s).into())).collect(), tables })
+        let schemas = state.schema_names().filter(|name| scope.sees(name)).chain([SYSTEM_SCHEMA, INFORMATION_SCHEMA]);
+        Ok(CatalogListing { schemas: schemas.map(|s| (CATALOG.into(), s.into())).collect(), tables })
     }
+}
+
+/// The columns with their comments, where Flight SQL has them.
+fn with_remarks(columns: &SchemaRef, comments: Option<&Comments>) -> SchemaRef {
+    let Some(comments) = comments.filter(|comments| !comments.columns.is_empty()) else { return Arc::clone(columns) };
+    let fields = columns.fields().iter().map(|field| {
+        let mut metadata = field.metadata().clone();
+        metadata
+            .extend(comments.columns.get(field.name()).map(|text| ("ARROW:FLIGHT:SQL:REMARKS".into(), text.clone())));
+        field.as_ref().clone().with_metadata(metadata)
+    });
+    Arc::new(Schema::new_with_metadata(fields.collect::<Vec<Field>>(), columns.metadata().clone()))
 }

@@ -214,7 +214,8 @@ async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::da
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(table)));
     match session.statement_to_plan(statement).await? {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) if create.input.schema().fields().len() == 1 => {
-            let field = create.input.schema().field(0);
+            let columns = ancho_planner::catalog::time_zone::stored(create.input.schema().as_arrow(), session);
+            let field = columns.field(0);
             Ok(arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable()))
         }
         _ => Err(Error::internal(format!("column {} was planned as something else", column.name))),

@@ -9,7 +9,7 @@ use ancho_common::{
 use ancho_control::state::NewTable;
 use ancho_planner::catalog::{
     definition::{new_table, stored_schema, with_storable_types},
-    files, table_name,
+    files, table_name, time_zone,
 };
 use ancho_sql::{
     ast::{duplicate_columns, parameters_in_values},
@@ -73,7 +73,7 @@ pub async fn create_request(
     }
     let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
     let input = result_types::resolve(input, session)?;
-    let declared = arrow_types::put_back(input.schema().as_arrow(), arrow_types);
+    let declared = arrow_types::put_back(&time_zone::stored(input.schema().as_arrow(), session), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
     {
         let text = format!("column {name} is there more than once; name the columns that the table is to have");

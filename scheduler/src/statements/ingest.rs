@@ -12,7 +12,6 @@ use ancho_planner::catalog::{
     definition::{new_table, source_schema},
     federation::writable,
 };
-use datafusion::common::TableReference;
 
 use crate::{
     context::QueryEngine,
@@ -21,7 +20,6 @@ use crate::{
         load::{Begun, TableLoad},
     },
 };
-use ancho_planner::catalog::table_name;
 
 impl QueryEngine {
     /// Writes the rows as one write. They come once, so a write that other writes come between is not run again.
@@ -36,7 +34,7 @@ impl QueryEngine {
             self.node().confirm_repeated(written).await?;
             return Ok(written.rows);
         }
-        let name = target_of(&ingest)?;
+        let name = self.named_table(&target_of(&ingest), &state)?;
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
             (true, WhereThere::Append, _) => self.append_rows(&name, ingest, caller).await,
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
@@ -68,6 +66,7 @@ impl QueryEngine {
 
     /// A table made for the rows, in place of the former one if there is one.
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        Box::pin(self.provide_schema(&name)).await?;
         let schema = source_schema(&ingest.rows.schema());
         let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
         let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
@@ -109,11 +108,7 @@ fn check_layout(table: &Table, stated: &TableLayout) -> Result<()> {
     Ok(())
 }
 
-fn target_of(ingest: &Ingest) -> Result<TableName> {
-    let table = ingest.table.clone();
-    table_name(&match (&ingest.catalog, &ingest.schema) {
-        (Some(catalog), Some(schema)) => TableReference::full(catalog.clone(), schema.clone(), table),
-        (None, Some(schema)) => TableReference::partial(schema.clone(), table),
-        _ => TableReference::bare(table),
-    })
+fn target_of(ingest: &Ingest) -> Vec<&str> {
+    let catalog = ingest.catalog.as_deref().filter(|_| ingest.schema.is_some());
+    catalog.into_iter().chain(ingest.schema.as_deref()).chain([ingest.table.as_str()]).collect()
 }

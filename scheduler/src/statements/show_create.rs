@@ -1,4 +1,4 @@
-//! `SHOW CREATE TABLE`: the statement that creates the same table again.
+//! `SHOW CREATE TABLE` and `VIEW`: the statements that create the same again.
 use std::collections::BTreeMap;
 
 use ancho_common::{
@@ -6,23 +6,68 @@ use ancho_common::{
     error::{Error, Result},
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
 };
-use ancho_control::state::{ClusterState, Table, lookup::existing};
-use ancho_planner::catalog::object_name;
+use ancho_control::state::{ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing};
+use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::{
-    logical_expr::sqlparser::{ast::Statement as Sql, keywords::ALL_KEYWORDS},
+    logical_expr::sqlparser::{
+        ast::{ShowCreateObject, Statement as Sql},
+        keywords::ALL_KEYWORDS,
+    },
     sql::parser::Statement as DfStatement,
 };
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
 pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
-    let Sql::ShowCreate { obj_name, .. } = sql.as_ref() else { return Ok(statement.clone()) };
-    let table = existing(state, &object_name(obj_name)?)?;
-    let text = literal(&definition(&table, state.snapshots.location.is_some()));
+    let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
+    let name = object_name(obj_name)?;
+    let text = if *obj_type == ShowCreateObject::View || state.view(&name).is_some() {
+        let view = state.existing_view(&name)?;
+        view_definition(view) + &commented("VIEW", &name, &view.comments)
+    } else {
+        let table = existing(state, &name)?;
+        let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
+        definition(&table, state.snapshots.location.is_some()) + &comments.unwrap_or_default()
+    };
+    let text = literal(&text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
-    of_query(query.map_err(|e| Error::unsupported(format!("table {} cannot be shown: {}", table.name, e.message)))?)
+    of_query(query.map_err(|e| Error::unsupported(format!("{name} cannot be shown: {}", e.message)))?)
+}
+
+fn view_definition(view: &View) -> String {
+    let mut text = String::new();
+    for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
+        text += &format!("-- {0} is {1}.{0}\n", identifier(table), identifier(schema));
+    }
+    let columns: Vec<String> = view.columns.0.fields().iter().map(|field| field.name().clone()).collect();
+    format!("{text}{} ({}) AS\n{}", create("VIEW", &view.name), identifiers(&columns), view.sql)
+}
+
+/// The start of the statement that creates a table or view.
+fn create(kind: &str, name: &TableName) -> String {
+    format!("CREATE {}{kind} {}", if name.is_temporary() { "TEMPORARY " } else { "" }, qualified(name))
+}
+
+/// The `COMMENT ON` statements that follow a definition.
+fn commented(kind: &str, name: &TableName, comments: &Comments) -> String {
+    let name = qualified(name);
+    let mut text = String::new();
+    if let Some(own) = &comments.own {
+        text += &format!(";\nCOMMENT ON {kind} {name} IS {}", literal(own));
+    }
+    for (column, comment) in &comments.columns {
+        text += &format!(";\nCOMMENT ON COLUMN {name}.{} IS {}", identifier(column), literal(comment));
+    }
+    text
+}
+
+fn qualified(name: &TableName) -> String {
+    match name.schema == DEFAULT_SCHEMA || name.is_temporary() {
+        true => identifier(&name.table),
+        false => format!("{}.{}", identifier(&name.schema), identifier(&name.table)),
+    }
 }
 
 fn definition(table: &Table, has_store: bool) -> String {
@@ -30,7 +75,7 @@ fn definition(table: &Table, has_store: bool) -> String {
     if !table.primary_key.is_empty() {
         lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
     }
-    let mut text = format!("CREATE TABLE {} (\n  {}\n)", identifier(&table.name.table), lines.join(",\n  "));
+    let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
         options(table, has_store).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
     if !options.is_empty() {

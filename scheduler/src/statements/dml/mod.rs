@@ -17,7 +17,7 @@ use ancho_common::{
     },
 };
 use ancho_control::state::{Table, TableName};
-use ancho_planner::catalog::{CATALOG, ROWS_SCHEMA, object_name};
+use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
 use ancho_sql::parse::parse_query;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
@@ -125,7 +125,8 @@ impl Change {
 /// Only faults of this module.
 pub fn every_row(table: &Table) -> Result<Box<Query>> {
     let names: Vec<String> = row_ids::fields().iter().map(|field| quoted(field.name()).to_string()).collect();
-    let relation = [CATALOG, ROWS_SCHEMA, &table.name.table].map(|part| quoted(part).to_string()).join(".");
+    let schema = rows_schema(&table.name);
+    let relation = [CATALOG, &schema, &table.name.table].map(|part| quoted(part).to_string()).join(".");
     parse_query(&format!("SELECT {} FROM {relation}", names.join(", ")))
 }
 

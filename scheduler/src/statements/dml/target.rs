@@ -7,7 +7,7 @@ use ancho_common::{
     walk::walk_expressions_mut,
 };
 use ancho_control::state::{Table, TableName};
-use ancho_planner::catalog::{CATALOG, DEFAULT_SCHEMA, ROWS_SCHEMA, object_name};
+use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
 use ancho_sql::parse::parse_query;
 use datafusion::logical_expr::sqlparser::ast::{Expr as SqlExpr, Ident, Query, SelectItem, TableAlias, TableFactor};
 
@@ -47,7 +47,8 @@ impl<'a> Target<'a> {
 
     /// Its relation, rows named.
     pub(super) fn relation(&self) -> String {
-        let parts = [CATALOG, ROWS_SCHEMA, &self.table.name.table].map(|part| quoted(part).to_string());
+        let schema = rows_schema(&self.table.name);
+        let parts = [CATALOG, &schema, &self.table.name.table].map(|part| quoted(part).to_string());
         format!("{} AS {}", parts.join("."), self.alias)
     }
 
@@ -74,7 +75,7 @@ impl<'a> Target<'a> {
 
     /// The target is called by its alias in the query: `public.t.a` becomes `t.a`.
     pub(super) fn unqualify(&self, query: &mut Query) {
-        let own = [quoted(CATALOG), quoted(DEFAULT_SCHEMA), quoted(&self.table.name.table)].map(|part| part.value);
+        let own = [CATALOG.to_owned(), self.table.name.schema.clone(), self.table.name.table.clone()];
         let _: ControlFlow<()> = walk_expressions_mut(query, |expr| {
             if let SqlExpr::CompoundIdentifier(parts) = expr
                 && parts.len() > 2
