@@ -12,9 +12,8 @@ import adbc_driver_flightsql.dbapi as adbc
 import flightsql.sqlalchemy
 import pyarrow as pa
 import sqlalchemy
-from pyarrow import flight
-
 from checks import check, connect, fails, run, same
+from pyarrow import flight
 
 URL, OTHER_URL = sys.argv[1:3]
 OPTION = "adbc.flight.sql.session.option."
@@ -96,7 +95,7 @@ def sqlalchemy_binds_parameters() -> None:
 def cookie_jar() -> Any:
     jar: dict[str, str] = {}
 
-    class Middleware(flight.ClientMiddleware):
+    class Middleware(flight.ClientMiddleware):  # type: ignore[misc]
         def sending_headers(self) -> dict[str, str]:
             return dict(jar)
 
@@ -104,7 +103,7 @@ def cookie_jar() -> Any:
             for cookie in headers.get("set-cookie", []):
                 jar["cookie"] = cookie.split(";")[0]
 
-    class Factory(flight.ClientMiddlewareFactory):
+    class Factory(flight.ClientMiddlewareFactory):  # type: ignore[misc]
         def start_call(self, info: Any) -> Middleware:
             return Middleware()
 

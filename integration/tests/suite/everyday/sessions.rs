@@ -79,7 +79,7 @@ mod full {
 
     use super::*;
 
-    const REQUIREMENTS: &str = include_str!("../../../python/drivers/requirements.txt");
+    const REQUIREMENTS: &str = include_str!("../../../python/driver-requirements.txt");
 
     #[test]
     fn real_drivers_keep_sessions_bind_and_poll() {
