@@ -90,13 +90,17 @@ impl Queries {
     /// # Errors
     /// `NotFound` if the user can see no such statement; `Deadline` if it has not ended yet.
     pub(crate) async fn kill(&self, principal: &Principal, id: &str) -> Result<bool> {
+        Ok(self.stop(principal, id).await?.killed == Some(true))
+    }
+
+    async fn stop(&self, principal: &Principal, id: &str) -> Result<QueryInfo> {
         let info = self.find(Viewer::of(principal), Ask::Kill(id.to_owned())).await?;
         if info.state.is_active() {
             let text =
                 format!("query {id} was told to stop, but is in a step that cannot be cancelled; see system.queries");
             return Err(Error::new(ErrorKind::Deadline, text));
         }
-        Ok(info.killed == Some(true))
+        Ok(info)
     }
 
     /// Runs an action, if it is one of the registry's.
@@ -110,7 +114,7 @@ impl Queries {
         let ask = match name {
             "ancho.query_status" => Ask::Status(id()?),
             "ancho.query_profile" => Ask::Profile(id()?),
-            KILL_ACTION => Ask::Kill(id()?),
+            KILL_ACTION => return encode(&self.stop(principal, &id()?).await?).map(Some),
             _ => return Ok(None),
         };
         encode(&self.find(Viewer::of(principal), ask).await?).map(Some)

@@ -37,6 +37,7 @@ const SCHEDULER: &[&str] = &[
     "queries",
     "admission",
     "peers",
+    "audit",
 ];
 
 #[test]
