@@ -81,6 +81,11 @@ def dbapi_binds_parameters() -> None:
     cursor.executemany("INSERT INTO d_items VALUES (?, ?)", [(3, "it's"), (4, "four")])
     for key, name in [(2, "two"), (3, "it's"), (4, "four")]:
         same(cursor.execute("SELECT name FROM d_items WHERE k = ?", (key,)).fetchall(), [[name]], f"name of {key}")
+    try:
+        cursor.execute("INSERT INTO d_items VALUES (?, 'x')", ("no number",))
+        check(False, "a text was stored as a number")
+    except pa.ArrowInvalid as error:
+        check("no number" in str(error), f"the error does not name the value: {error}")
     cursor.execute("SET application_name = 'dbapi'")
     same(cursor.execute("SHOW application_name").fetchall(), [["dbapi"]], "setting")
 

@@ -5,6 +5,7 @@
 //! the statements of one text.
 use std::collections::VecDeque;
 
+use ancho_core::error::Result;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use uuid::Uuid;
@@ -22,7 +23,14 @@ pub(super) struct Bindings(Mutex<VecDeque<Binding>>);
 struct Binding {
     statement: Uuid,
     session: String,
-    handle: Bytes,
+    /// flightsql-dbapi ignores the error of a binding, so running the statement reports it again.
+    handle: Result<Bytes>,
+}
+
+impl Binding {
+    fn bytes(&self) -> usize {
+        self.handle.as_ref().map_or_else(|error| error.message.len(), Bytes::len)
+    }
 }
 
 /// The handle with the ID of its prepared statement.
@@ -37,19 +45,19 @@ pub(super) fn statement_id(handle: &[u8]) -> Option<Uuid> {
 }
 
 impl Bindings {
-    pub(super) fn remember(&self, session: &str, statement: Uuid, handle: Bytes) {
+    pub(super) fn remember(&self, session: &str, statement: Uuid, handle: Result<Bytes>) {
         self.forget(session, statement);
         let mut all = self.0.lock();
         all.push_back(Binding { statement, session: session.to_owned(), handle });
-        let mut bytes: usize = all.iter().map(|binding| binding.handle.len()).sum();
+        let mut bytes: usize = all.iter().map(Binding::bytes).sum();
         while all.len() > MAX_BINDINGS || bytes > MAX_BYTES {
             let Some(oldest) = all.pop_front() else { break };
-            bytes -= oldest.handle.len();
+            bytes -= oldest.bytes();
         }
     }
 
     /// The handle of the last binding.
-    pub(super) fn get(&self, session: &str, statement: Uuid) -> Option<Bytes> {
+    pub(super) fn get(&self, session: &str, statement: Uuid) -> Option<Result<Bytes>> {
         let all = self.0.lock();
         all.iter().find(|b| b.statement == statement && b.session == session).map(|b| b.handle.clone())
     }

@@ -83,7 +83,7 @@ impl Call {
             return Ok(handle);
         }
         match statement_id(bytes).and_then(|id| self.shared.bindings.get(self.lease.session().id(), id)) {
-            Some(bound) => StatementHandle::decode_for(self.owner(), &bound),
+            Some(bound) => StatementHandle::decode_for(self.owner(), &bound?),
             None => Ok(handle),
         }
     }

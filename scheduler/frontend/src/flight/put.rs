@@ -59,7 +59,7 @@ impl Call {
                 Ok((answer.encode_to_vec().into(), 0))
             }
             Command::CommandPreparedStatementUpdate(update) => {
-                let handle = self.prepared(&update.prepared_statement_handle)?;
+                let handle = StatementHandle::decode_for(self.owner(), &update.prepared_statement_handle)?;
                 // JDBC and Go drivers send the rows along with the update instead of binding them first.
                 let handle = bind(handle, first, messages).await?;
                 self.statements.update(handle, request).await.map(updated)
@@ -80,12 +80,12 @@ impl Call {
         let may_keep_first_handle = handle.parameters.is_none();
         // If this binding fails, the last one must not run in its place.
         self.forget_binding(given);
-        let bound = self.encode(&bind(handle, first, rest).await?)?;
-        let Some(id) = statement_id(given) else { return Ok(bound) };
+        let bound = bind(handle, first, rest).await.and_then(|handle| self.encode(&handle));
+        let Some(id) = statement_id(given) else { return bound };
         if may_keep_first_handle {
             self.shared.bindings.remember(self.lease.session().id(), id, bound.clone());
         }
-        Ok(with_statement_id(&bound, id))
+        Ok(with_statement_id(&bound?, id))
     }
 }
 
