@@ -5,6 +5,7 @@
 //! * [`node`] – the process, started and stopped in order
 //! * `service` – what the front ends call
 //! * `admin` – admin actions
+//! * `authorization` – what a user may do
 //! * `statements` – SQL statements
 //! * [`authentication`] – passwords, tokens, API keys and JWTs
 //! * `datasets` – tables that are loaded from a source
@@ -13,20 +14,24 @@
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
 //! * `retry`, `plan_cache` – planning again, and not planning again
+//! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
 //! * `peers` – calls to the other schedulers
+//! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
 //! The cluster state, SQL rewrites, planner, connectors and front ends are crates in the directories beside this one.
 mod admin;
 mod admission;
 mod audit;
 pub mod authentication;
+mod authorization;
 mod compat;
 mod context;
 mod datasets;
 mod files;
 pub mod node;
 mod peers;
+mod permit;
 mod plan_cache;
 mod queries;
 mod retry;

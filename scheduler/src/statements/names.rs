@@ -20,9 +20,12 @@ impl QueryEngine {
         self.with_names(state, |names| Statement::parse_in(sql, names))
     }
 
-    /// The same for a caller without a state.
+    /// The same for a statement that is to run, which is also authorized.
     pub(crate) async fn parsed(&self, sql: &str) -> Result<Statement> {
-        self.parse(sql, &*self.state_for_names().await?)
+        let state = self.state_for_names().await?;
+        let statement = self.parse(sql, &state)?;
+        self.admit(&statement).await?;
+        Ok(statement)
     }
 
     /// The table that a client names outside SQL: the one that exists, or else a new one.

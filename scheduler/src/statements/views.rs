@@ -84,7 +84,8 @@ impl CreateView {
         if !plan.get_parameter_names()?.is_empty() {
             return Err(Error::invalid("a view cannot have parameters").with(Condition::UnboundParameter));
         }
-        let outputs = time_zone::stored(&*attempt.announced(&plan)?, attempt.session());
+        let announced = attempt.announced(&plan)?;
+        let outputs = time_zone::stored(&announced, attempt.session());
         let by_name = outputs.fields().iter().filter(|_| self.query.has_wildcard);
         let view = View {
             name: self.name.clone(),

@@ -1,2 +1,3 @@
 //! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.
+mod catalog;
 mod sessions;

@@ -25,6 +25,7 @@ const SCHEDULER: &[&str] = &[
     "node",
     "service",
     "admin",
+    "authorization",
     "statements",
     "authentication",
     "datasets",
@@ -34,9 +35,11 @@ const SCHEDULER: &[&str] = &[
     "write",
     "retry",
     "plan_cache",
+    "temporary",
     "queries",
     "admission",
     "peers",
+    "permit",
     "audit",
 ];
 

@@ -103,7 +103,8 @@ async fn with_tables(session: &SessionState, calls: Vec<FileCall>, tag: &str) ->
     let files = files.ok_or_else(|| Error::unsupported("files cannot be read in this session"))?;
     let mut extended = Box::new(session.clone());
     for (index, call) in calls.into_iter().enumerate() {
-        let (name, mut table) = (format!("{}{tag}", stand_in(index)), files.table(session, call).await?);
+        let mut table = files.table(session, call).await?;
+        let name = stand_in(index) + tag;
         if let Some(zone) = time_zone::of(session) {
             table = time_zone::localized(table, TableReference::bare(name.as_str()), &zone)?;
         }

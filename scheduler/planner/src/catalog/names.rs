@@ -262,7 +262,8 @@ impl Qualify<'_, '_> {
     fn factor(&mut self, factor: &mut TableFactor) -> Result<()> {
         match factor {
             TableFactor::Table { name, args: None, alias, .. } => {
-                if unqualified(name).is_some_and(|name| self.is_defined(&name)) {
+                let is_file = name.0.iter().any(|part| part.as_ident().is_some_and(|i| i.quote_style == Some('\'')));
+                if (is_file && name.0.len() == 1) || unqualified(name).is_some_and(|name| self.is_defined(&name)) {
                     return Ok(());
                 }
                 // The names of result columns must not contain that of the temporary schema.

@@ -5,16 +5,15 @@
 use std::{borrow::Cow, sync::Arc};
 
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     expressions::{columns_of, try_changed},
     workarounds::time::zones,
 };
 use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     common::{
-        Column, DFSchema, ScalarValue, TableReference, internal_err,
+        Column, DFSchema, ScalarValue, TableReference,
         tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
@@ -27,6 +26,7 @@ use datafusion::{
     optimizer::AnalyzerRule,
     physical_plan::ExecutionPlan,
 };
+use futures::future::BoxFuture;
 
 use super::scope::Scope;
 
@@ -110,7 +110,6 @@ struct Localized {
     plan: LogicalPlan,
 }
 
-#[async_trait]
 impl TableProvider for Localized {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -132,14 +131,23 @@ impl TableProvider for Localized {
         self.table.get_column_default(column)
     }
 
-    async fn scan(
-        &self,
-        _: &dyn Session,
-        _: Option<&Vec<usize>>,
-        _: &[Expr],
+    // Without an async block, for the reason given at `AnchoTable::scan`.
+    fn scan<'life0, 'life1, 'life2, 'life3, 'async_trait>(
+        &'life0 self,
+        _: &'life1 dyn Session,
+        _: Option<&'life2 Vec<usize>>,
+        _: &'life3 [Expr],
         _: Option<usize>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        internal_err!("a table in the session's time zone was not inlined")
+    ) -> BoxFuture<'async_trait, DfResult<Arc<dyn ExecutionPlan>>>
+    where
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+        'life3: 'async_trait,
+        Self: 'async_trait,
+    {
+        let error = Error::internal("a table in the session's time zone was not inlined");
+        Box::pin(std::future::ready(Err(error.into())))
     }
 }
 

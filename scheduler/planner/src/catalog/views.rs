@@ -18,7 +18,6 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, TableName, View};
 use ancho_sql::{ast::duplicate_columns, parse::parse_with, passes};
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     common::{Column, tree_node::TreeNodeRecursion},
@@ -32,10 +31,12 @@ use datafusion::{
     physical_plan::ExecutionPlan,
     sql::parser::Statement,
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::{
     files,
+    guard::Guard,
     names::{Names, Relations},
 };
 
@@ -122,6 +123,8 @@ impl PlannedViews {
         let mut statement = ViewQuery::parse(&view.sql, &Names::View(view))?.statement;
         self.check_copies(&relations(&mut statement)?)?;
         let tag = format!("_view{}", self.planned.lock().len());
+        let unguarded = Guard::for_view(session);
+        let session = unguarded.as_deref().unwrap_or(session);
         let plan = with_columns(files::plan_tagged(session, statement, &tag).await?, view)?;
         let (operators, schema) = (check_size(&plan)?, Arc::clone(plan.schema().inner()));
         let table = ViewTable { view: Arc::clone(view), schema, plan: Some(plan), operators };
@@ -253,7 +256,6 @@ impl ViewTable {
     }
 }
 
-#[async_trait]
 impl TableProvider for ViewTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -271,13 +273,22 @@ impl TableProvider for ViewTable {
         self.plan.as_ref().map(Cow::Borrowed)
     }
 
-    async fn scan(
-        &self,
-        _: &dyn Session,
-        _: Option<&Vec<usize>>,
-        _: &[Expr],
+    // Without an async block, for the reason given at `AnchoTable::scan`.
+    fn scan<'life0, 'life1, 'life2, 'life3, 'async_trait>(
+        &'life0 self,
+        _: &'life1 dyn Session,
+        _: Option<&'life2 Vec<usize>>,
+        _: &'life3 [Expr],
         _: Option<usize>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        Err(Error::unsupported(format!("view {} cannot be read in this place", self.view.name)).into())
+    ) -> BoxFuture<'async_trait, DfResult<Arc<dyn ExecutionPlan>>>
+    where
+        'life0: 'async_trait,
+        'life1: 'async_trait,
+        'life2: 'async_trait,
+        'life3: 'async_trait,
+        Self: 'async_trait,
+    {
+        let error = Error::unsupported(format!("view {} cannot be read in this place", self.view.name));
+        Box::pin(std::future::ready(Err(error.into())))
     }
 }
