@@ -133,9 +133,11 @@ impl Dialect for Bounded {
         Some(parser.parse_interval())
     }
 
-    /// `||` binds less than arithmetic; the generic dialect puts it beside `*`.
+    /// `||` binds less than arithmetic; the generic dialect puts it beside `*`, and the JSON operators below `=`.
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
-        (parser.peek_token_ref().token == Token::StringConcat).then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+        use Token::{Arrow, HashArrow, HashLongArrow, LongArrow, StringConcat};
+        matches!(parser.peek_token_ref().token, StringConcat | Arrow | LongArrow | HashArrow | HashLongArrow)
+            .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
     }
 
     fn supports_numeric_literal_underscores(&self) -> bool {

@@ -34,6 +34,7 @@ pub mod spec;
 pub mod sql_text;
 pub mod storable;
 pub mod table_options;
+pub mod text_types;
 pub mod tls;
 pub mod walk;
 

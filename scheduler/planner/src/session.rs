@@ -6,7 +6,7 @@ use std::{
 
 use ancho_common::{
     error::{Error, Result},
-    functions::{aggregates, analyzer_rules, functions},
+    functions::{aggregates, analyzer_rules, functions, window_functions},
     operators::Switches,
     partition::functions,
     plan::{
@@ -193,6 +193,9 @@ impl Sessions {
         base.register_expr_planner(workarounds::sort_keys::expr_planner())?;
         for aggregate in aggregates() {
             base.register_udaf(aggregate)?;
+        }
+        for function in window_functions() {
+            base.register_udwf(function)?;
         }
         Ok(ancho_sql::limits::guarded(base)?)
     }

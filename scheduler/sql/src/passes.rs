@@ -2,9 +2,10 @@
 //!
 //! Two more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
-//! once parameters have values, and `logical::result_types` only for writes.
+//! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` runs after planning has
+//! failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
 use ancho_common::{
-    error::Result,
+    error::{Condition, Result},
     exact::{
         literals::{mark_double_columns, mark_doubles},
         unify_numbers,
@@ -25,14 +26,14 @@ use datafusion::{
 
 use crate::{
     ast::{
-        calls, case_in_values, casts, clauses, duplicate_columns, forms, grouping_sets, inner_values, join_using,
-        named_windows, row_values, time_forms,
+        calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets, inner_values,
+        join_using, named_windows, output_names, row_values, shorthands, time_forms,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
     },
     limits,
-    logical::{equal_sets, intervals, misplaced, parameters, set_ops, unsupported},
+    logical::{equal_sets, intervals, misplaced, parameters, set_ops, text_types, unsupported},
     parse::{positions, precedence},
 };
 
@@ -64,8 +65,10 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("double_columns", Pass::Result(mark_double_columns)),
     ("query_clauses", Pass::Query(clauses::resolve)),
     ("forms", Pass::Query(|query| forms::simplify(&mut Shared(query)))),
+    ("shorthands", Pass::Query(shorthands::expand)),
     ("calls", Pass::Query(|query| calls::rewrite(&mut Shared(query)))),
     ("named_windows", Pass::Query(named_windows::resolve)),
+    ("frame_exclusion", Pass::Query(frame_exclusion::rewrite)),
     ("row_values", Pass::Query(|query| row_values::take_apart(&mut Shared(query)))),
     // Before casts are named: clients see the text that they wrote.
     (DUPLICATE_COLUMNS, Pass::Query(|query| done(|| duplicate_columns::mark_duplicates(query)))),
@@ -81,6 +84,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     // After the others, which would work on each copy of a key.
     ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
     ("limit_plan", Pass::Plan(limits::admit_plan)),
+    ("text_types", Pass::Plan(|plan| Ok(text_types::resolve(plan)?))),
     ("equal_sets", Pass::Plan(|plan| Ok(equal_sets::normalize(plan)?))),
     ("misplaced_aggregates", Pass::Plan(|plan| misplaced::check(&plan).map(|()| plan))),
     ("subquery_order", Pass::Plan(|plan| Ok(subquery_order::drop_unobserved(plan)?))),
@@ -161,7 +165,25 @@ pub fn of_query(mut query: Box<Query>) -> Result<Statement> {
 ///
 /// # Errors
 /// The statement is wrong.
-pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+pub async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    let copy = match &statement {
+        Statement::Statement(sql) if output_names::are_used(sql) => Some(sql.clone()),
+        _ => None,
+    };
+    match (plan_as_written(session, statement).await, copy) {
+        (Err(error), Some(sql)) if error.sqlstate() == Condition::UnknownColumn.sqlstate() => {
+            Box::pin(plan_with_output_names(session, sql)).await
+        }
+        (planned, _) => planned,
+    }
+}
+
+async fn plan_with_output_names(session: &SessionState, mut sql: Box<Sql>) -> Result<LogicalPlan> {
+    output_names::rewrite(&mut sql)?;
+    output_names::sort_by_all(plan_as_written(session, Statement::Statement(sql)).await?)
+}
+
+async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     if let Statement::Statement(sql) = &mut statement {
         PASSES.iter().try_for_each(|(_, pass)| if let Pass::Bound(run) = pass { run(sql, session) } else { Ok(()) })?;
     }

@@ -1,6 +1,8 @@
 //! Builds nodes of syntax trees.
+use ancho_common::dialect::folded;
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
+    ObjectName, Value,
 };
 
 pub(crate) fn argument(expr: Expr) -> FunctionArg {
@@ -22,4 +24,30 @@ pub(crate) fn function(name: &str, arguments: Vec<Expr>) -> Expr {
         over: None,
         within_group: Vec::new(),
     })
+}
+
+/// The name of a call, if it has one part.
+pub(crate) fn function_name(call: &Function) -> Option<String> {
+    let [name] = call.name.0.as_slice() else { return None };
+    name.as_ident().map(folded)
+}
+
+/// Copies of the arguments of a call, if all are expressions without names.
+pub(crate) fn plain_arguments(call: &Function) -> Option<Vec<Expr>> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let plain = |argument: &FunctionArg| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr.clone()),
+        _ => None,
+    };
+    list.args.iter().map(plain).collect()
+}
+
+pub(crate) fn string(text: &str) -> Expr {
+    Expr::value(Value::SingleQuotedString(text.to_owned()))
+}
+
+/// The operation and its operands in parentheses.
+pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
+    let nested = |expr: Expr| Box::new(Expr::Nested(Box::new(expr)));
+    Expr::Nested(Box::new(Expr::BinaryOp { left: nested(left), op, right: nested(right) }))
 }

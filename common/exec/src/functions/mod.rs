@@ -5,17 +5,27 @@
 //!   tells what that is.
 //! * [`broadcast`] checks the size of a constant before it is repeated for every row.
 //! * [`marker`] has functions that only steer the planner.
+//! * [`json`], [`uuids`], [`dates`], [`date_formats`], `regexp_extract`, [`ordered`] and [`excluding`] are functions that
+//!   DataFusion lacks.
 pub mod broadcast;
 #[cfg(test)]
 mod case_tests;
 pub mod chain;
 pub mod compile;
 pub mod compiled;
+pub mod date_formats;
+pub mod dates;
+pub mod excluding;
+pub mod json;
 pub mod marker;
+pub mod ordered;
 pub mod parse_time;
+mod regexp_extract;
+mod scalar;
 mod session;
 #[cfg(test)]
 mod tests;
+pub mod uuids;
 pub(crate) mod version;
 pub mod weight;
 
@@ -24,7 +34,7 @@ use std::sync::Arc;
 use ancho_core::limits::{bounded, collected, concat, unnest};
 use datafusion::{
     config::ConfigOptions,
-    logical_expr::{AggregateUDF, ScalarUDF},
+    logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
     optimizer::{Analyzer, AnalyzerRule},
 };
 
@@ -60,15 +70,24 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let mut all = bounded::with_checks(all.collect());
     all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
     all.push(unnest::function());
+    all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
+    all.extend([dates::functions(), date_formats::functions()].concat());
     all.extend(marker::Marker::ALL.map(marker::Marker::function));
     all
 }
 
-/// Aggregates that stand in for the engine's.
+/// Aggregates that stand in for the engine's, or add to them.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
     let all = [sum::checked_sum(), average::exact_average()].into_iter().chain(workarounds::aggregates());
-    collected::with_checks(workarounds::sliding::with_fallback(all).collect())
+    let added = ordered::aggregates().map(|aggregate| workarounds::sliding::able_to_slide(&aggregate));
+    collected::with_checks(workarounds::sliding::with_fallback(all).chain(added).collect())
+}
+
+/// Window functions that plans of any session refer to.
+#[must_use]
+pub fn window_functions() -> Vec<Arc<WindowUDF>> {
+    excluding::functions(aggregates())
 }
 
 /// The rules of a session that plans: the engine's own between ours.

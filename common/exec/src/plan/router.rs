@@ -12,7 +12,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
-    row_ids,
+    row_ids, text_types,
 };
 use ancho_proto::v1::{
     StageBatch, StageEnd, StageHeader, StageReply, StageRequest, executor_client::ExecutorClient, stage_request::Body,
@@ -158,9 +158,10 @@ impl RowRouter {
     /// Takes the rows of a batch. Waits while owners are slower than the source.
     ///
     /// # Errors
-    /// A partition expression fails, a key has no owner, or an owner refuses rows.
+    /// A value is not valid JSON or no UUID, a partition expression fails, a key has no owner, or an owner refuses rows.
     pub async fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        let parts = self.partitioner.split(batch)?;
+        let batch = text_types::normalized(&self.target.schema, batch)?;
+        let parts = self.partitioner.split(&batch)?;
         self.ensure_routes(&parts).await?;
         for (key, rows) in parts {
             let Some(route) = self.routes.get(&key).cloned() else {

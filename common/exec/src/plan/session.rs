@@ -260,6 +260,7 @@ fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
     functions.extend(functions::all());
     functions.extend(crate::functions::functions());
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
+    builder.window_functions().get_or_insert_default().extend(crate::functions::window_functions());
     builder.build()
 }
 

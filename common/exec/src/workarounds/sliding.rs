@@ -40,6 +40,11 @@ pub(crate) fn with_fallback(own: impl Iterator<Item = Arc<AggregateUDF>>) -> imp
     all.into_iter()
 }
 
+/// The aggregate, able to slide.
+pub(crate) fn able_to_slide(aggregate: &AggregateUDF) -> Arc<AggregateUDF> {
+    Sliding::wrap(aggregate)
+}
+
 /// An aggregate that differs from the inner one in its sliding accumulator only.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Sliding(AggregateUDF);

@@ -29,7 +29,9 @@ use datafusion::{
 use super::wildcard_keys;
 
 /// `name <this> value` is the input column of that name, or the value if there is none. Only the planner knows which.
-const COLUMN_OR: &str = "ancho_column_or";
+pub const COLUMN_OR: &str = "ancho_column_or";
+
+const VOLATILE: [&str; 6] = ["random", "rand", "uuid", "gen_random_uuid", "uuidv4", "uuidv7"];
 
 type IsAggregate<'a> = &'a dyn Fn(&str) -> bool;
 
@@ -139,8 +141,9 @@ fn function_name(call: &Function) -> String {
 }
 
 /// Whether it is a call that gives another value each time.
-pub(super) fn is_volatile(expr: &Expr) -> bool {
-    matches!(expr, Expr::Function(call) if matches!(function_name(call).as_str(), "random" | "rand" | "uuid"))
+#[must_use]
+pub fn is_volatile(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function(call) if VOLATILE.contains(&function_name(call).as_str()))
 }
 
 fn aliases(select: &Select) -> impl Iterator<Item = (&Ident, &Expr)> {

@@ -19,7 +19,7 @@ use datafusion::{
     },
 };
 
-use super::sampling;
+use super::{file_calls, sampling};
 use crate::parse::parse_query;
 
 /// Rewrites or refuses such clauses. Doing so twice changes nothing more.
@@ -49,6 +49,7 @@ impl VisitorMut for Resolve {
     }
 
     fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Error> {
+        file_calls::call_for_file_name(table);
         flow(of_table(table).and_then(|()| sampling::rewrite(table)))
     }
 

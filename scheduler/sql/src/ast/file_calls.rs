@@ -9,9 +9,11 @@ use ancho_common::{
     walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Statement, TableAlias, TableFactor, Value,
-    VisitorMut,
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Statement, TableAlias, TableFactor,
+    TableFunctionArgs, Value, VisitorMut,
 };
+
+use crate::syntax::{argument, string};
 
 const FUNCTIONS: [(&str, Format); 4] = [
     ("read_parquet", Format::Parquet),
@@ -55,6 +57,30 @@ pub fn take(statement: &mut Statement) -> Result<Vec<FileCall>> {
         ControlFlow::Continue(()) => Ok(calls.0),
         ControlFlow::Break(error) => Err(error),
     }
+}
+
+/// `FROM 'dir/a.csv'` is `FROM read_csv('dir/a.csv') AS a`. A string without such an extension stays the name of a table.
+pub(super) fn call_for_file_name(table: &mut TableFactor) {
+    let TableFactor::Table { name, alias, args: args @ None, .. } = table else { return };
+    let [part] = name.0.as_slice() else { return };
+    let Some(Ident { value: location, quote_style: Some('\''), .. }) = part.as_ident() else { return };
+    let path = location.split_once('?').filter(|_| location.starts_with("http")).map_or(&**location, |(path, _)| path);
+    let file = path.rsplit('/').next().unwrap_or(path).to_lowercase();
+    let Some((stem, extension)) = file.trim_end_matches(".gz").trim_end_matches(".zst").rsplit_once('.') else {
+        return;
+    };
+    let function = match extension {
+        "csv" | "tsv" => "read_csv",
+        "json" | "jsonl" | "ndjson" => "read_json",
+        "parquet" => "read_parquet",
+        "vortex" => "read_vortex",
+        _ => return,
+    };
+    if alias.is_none() && !stem.is_empty() {
+        *alias = Some(TableAlias { explicit: true, name: Ident::with_quote('"', stem), columns: Vec::new(), at: None });
+    }
+    *args = Some(TableFunctionArgs { args: vec![argument(string(location))], settings: None });
+    *name = ObjectName::from(vec![Ident::new(function)]);
 }
 
 struct Calls(Vec<FileCall>);
@@ -166,6 +192,16 @@ mod tests {
             "SELECT * FROM __ancho_files_0() AS read_csv, read_csv, __ancho_files_1() AS b, __ancho_files_0() AS c"
         );
         assert_eq!(calls.iter().map(|call| call.location.as_str()).collect::<Vec<_>>(), ["/a", "/b"]);
+    }
+
+    #[test]
+    fn the_name_of_a_file_is_a_call() {
+        let mut query = parse_query("SELECT * FROM '/d/A.csv.gz', 's3://b/*.parquet' AS p, 't', \"u.csv\"").unwrap();
+        crate::ast::clauses::resolve(&mut query).unwrap();
+        assert_eq!(
+            query.to_string(),
+            "SELECT * FROM read_csv('/d/A.csv.gz') AS \"a\", read_parquet('s3://b/*.parquet') AS p, 't', \"u.csv\""
+        );
     }
 
     #[test]

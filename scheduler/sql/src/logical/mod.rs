@@ -5,4 +5,5 @@ pub mod misplaced;
 pub mod parameters;
 pub mod result_types;
 pub mod set_ops;
+pub mod text_types;
 pub mod unsupported;

@@ -1,5 +1,6 @@
 //! Text to syntax trees.
 pub mod as_of;
+pub(crate) mod frame_exclusion;
 pub mod positions;
 pub mod precedence;
 #[cfg(test)]
@@ -52,7 +53,7 @@ pub fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
 pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
     limits::with_dialect(sql.len(), |dialect| {
         parse(
-            &mut DFParserBuilder::new(tokens(dialect, sql)?)
+            &mut DFParserBuilder::new(frame_exclusion::moved(tokens(dialect, sql)?))
                 .with_dialect(dialect)
                 .with_recursion_limit(RECURSION_LIMIT)
                 .build()?,

@@ -1,0 +1,270 @@
+//! `strftime` and `strptime` with DuckDB's formats, and the reading of PostgreSQL's templates.
+use std::{borrow::Cow, fmt::Write, sync::Arc};
+
+use ancho_core::{
+    convert::quoted,
+    error::{Condition, Error},
+};
+use arrow::{
+    array::{ArrayRef, TimestampMicrosecondArray},
+    datatypes::{DataType, TimeUnit},
+};
+use chrono::{
+    FixedOffset, Weekday,
+    format::{Item, Parsed, StrftimeItems, parse_and_remainder},
+};
+use datafusion::{common::Result, logical_expr::ScalarUDF};
+
+use super::{
+    dates::moments,
+    scalar::{Previous, Scalar, Takes, bad_argument, text_at, text_column, texts},
+};
+
+/// Reads a string by a template of PostgreSQL. Like `strptime` it gives a timestamp without a zone: UTC if the string has an offset.
+pub const PARSE_TEMPLATE: &str = "ancho_parse_template";
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    const TEXTS: &[Takes] = &[Takes::Text, Takes::Text];
+    let timestamp = || DataType::Timestamp(TimeUnit::Microsecond, None);
+    let all = [
+        Scalar::new("strftime", &[Takes::Time, Takes::Text], DataType::Utf8View, strftime),
+        Scalar::new("strptime", TEXTS, timestamp(), |a, _| read_all(a, Format::of_strptime, true)),
+        Scalar::new("try_strptime", TEXTS, timestamp(), |a, _| read_all(a, Format::of_strptime, false)),
+        Scalar::new(PARSE_TEMPLATE, TEXTS, timestamp(), |a, _| read_all(a, Format::of_template, true)),
+    ];
+    all.map(Scalar::function).into()
+}
+
+/// Whether a template of PostgreSQL reads an offset from UTC.
+#[must_use]
+pub fn template_has_offset(template: &str) -> bool {
+    Format::of_template(template).is_ok_and(|format| format.pieces.iter().any(|piece| matches!(piece, Piece::Offset)))
+}
+
+/// The specifiers of a format, such as `%d` and `%-d`, and the text between them.
+fn parts(mut format: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let end = match format.strip_prefix('%') {
+            Some(rest) => rest.find(|c: char| c.is_ascii_alphabetic() || c == '%').map(|at| at + 2),
+            None => format.find('%'),
+        };
+        let (part, rest) = format.split_at(end.unwrap_or(format.len()));
+        format = rest;
+        (!part.is_empty()).then_some(part)
+    })
+}
+
+/// Chrono's items for a part of a format.
+fn items(part: &str) -> Result<Vec<Item<'static>>> {
+    let translated = match part {
+        "%c" => "%Y-%m-%d %H:%M:%S",
+        "%x" => "%Y-%m-%d",
+        other => other,
+    };
+    let items = StrftimeItems::new(translated).parse_to_owned();
+    items.map_err(|_| bad_argument(format!("{} is not a format specifier", quoted(part))))
+}
+
+fn output_items(format: &str, whole_hours: bool) -> Result<Vec<Item<'static>>> {
+    let mut all = Vec::new();
+    for part in parts(format) {
+        all.extend(items(match part {
+            "%g" => "%3f",
+            "%f" => "%6f",
+            "%n" => "%9f",
+            "%z" if whole_hours => "%:::z",
+            "%z" => "%:z",
+            other => other,
+        })?);
+    }
+    Ok(all)
+}
+
+fn strftime(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let (moments, formats) = (moments(&arguments[0])?, texts(&arguments[1])?);
+    let mut previous = Previous::new();
+    text_column(rows, &mut |row| {
+        let (Some(moment), Some(format)) = (moments[row], text_at(formats, row)) else { return Ok(None) };
+        let whole_hours = moment.offset % 3_600 == 0;
+        let items: &Vec<Item<'static>> = previous.get((format, whole_hours), || output_items(format, whole_hours))?;
+        let zoned =
+            FixedOffset::east_opt(moment.offset).and_then(|zone| moment.local.and_local_timezone(zone).single());
+        let mut text = String::new();
+        match zoned.map(|zoned| write!(text, "{}", zoned.format_with_items(items.iter()))) {
+            Some(Ok(())) => Ok(Some(Cow::Owned(text))),
+            _ => Err(bad_argument(format!("a timestamp cannot be written in the format {}", quoted(format)))),
+        }
+    })
+}
+
+#[derive(Debug)]
+enum Piece {
+    Items(Vec<Item<'static>>),
+    /// At most so many digits of a second's fraction.
+    Fraction(usize),
+    /// `+09`, `+0930` or `+09:30`.
+    Offset,
+    /// Any character but a letter or digit, if there is one.
+    Separator,
+    /// Any one character.
+    Skip,
+}
+
+/// Patterns of templates, each with its format. One comes before those that it starts with.
+const PATTERNS: &[(&str, &str)] = &[
+    ("YYYY", "%Y"),
+    ("YY", "%y"),
+    ("IYYY", "%G"),
+    ("IW", "%V"),
+    ("ID", "%u"),
+    ("MONTH", "%B"),
+    ("MON", "%b"),
+    ("MM", "%m"),
+    ("DAY", "%A"),
+    ("DY", "%a"),
+    ("DDD", "%j"),
+    ("DD", "%d"),
+    ("HH24", "%H"),
+    ("HH12", "%I"),
+    ("HH", "%I"),
+    ("MI", "%M"),
+    ("SS", "%S"),
+    ("AM", "%p"),
+    ("PM", "%p"),
+    ("MS", "%g"),
+    ("FF1", "%f"),
+    ("FF2", "%f"),
+    ("FF3", "%g"),
+    ("FF4", "%f"),
+    ("FF5", "%f"),
+    ("FF6", "%f"),
+    ("US", "%f"),
+    ("TZH:TZM", "%z"),
+    ("TZHTZM", "%z"),
+    ("TZH", "%z"),
+    ("OF", "%z"),
+    ("FM", ""),
+];
+
+/// How strings are read.
+#[derive(Debug)]
+struct Format {
+    pieces: Vec<Piece>,
+    /// As in PostgreSQL, the string may be shorter or longer than the format, and have more spaces.
+    is_template: bool,
+}
+
+impl Format {
+    fn piece(part: &str) -> Result<Piece> {
+        Ok(match part {
+            "%g" => Piece::Fraction(3),
+            "%f" => Piece::Fraction(6),
+            "%n" => Piece::Fraction(9),
+            "%z" => Piece::Offset,
+            "%Z" => return Err(Error::unsupported("strptime: %Z is not supported; use %z or AT TIME ZONE").into()),
+            other => Piece::Items(items(other)?),
+        })
+    }
+
+    fn of_strptime(format: &str) -> Result<Self> {
+        Ok(Self { pieces: parts(format).map(Self::piece).collect::<Result<_>>()?, is_template: false })
+    }
+
+    fn of_template(template: &str) -> Result<Self> {
+        let upper = template.to_ascii_uppercase();
+        let (mut pieces, mut rest) = (Vec::new(), upper.as_str());
+        while let Some(first) = rest.chars().next() {
+            let after_first = &rest[first.len_utf8()..];
+            let pattern = PATTERNS.iter().find(|(pattern, _)| rest.starts_with(*pattern));
+            rest = if let Some((pattern, part)) = pattern.filter(|_| !rest.starts_with("SSSS")) {
+                pieces.push(Self::piece(part)?);
+                &rest[pattern.len()..]
+            } else if let Some(after) = rest.strip_prefix("TH") {
+                pieces.extend([Piece::Skip, Piece::Skip]);
+                after
+            } else if first == '"' {
+                let (text, after) = after_first.split_once('"').unwrap_or((after_first, ""));
+                pieces.extend(text.chars().map(|_| Piece::Skip));
+                after
+            } else if first.is_ascii_alphabetic() && !matches!(first, 'T' | 'Z') || rest.starts_with("TZ") {
+                return Err(Error::unsupported(format!(
+                    "template {}: the pattern at {} is not supported; put literal text in double quotes",
+                    quoted(template),
+                    quoted(rest)
+                ))
+                .into());
+            } else {
+                pieces.push(if first.is_alphanumeric() { Piece::Skip } else { Piece::Separator });
+                after_first
+            };
+        }
+        Ok(Self { pieces, is_template: true })
+    }
+
+    /// Microseconds since 1970.
+    fn read(&self, text: &str) -> Option<i64> {
+        let (mut parsed, mut rest) = (Parsed::new(), text.trim());
+        for (at, piece) in self.pieces.iter().enumerate() {
+            if self.is_template && rest.is_empty() {
+                break;
+            }
+            let field = if self.is_template { rest.trim_start() } else { rest };
+            rest = match piece {
+                Piece::Items(items) => parse_and_remainder(&mut parsed, field, items.iter()).ok()?,
+                Piece::Offset => parse_and_remainder(&mut parsed, field, StrftimeItems::new("%#z")).ok()?,
+                Piece::Fraction(most) => {
+                    let (digits, after) =
+                        field.split_at(field.bytes().take(*most).take_while(u8::is_ascii_digit).count());
+                    parsed.set_nanosecond(digits.parse::<i64>().ok()? * 10_i64.pow(9 - digits.len() as u32)).ok()?;
+                    after
+                }
+                // The sign is the offset's.
+                Piece::Separator if matches!(self.pieces.get(at + 1), Some(Piece::Offset)) => field,
+                Piece::Separator => field.strip_prefix(|c: char| !c.is_alphanumeric()).unwrap_or(field),
+                Piece::Skip => rest.strip_prefix(|_: char| true)?,
+            };
+        }
+        if !self.is_template && !rest.is_empty() {
+            return None;
+        }
+        complete(&mut parsed, if self.is_template { 0 } else { 1900 });
+        let offset = parsed.offset().unwrap_or(0);
+        let local = parsed.to_naive_datetime_with_offset(offset).ok()?;
+        Some(local.and_utc().timestamp_micros() - i64::from(offset) * 1_000_000)
+    }
+}
+
+/// Gives the missing fields their first value. Setting one that has a value fails and leaves it.
+fn complete(parsed: &mut Parsed, year: i64) {
+    if parsed.timestamp().is_some() {
+        return;
+    }
+    if parsed.year().or(parsed.year_mod_100()).or(parsed.isoyear()).is_none() {
+        let _ = parsed.set_year(year);
+    }
+    if parsed.isoweek().or(parsed.week_from_mon()).or(parsed.week_from_sun()).is_some() {
+        let _ = parsed.set_weekday(Weekday::Mon);
+    } else if parsed.ordinal().is_none() {
+        let _ = (parsed.set_month(1), parsed.set_day(1));
+    }
+    let _ = (parsed.set_ampm(false), parsed.set_hour12(12), parsed.set_minute(0), parsed.set_second(0));
+}
+
+fn read_all(arguments: &[ArrayRef], compile: fn(&str) -> Result<Format>, strict: bool) -> Result<ArrayRef> {
+    let mut previous = Previous::new();
+    let mut times = Vec::new();
+    for row in texts(&arguments[0])?.iter().zip(texts(&arguments[1])?.iter()) {
+        let (Some(text), Some(format)) = row else {
+            times.push(None);
+            continue;
+        };
+        let compiled: &Format = previous.get(format, || compile(format))?;
+        let time = compiled.read(text);
+        if strict && time.is_none() {
+            let message = format!("{} is not a valid date or time in the format {}", quoted(text), quoted(format));
+            return Err(Error::invalid(message).with(Condition::BadDateTime).into());
+        }
+        times.push(time);
+    }
+    Ok(Arc::new(TimestampMicrosecondArray::from(times)))
+}

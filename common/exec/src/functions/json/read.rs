@@ -1,0 +1,142 @@
+//! Functions that look into JSON.
+use std::{borrow::Cow, sync::Arc};
+
+use ancho_core::text_types::TextType;
+use arrow::{
+    array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array},
+    datatypes::{DataType, Int64Type},
+};
+use datafusion::{common::Result, logical_expr::ScalarUDF};
+
+use super::path::{self, Step};
+use crate::functions::scalar::{Previous, Scalar, Takes, list_column, list_of_texts, text_at, text_column, texts};
+
+const JSON: &[Takes] = &[Takes::Text];
+const AT_PATH: &[Takes] = &[Takes::Text, Takes::TextOrInteger];
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    use DataType::{Boolean, Int64, Utf8View};
+    let all = [
+        Scalar::new("json", JSON, Utf8View, |a, _| map(at_path(a)?, as_json)),
+        Scalar::new("json_extract", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_json)),
+        Scalar::new("json_extract_string", AT_PATH, Utf8View, |a, _| map(at_path(a)?, as_text)),
+        Scalar::new("json_extract_path", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_json)).variadic(),
+        Scalar::new("json_extract_path_text", AT_PATH, Utf8View, |a, _| map(at_keys(a)?, as_text)).variadic(),
+        Scalar::new("json_type", AT_PATH, Utf8View, |a, _| map(at_path(a)?, sql_type)).optional(1),
+        Scalar::new("json_typeof", JSON, Utf8View, |a, _| map(at_path(a)?, json_type)),
+        Scalar::new("json_array_length", AT_PATH, Int64, |a, _| array_length(a)).optional(1),
+        Scalar::new("json_keys", AT_PATH, list_of_texts(), keys).optional(1),
+        Scalar::new("json_exists", AT_PATH, Boolean, |a, _| exists(a)),
+        Scalar::new("json_valid", JSON, Boolean, |a, _| valid(a)),
+    ];
+    all.into_iter().map(Scalar::function).collect()
+}
+
+/// Each row's value at the path in the second argument; the whole value if there is no such argument.
+fn at_path(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
+    let mut previous = Previous::new();
+    let mut found = Vec::with_capacity(arguments[0].len());
+    for (row, json) in texts(&arguments[0])?.iter().enumerate() {
+        found.push(match (json, arguments.get(1)) {
+            (None, _) => None,
+            (Some(json), None) => path::find(json, &[])?,
+            (_, Some(paths)) if paths.is_null(row) => None,
+            (Some(json), Some(paths)) => match paths.as_primitive_opt::<Int64Type>() {
+                Some(indexes) => path::find(json, &[Step::index(indexes.value(row))])?,
+                None => {
+                    let text = texts(paths)?.value(row);
+                    let steps: &Vec<Step> = previous.get(text, || Ok(path::parse(text)?))?;
+                    path::find(json, steps)?
+                }
+            },
+        });
+    }
+    Ok(found)
+}
+
+/// The same for a path with one step in each argument.
+fn at_keys(arguments: &[ArrayRef]) -> Result<Vec<Option<&str>>> {
+    let mut found = Vec::with_capacity(arguments[0].len());
+    for (row, json) in texts(&arguments[0])?.iter().enumerate() {
+        let step = |keys: &ArrayRef| match keys.as_primitive_opt::<Int64Type>() {
+            Some(indexes) => indexes.is_valid(row).then(|| Step::index(indexes.value(row))),
+            None => text_at(keys.as_string_view_opt()?, row).map(Step::key_or_index),
+        };
+        found.push(match (json, arguments[1..].iter().map(step).collect::<Option<Vec<_>>>()) {
+            (Some(json), Some(steps)) => path::find(json, &steps)?,
+            _ => None,
+        });
+    }
+    Ok(found)
+}
+
+fn map(values: Vec<Option<&str>>, convert: fn(&str) -> Result<Option<Cow<'_, str>>>) -> Result<ArrayRef> {
+    text_column(values.len(), &mut |row| values[row].map_or(Ok(None), convert))
+}
+
+fn as_json(value: &str) -> Result<Option<Cow<'_, str>>> {
+    Ok(Some(path::minified(value)))
+}
+
+fn as_text(value: &str) -> Result<Option<Cow<'_, str>>> {
+    match value {
+        "null" => Ok(None),
+        _ if value.starts_with('"') => Ok(Some(path::unquoted(value)?)),
+        _ => as_json(value),
+    }
+}
+
+/// PostgreSQL's name for the type of a value.
+fn json_type(value: &str) -> Result<Option<Cow<'_, str>>> {
+    Ok(Some(Cow::Borrowed(match value.bytes().next() {
+        Some(b'{') => "object",
+        Some(b'[') => "array",
+        Some(b'"') => "string",
+        Some(b't' | b'f') => "boolean",
+        Some(b'n') => "null",
+        _ => "number",
+    })))
+}
+
+/// DuckDB's name for it.
+fn sql_type(value: &str) -> Result<Option<Cow<'_, str>>> {
+    Ok(json_type(value)?.map(|name| match &*name {
+        "string" => Cow::Borrowed("VARCHAR"),
+        "number" if value.parse::<u64>().is_ok() => Cow::Borrowed("UBIGINT"),
+        "number" if value.parse::<i64>().is_ok() => Cow::Borrowed("BIGINT"),
+        "number" => Cow::Borrowed("DOUBLE"),
+        other => Cow::Owned(other.to_uppercase()),
+    }))
+}
+
+fn array_length(arguments: &[ArrayRef]) -> Result<ArrayRef> {
+    let length = |value: Option<&str>| -> Result<Option<i64>> {
+        match value {
+            Some(array) if array.starts_with('[') => Ok(Some(path::elements(array)?.len() as i64)),
+            other => Ok(other.map(|_| 0)),
+        }
+    };
+    Ok(Arc::new(at_path(arguments)?.into_iter().map(length).collect::<Result<Int64Array>>()?))
+}
+
+fn keys(arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+    let values = at_path(arguments)?;
+    list_column(rows, &mut |row, push| {
+        if let Some(object) = values[row].filter(|value| value.starts_with('{')) {
+            for (key, _) in path::members(object)? {
+                push(Some(&*key))?;
+            }
+        }
+        Ok(values[row].is_some())
+    })
+}
+
+fn exists(arguments: &[ArrayRef]) -> Result<ArrayRef> {
+    let is_known = |row: usize| arguments.iter().all(|argument| argument.is_valid(row));
+    let found = at_path(arguments)?.into_iter().enumerate();
+    Ok(Arc::new(found.map(|(row, value)| is_known(row).then_some(value.is_some())).collect::<BooleanArray>()))
+}
+
+fn valid(arguments: &[ArrayRef]) -> Result<ArrayRef> {
+    Ok(Arc::new(BooleanArray::from_unary(texts(&arguments[0])?, |text| TextType::Json.parse(text).is_ok())))
+}

@@ -1,0 +1,211 @@
+//! What the types `JSON` and `UUID` mean in a plan. To DataFusion both are strings, so they are traced here.
+//!
+//! * A string that is compared with a `UUID` is cast to one.
+//! * `JSON` in an argument of `json_object` and its kin is embedded, not quoted.
+//! * `DESCRIBE` names both types.
+use ancho_common::{
+    expressions::{changed, compares},
+    functions::{json, ordered::is_ordered, uuids},
+    text_types::TextType,
+};
+use arrow::datatypes::{Field, Schema};
+use datafusion::{
+    common::{
+        Column, DFSchema,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    },
+    error::Result,
+    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, col, lit},
+};
+
+/// Aggregate and window functions that return a value of their first argument.
+const CHOOSERS: [&str; 8] = ["any_value", "first_value", "lag", "last_value", "lead", "max", "min", "nth_value"];
+
+/// Applies these meanings.
+///
+/// # Errors
+/// Only what rewriting a plan can raise.
+pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
+    if let LogicalPlan::DescribeTable(describe) = &plan
+        && describe.schema.fields().iter().any(|field| TextType::of(field).is_some())
+    {
+        return description(&describe.schema);
+    }
+    if !has_text_types(&plan)? {
+        return Ok(plan);
+    }
+    plan.transform_up_with_subqueries(|node| {
+        let scope = Scope::of(&node);
+        changed(node, |mut expr| {
+            let is_changed = scope.adapt(&mut expr);
+            Transformed::new_transformed(expr, is_changed)
+        })
+    })
+    .data()
+}
+
+/// For each column of a plan, which of the two types it has.
+#[must_use]
+pub fn of_columns(plan: &LogicalPlan) -> Vec<Option<TextType>> {
+    let count = plan.schema().fields().len();
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            return scan.projected_schema.fields().iter().map(|f| TextType::of(f)).collect();
+        }
+        LogicalPlan::SubqueryAlias(alias) => return of_columns(&alias.input),
+        LogicalPlan::Subquery(subquery) => return of_columns(&subquery.subquery),
+        LogicalPlan::RecursiveQuery(_) => return vec![None; count],
+        LogicalPlan::Union(union) => {
+            let common = |a: Vec<Option<TextType>>, b: Vec<Option<TextType>>| {
+                a.into_iter().zip(b).map(|(a, b)| a.filter(|_| a == b)).collect()
+            };
+            return union.inputs.iter().map(|input| of_columns(input)).reduce(common).unwrap_or_default();
+        }
+        _ => {}
+    }
+    let scope = Scope::of(plan);
+    let computed: Vec<&Expr> = match plan {
+        LogicalPlan::Projection(projection) => return projection.expr.iter().map(|e| scope.type_of(e)).collect(),
+        LogicalPlan::Distinct(Distinct::On(on)) => return on.select_expr.iter().map(|e| scope.type_of(e)).collect(),
+        LogicalPlan::Values(list) => {
+            return (0..count).map(|at| scope.common(list.values.iter().map(|row| &row[at]).collect())).collect();
+        }
+        LogicalPlan::Aggregate(aggregate) => aggregate.group_expr.iter().chain(&aggregate.aggr_expr).collect(),
+        LogicalPlan::Window(window) => window.window_expr.iter().collect(),
+        _ => Vec::new(),
+    };
+    let typed = |expr: &Expr| Some((scope.type_of(expr)?, expr.schema_name().to_string()));
+    let computed: Vec<(TextType, String)> = computed.into_iter().filter_map(typed).collect();
+    let of_column = |column: &Column| {
+        let own = computed.iter().find(|(_, name)| column.relation.is_none() && *name == column.name);
+        own.map(|(text_type, _)| *text_type).or_else(|| scope.of_column(column))
+    };
+    plan.schema().columns().iter().map(of_column).collect()
+}
+
+fn of_function(name: &str) -> Option<TextType> {
+    json::returns_json(name).then_some(TextType::Json).or_else(|| uuids::returns_uuid(name).then_some(TextType::Uuid))
+}
+
+fn has_text_types(plan: &LogicalPlan) -> Result<bool> {
+    let stop_if = |found: bool| if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue };
+    let is_typed = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if of_function(call.name()).is_some()));
+    let search = plan.apply_with_subqueries(|node| match node {
+        LogicalPlan::TableScan(scan) => {
+            Ok(stop_if(scan.projected_schema.fields().iter().any(|field| TextType::of(field).is_some())))
+        }
+        _ => node.apply_expressions(|expr| expr.exists(is_typed).map(stop_if)),
+    })?;
+    Ok(search == TreeNodeRecursion::Stop)
+}
+
+/// DataFusion's rows of `DESCRIBE`, which would show `Utf8View`.
+fn description(schema: &Schema) -> Result<LogicalPlan> {
+    let row = |field: &Field| {
+        let data_type = TextType::of(field).map_or_else(|| field.data_type().to_string(), |t| t.name().to_owned());
+        vec![lit(field.name().as_str()), lit(data_type), lit(if field.is_nullable() { "YES" } else { "NO" })]
+    };
+    let names = [("column1", "column_name"), ("column2", "data_type"), ("column3", "is_nullable")];
+    let rows = LogicalPlanBuilder::values(schema.fields().iter().map(|field| row(field)).collect())?;
+    rows.project(names.map(|(column, name)| col(column).alias(name)))?.build()
+}
+
+/// The columns that the expressions of a node refer to.
+struct Scope {
+    schema: DFSchema,
+    typed: Vec<(Column, TextType)>,
+}
+
+impl Scope {
+    fn of(node: &LogicalPlan) -> Self {
+        let mut scope = Self { schema: DFSchema::empty(), typed: Vec::new() };
+        for input in node.inputs() {
+            scope.schema.merge(input.schema());
+            let columns = input.schema().columns().into_iter().zip(of_columns(input));
+            scope.typed.extend(columns.filter_map(|(column, text_type)| Some((column, text_type?))));
+        }
+        scope
+    }
+
+    fn of_column(&self, column: &Column) -> Option<TextType> {
+        let (relation, field) = self.schema.qualified_field(self.schema.maybe_index_of_column(column)?);
+        let found = self.typed.iter().find(|(c, _)| c.relation.as_ref() == relation && c.name == *field.name());
+        found.map(|(_, text_type)| *text_type)
+    }
+
+    fn type_of(&self, expr: &Expr) -> Option<TextType> {
+        let chosen = |name: &str, arguments: &[Expr]| {
+            self.type_of(arguments.first().filter(|_| CHOOSERS.contains(&name) || is_ordered(name))?)
+        };
+        match expr {
+            Expr::Column(column) => self.of_column(column),
+            Expr::OuterReferenceColumn(field, _) => TextType::of(field),
+            Expr::Alias(alias) => self.type_of(&alias.expr),
+            Expr::ScalarSubquery(subquery) => *of_columns(&subquery.subquery).first()?,
+            Expr::Case(case) => {
+                let results = case.when_then_expr.iter().map(|(_, then)| then.as_ref());
+                self.common(results.chain(case.else_expr.as_deref()).collect())
+            }
+            Expr::ScalarFunction(call) => match call.name() {
+                "coalesce" | "greatest" | "least" | "nullif" | "nvl" => self.common(call.args.iter().collect()),
+                name => of_function(name),
+            },
+            Expr::AggregateFunction(call) => chosen(call.func.name(), &call.params.args),
+            // The third argument of `lag` and `lead` is another result.
+            Expr::WindowFunction(call) if call.params.args.len() < 3 => chosen(call.fun.name(), &call.params.args),
+            _ => None,
+        }
+    }
+
+    /// The type of a choice among values: all have it, or are literals in its stored form.
+    fn common(&self, values: Vec<&Expr>) -> Option<TextType> {
+        let types: Vec<Option<TextType>> = values.iter().map(|value| self.type_of(value)).collect();
+        let common = types.iter().find_map(|own| *own)?;
+        let is_stored = |text: &str| common.parse(text).is_ok_and(|stored| stored == text);
+        let fits = |value: &Expr| {
+            value.as_literal().is_some_and(|v| v.is_null() || v.try_as_str().flatten().is_some_and(is_stored))
+        };
+        values.into_iter().zip(types).all(|(value, own)| own == Some(common) || fits(value)).then_some(common)
+    }
+
+    /// Returns whether it changed the expression.
+    fn adapt(&self, expr: &mut Expr) -> bool {
+        match expr {
+            Expr::BinaryExpr(binary) if compares(binary.op) => {
+                self.compare(vec![binary.left.as_mut(), binary.right.as_mut()])
+            }
+            Expr::Between(range) => self.compare(vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()]),
+            Expr::InList(list) => self.compare(list.list.iter_mut().chain([list.expr.as_mut()]).collect()),
+            Expr::Case(case) if case.expr.is_some() => {
+                let whens = case.when_then_expr.iter_mut().map(|(when, _)| when.as_mut());
+                self.compare(whens.chain(case.expr.as_deref_mut()).collect())
+            }
+            Expr::ScalarFunction(call) if call.name() == "nullif" => self.compare(call.args.iter_mut().collect()),
+            Expr::ScalarFunction(call) if json::CONSTRUCTORS.contains(&call.name()) => {
+                let mut is_changed = false;
+                for argument in call.args.iter_mut().filter(|a| self.type_of(a) == Some(TextType::Json)) {
+                    *argument = json::embedded(std::mem::take(argument));
+                    is_changed = true;
+                }
+                is_changed
+            }
+            _ => false,
+        }
+    }
+
+    fn compare(&self, operands: Vec<&mut Expr>) -> bool {
+        let (typed, others): (Vec<_>, Vec<_>) =
+            operands.into_iter().partition(|operand| self.type_of(operand) == Some(TextType::Uuid));
+        if typed.is_empty() {
+            return false;
+        }
+        let mut is_changed = false;
+        for operand in others {
+            if operand.get_type(&self.schema).is_ok_and(|data_type| data_type.is_string()) {
+                *operand = uuids::cast_to_uuid(std::mem::take(operand));
+                is_changed = true;
+            }
+        }
+        is_changed
+    }
+}
