@@ -20,13 +20,16 @@ use ancho_planner::{
     session::Sessions,
 };
 use datafusion::logical_expr::LogicalPlan;
+use parking_lot::Mutex;
 
 use super::{
     retry::{until_alone, until_served},
     write::{WriteKind, Writer, asked_by, check_not_streamed, scheduler_name},
 };
 use crate::{
-    files::{AnnouncedFiles, CallOpener, Purpose},
+    audit::AuditLog,
+    files::{AnnouncedFiles, CallOpener, LocalFiles, Purpose},
+    permit::Permit,
     plan_cache::{RecentPlans, queries::QueryCache},
     queries::Queries,
     snapshot::Publisher,
@@ -59,7 +62,7 @@ pub struct QueryEngine {
     /// Optimizer rules that the statement at hand switches off.
     disabled_rules: DisabledRules,
     /// Folders with local files that statements may read and write.
-    local_files: Arc<[PathBuf]>,
+    pub(crate) local_files: LocalFiles,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
     kept_files: Option<Arc<FileTables>>,
     announced_files: Arc<AnnouncedFiles>,
@@ -67,6 +70,9 @@ pub struct QueryEngine {
     pub(crate) balance_tolerance: u8,
     /// The request that it serves: the user and the session's settings.
     pub(crate) request: RequestContext,
+    /// What the request's statement needs. Clones for the same request share it.
+    pub(crate) permit: Arc<Mutex<Permit>>,
+    pub(crate) audit: AuditLog,
 }
 
 /// How long statements wait, and how often they say that they go on.
@@ -112,17 +118,19 @@ impl QueryEngine {
             transactions,
             within: None,
             disabled_rules: DisabledRules::default(),
-            local_files,
+            local_files: LocalFiles { directories: local_files, binds_admins: false },
             kept_files: None,
             announced_files: Arc::default(),
             balance_tolerance,
             request: RequestContext::default(),
+            permit: Arc::default(),
+            audit: AuditLog::default(),
         }
     }
 
     /// The same, for one request.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
-        Self { request: request.clone(), ..self.clone() }
+        Self { request: request.clone(), permit: Arc::default(), ..self.clone() }
     }
 
     /// What the request's user and session change about the meaning of a statement.
@@ -166,8 +174,8 @@ impl QueryEngine {
     }
 
     fn new_file_tables(&self, purpose: Purpose) -> Arc<FileTables> {
-        let (local_files, announced) = (Arc::clone(&self.local_files), Arc::clone(&self.announced_files));
-        Arc::new(FileTables::new(Box::new(CallOpener { local_files, announced, purpose })))
+        let (local_files, announced) = (self.local_files.clone(), Arc::clone(&self.announced_files));
+        Arc::new(FileTables::new(Box::new(CallOpener { local_files, is_admin: self.is_admin(), announced, purpose })))
     }
 
     /// The dataset loads that this scheduler runs.
@@ -200,6 +208,7 @@ impl QueryEngine {
     }
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
+        self.check_permit(state)?;
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
@@ -210,6 +219,7 @@ impl QueryEngine {
         let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
         scope.apply(&mut session, state)?;
+        self.guard(&mut session, state)?;
         if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
             ancho_planner::session::renew_headers(session.config_mut(), &running)?;
         }
@@ -294,14 +304,11 @@ impl QueryEngine {
         &self.node
     }
 
-    /// Folders with local files that statements may read and write.
-    pub(crate) fn local_files(&self) -> &[PathBuf] {
-        &self.local_files
-    }
-
     /// What statements read now.
     pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
-        Ok(self.seen(self.node.linearizable().await?))
+        let state = self.seen(self.node.linearizable().await?);
+        self.check_permit(&state)?;
+        Ok(state)
     }
 
     /// The transaction that statements are part of.
@@ -337,11 +344,16 @@ impl QueryEngine {
     /// # Errors
     /// Those of the command, and of the log.
     pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
+        let owned = Box::pin(self.check_definition(&command)).await?;
         ancho_control::state::locations::check_place(&self.node.state(), &command)?;
         let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
         let command = match caller.may_repeat() {
             true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },
             false => command,
+        };
+        let command = match owned {
+            Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
+            None => command,
         };
         propose(&self.node, command).await?;
         if let Some(table) = adjusted {

@@ -30,6 +30,7 @@ use url::Url;
 
 pub use crate::admission::AdmissionOptions;
 use crate::{
+    audit::AuditLog,
     authentication::{AuthOptions, Authentication, warn_if_exposed},
     context::{Patience, QueryEngine},
     datasets::{federation, mirroring, refresher, reloading, streams},
@@ -132,6 +133,10 @@ pub struct StartOptions {
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
     pub auth: Option<AuthOptions>,
+    /// The file of the audit log. Without one, records go to the log target `audit`.
+    pub audit_log: Option<PathBuf>,
+    /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
+    pub restrict_local_files: bool,
     /// Longest time for a statement whose session sets none; zero for no limit.
     pub statement_timeout: Duration,
     /// How many statements run and wait.
@@ -145,6 +150,8 @@ impl Default for StartOptions {
             join: None,
             refresh_concurrency: 4,
             auth: None,
+            audit_log: None,
+            restrict_local_files: false,
             statement_timeout: Duration::ZERO,
             admission: AdmissionOptions::default(),
         }
@@ -196,7 +203,17 @@ impl Scheduler {
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_with(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
-        let StartOptions { statement_timeout, admission, planning_timeout, join, refresh_concurrency, auth } = more;
+        let StartOptions {
+            statement_timeout,
+            admission,
+            planning_timeout,
+            join,
+            refresh_concurrency,
+            auth,
+            audit_log,
+            restrict_local_files,
+        } = more;
+        let audit = AuditLog::open(audit_log.as_deref())?;
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
@@ -252,14 +269,16 @@ impl Scheduler {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
-        let engine = Arc::new(QueryEngine::new(
+        let mut engine = QueryEngine::new(
             node.clone(),
             sessions,
             channels,
             patience(&options),
             options.local_files.clone().into(),
             options.placement.tolerance,
-        ));
+        );
+        (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
+        let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
         tasks.push(tokio::spawn(async move {

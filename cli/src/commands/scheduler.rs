@@ -55,6 +55,12 @@ pub struct Args {
     /// Directory with files that COPY and the read_* functions may use on this machine and on those of the executors; repeatable
     #[arg(long, value_name = "FOLDER", env = "ANCHO_LOCAL_FILES", value_delimiter = ':')]
     local_files: Vec<PathBuf>,
+    /// Hold admins to --local-files too: datasets, snapshot locations and certificates of sources must be inside
+    #[arg(long, env = "ANCHO_RESTRICT_LOCAL_FILES")]
+    restrict_local_files: bool,
+    /// File for the audit log, as JSON lines; by default records go to the log, with the target `audit`
+    #[arg(long, value_name = "FILE", env = "ANCHO_AUDIT_LOG")]
+    audit_log: Option<PathBuf>,
     /// Longest time that nobody goes on with an open transaction before it is rolled back
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
     transaction_idle: Duration,
@@ -116,6 +122,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.planning_timeout = args.planning_timeout;
     more.join = args.join.clone().filter(|url| !url.is_empty());
     more.refresh_concurrency = args.refresh_concurrency.into();
+    more.restrict_local_files = args.restrict_local_files;
+    more.audit_log = args.audit_log.clone();
     more.auth = args.auth.options()?;
     args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;

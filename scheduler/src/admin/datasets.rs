@@ -29,6 +29,7 @@ struct SetRefreshSql {
 /// Every table, and every dataset that is none yet: whether it is `ready` for queries, how fresh it is, and what is wrong.
 pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
     let state = engine.node().linearizable().await?;
+    let state = engine.visible(state)?;
     let waiting = state.awaited.keys().map(TableName::public).filter_map(|name| {
         let dataset = state.awaited(&name)?;
         let why = state.troubles.get(&name.table).cloned().unwrap_or_else(|| awaited(&name, dataset).message);

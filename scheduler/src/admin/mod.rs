@@ -9,9 +9,13 @@ pub mod status;
 mod upgrade;
 pub mod verify;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    redact,
+};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::{context::QueryEngine, datasets::apply::Applier};
 
@@ -20,8 +24,19 @@ pub(crate) fn read<T: DeserializeOwned>(action: &str, body: &[u8]) -> Result<T> 
     serde_json::from_slice(body).map_err(|e| Error::invalid(format!("{action}: what is asked for cannot be read: {e}")))
 }
 
+/// The URL of a dataset's source may have a token in its query.
+fn without_credentials(json: Value) -> Value {
+    match json {
+        Value::String(text) => Value::String(redact::urls_in(text)),
+        Value::Array(items) => items.into_iter().map(without_credentials).collect(),
+        Value::Object(fields) => Value::Object(fields.into_iter().map(|(k, v)| (k, without_credentials(v))).collect()),
+        other => other,
+    }
+}
+
 impl QueryEngine {
     pub(crate) async fn run_action(&self, name: &str, body: Bytes) -> Result<Bytes> {
+        self.authorize_action(name, &body).await?;
         let json = match name {
             "ancho.apply" => {
                 let text = std::str::from_utf8(&body).map_err(|_| Error::invalid("the spec is not UTF-8 text"))?;
@@ -50,6 +65,6 @@ impl QueryEngine {
                 )));
             }
         };
-        Ok(Bytes::from(json.to_string()))
+        Ok(Bytes::from(without_credentials(json).to_string()))
     }
 }

@@ -55,6 +55,10 @@ struct Wanted {
 /// Restores the cluster, or only reports what that would do: for a dry run, and while losses are not accepted.
 pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = read("restore", body)?;
+    if let Some(url) = &wanted.from {
+        let location = SnapshotLocation::parse(url, &wanted.params).map_err(Error::invalid)?;
+        engine.check_snapshot_location("a restore", &location).await?;
+    }
     let node = engine.node();
     let state = node.linearizable().await?;
     state.require(ClusterVersion::V2, "`ancho cluster restore`")?;

@@ -66,6 +66,7 @@ impl<'a> Applier<'a> {
             let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
             Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
         })?;
+        Box::pin(self.engine.check_spec(&spec)).await?;
         let mut new_location = None;
         if let Some(location) = &spec.snapshots {
             let state = self.engine.node().linearizable().await?;

@@ -4,16 +4,20 @@ use std::sync::Arc;
 use ancho_common::error::Result;
 use ancho_control::state::Comments;
 use ancho_frontend::service::{CatalogListing, TableInfo, TableType};
-use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA, information_schema, system};
+use ancho_planner::catalog::{
+    CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA,
+    guard::{is_listed, is_schema_listed},
+    information_schema, system,
+};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 
 use crate::context::QueryEngine;
 use ancho_frontend::request::RequestContext;
 
 impl QueryEngine {
-    pub(super) fn catalog(&self, _: &RequestContext) -> Result<CatalogListing> {
-        let state = self.node().state();
-        let scope = self.scope();
+    pub(super) fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
+        let (engine, state) = (self.for_request(context), self.node().state());
+        let (scope, access) = (engine.scope(), engine.access(&state)?);
         let mut tables: Vec<TableInfo> = state
             .listed()
             .filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema))
@@ -54,7 +58,11 @@ impl QueryEngine {
                 primary_key: Vec::new(),
             });
         }
-        let schemas = state.schema_names().filter(|name| scope.sees(name)).chain([SYSTEM_SCHEMA, INFORMATION_SCHEMA]);
+        tables.retain(|table| is_listed(&access, &table.schema, &table.name));
+        let schemas = state
+            .schema_names()
+            .filter(|name| scope.sees(name) && is_schema_listed(&access, name))
+            .chain([SYSTEM_SCHEMA, INFORMATION_SCHEMA]);
         Ok(CatalogListing { schemas: schemas.map(|s| (CATALOG.into(), s.into())).collect(), tables })
     }
 }

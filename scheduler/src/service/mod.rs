@@ -1,4 +1,5 @@
-//! The service that the front ends call. It only dispatches.
+//! The service that the front ends call. It dispatches each call to the engine of its request.
+mod audited;
 pub mod computed;
 mod listing;
 mod transaction;
@@ -16,7 +17,7 @@ use arrow::array::RecordBatch;
 use bytes::Bytes;
 
 use self::transaction::InTransaction;
-use crate::{admin::status, context::QueryEngine, retry::surface};
+use crate::{admin::status, context::QueryEngine, retry::surface, write::transaction::Transaction};
 
 sql_service!(QueryEngine: prepare, query, update, ingest, begin, commit, roll_back, within, catalog, action, ready);
 
@@ -27,27 +28,43 @@ impl QueryEngine {
         sql: &str,
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
-        context.before_deadline(self.plan_statement(sql, parameters)).await
+        let engine = self.for_request(context);
+        let outcome = context.before_deadline(engine.plan_statement(sql, parameters)).await;
+        engine.prepared(sql, outcome)
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        context.before_deadline(self.run_query(sql, parameters)).await
+        let engine = self.for_request(context);
+        let outcome = context.before_deadline(engine.run_query(sql, parameters)).await;
+        engine.ran(sql, outcome)
+    }
+
+    async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+        let engine = self.for_request(caller.context());
+        let outcome = engine.run_update(sql, parameters, caller).await;
+        engine.ran(sql, outcome)
     }
 
     async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
-        context.before_deadline(self.run_action(name, body)).await
+        let engine = self.for_request(context);
+        let outcome = context.before_deadline(engine.run_action(name, body.clone())).await;
+        engine.acted(name, &body, outcome)
     }
 
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
-        let rows = Box::pin(self.ingest_rows(ingest, caller)).await.map_err(surface)?;
+        let engine = self.for_request(caller.context());
+        let table = ingest.schema.iter().chain([&ingest.table]).cloned().collect::<Vec<_>>().join(".");
+        let outcome = Box::pin(engine.ingest_rows(ingest, caller)).await.map_err(surface);
+        let rows = engine.ingested(&table, outcome)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
 
-    async fn begin(&self, _: &RequestContext) -> Result<String> {
-        self.transactions.begin()
+    async fn begin(&self, context: &RequestContext) -> Result<String> {
+        self.transactions.begin(context.principal.owner())
     }
 
     async fn commit(&self, transaction: &str, caller: &Caller) -> Result<()> {
+        self.check_ending(caller.context(), transaction)?;
         if caller.may_repeat()
             && let state = self.node().linearizable().await?
             && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
@@ -57,9 +74,20 @@ impl QueryEngine {
         Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface)
     }
 
-    async fn roll_back(&self, _: &RequestContext, transaction: &str) -> Result<()> {
+    async fn roll_back(&self, context: &RequestContext, transaction: &str) -> Result<()> {
+        self.check_ending(context, transaction)?;
         self.transactions.roll_back(transaction).await;
         Ok(())
+    }
+
+    /// Only its user ends an open transaction.
+    fn check_ending(&self, context: &RequestContext, transaction: &str) -> Result<()> {
+        self.transactions.get(transaction).map_or(Ok(()), |open| self.check_owner(context, &open))
+    }
+
+    fn check_owner(&self, context: &RequestContext, transaction: &Transaction) -> Result<()> {
+        let checked = transaction.check_owner(context.principal.owner());
+        checked.inspect_err(|error| self.audit.record(context, "statement", "transaction", Err(error)))
     }
 
     fn within(&self, transaction: &str) -> Result<SharedService> {

@@ -28,8 +28,9 @@ impl InTransaction {
         Self { engine, transaction }
     }
 
-    /// Runs a statement in its turn.
-    async fn statement<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Runs a statement in its turn. That of another user is refused and leaves the transaction as it is.
+    async fn statement<T>(&self, context: &RequestContext, work: impl Future<Output = Result<T>>) -> Result<T> {
+        self.engine.check_owner(context, &self.transaction)?;
         let _turn = self.transaction.begin_statement().await?;
         work.await.inspect_err(|error| self.transaction.fail(error))
     }
@@ -43,15 +44,17 @@ impl InTransaction {
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
         if parameters.is_some() {
+            self.engine.check_owner(context, &self.transaction)?;
             // The statement is known to be right, and running it will tell whether its parameters are.
             let _turn = self.transaction.begin_statement().await?;
             return self.engine.prepare(context, sql, parameters).await;
         }
-        self.statement(self.engine.prepare(context, sql, None)).await
+        self.statement(context, self.engine.prepare(context, sql, None)).await
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let QueryStream { schema, stream } = self.statement(self.engine.query(context, sql, parameters)).await?;
+        let QueryStream { schema, stream } =
+            self.statement(context, self.engine.query(context, sql, parameters)).await?;
         let transaction = Arc::clone(&self.transaction);
         let rows = stream.map(move |batch| {
             batch.map_err(|error| {
@@ -64,7 +67,7 @@ impl InTransaction {
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        self.statement(self.engine.update(sql, parameters, caller)).await
+        self.statement(caller.context(), self.engine.update(sql, parameters, caller)).await
     }
 
     async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
@@ -80,11 +83,11 @@ impl InTransaction {
             }
             Ok(changed)
         };
-        self.statement(all).await
+        self.statement(caller.context(), all).await
     }
 
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
-        self.statement(self.engine.ingest(ingest, caller)).await
+        self.statement(caller.context(), self.engine.ingest(ingest, caller)).await
     }
 
     fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
@@ -92,6 +95,7 @@ impl InTransaction {
     }
 
     async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
+        self.engine.check_owner(context, &self.transaction)?;
         self.engine.action(context, name, body).await
     }
 

@@ -24,9 +24,11 @@ impl QueryEngine {
         self.transaction().is_none().then_some(self.queries.as_ref())
     }
 
-    /// What an earlier call made of a query, on whatever state.
+    /// What an earlier call made of a query, on whatever state. It is authorized on the state that it is used with.
     pub(super) fn cached(&self, sql: &str, parameters: Option<&RecordBatch>) -> Option<Arc<CachedQuery>> {
-        self.query_cache()?.get(sql, parameters, &self.scope(), Instant::now())
+        let query = self.query_cache()?.get(sql, parameters, &self.scope(), Instant::now())?;
+        self.admit_cached(query.plan.named());
+        Some(query)
     }
 
     /// Caches the plan that `attempt` made on `state`, if it can be reused.

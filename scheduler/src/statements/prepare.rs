@@ -44,6 +44,7 @@ impl QueryEngine {
         }
         let state = self.state().await?;
         let statement = self.parse(sql, &state)?;
+        self.admit_prepared(&statement, &state)?;
         let kind = statement.kind();
         let attempt = self.announcing(&state)?;
         let none: SchemaRef = Arc::new(Schema::empty());
@@ -103,6 +104,7 @@ impl QueryEngine {
             | Statement::Optimize { .. }
             | Statement::Analyze { .. }
             | Statement::Snapshot(_)
+            | Statement::Grant(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
         Ok(PreparedStatement { schema, parameters, kind })

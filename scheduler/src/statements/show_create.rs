@@ -92,7 +92,7 @@ fn definition(table: &Table, has_store: bool) -> String {
         None => text,
         Some(dataset) => format!(
             "-- A dataset from {} with refresh_mode {}. This creates a table like it, without the source.\n{text}",
-            dataset.from.escape_debug(),
+            ancho_common::redact::urls(&dataset.from).escape_debug(),
             dataset.refresh_mode
         ),
     }

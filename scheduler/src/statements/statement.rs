@@ -18,6 +18,7 @@ use super::{
     catalog::CatalogStatement,
     copy::{self, Copy},
     dml::{Change, check_clauses},
+    grants::{GrantStatement, show_grants},
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
     users::UserStatement,
@@ -69,6 +70,8 @@ pub enum Statement {
     Snapshot(SnapshotStatement),
     /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
     User(UserStatement),
+    /// `GRANT` and `REVOKE`.
+    Grant(GrantStatement),
     /// `KILL QUERY`, with the ID.
     Kill(String),
     /// `ANALYZE [[TABLE] …]`.
@@ -92,6 +95,12 @@ impl Statement {
         // First, since the errors of other parsers would quote a password.
         if let Some(statement) = UserStatement::parse(sql) {
             return statement.map(Self::User);
+        }
+        if let Some(statement) = GrantStatement::parse(sql) {
+            return statement?.qualified(names).map(Self::Grant);
+        }
+        if let Some(query) = show_grants(sql) {
+            return Self::parse_in(&query?, names);
         }
         if let Some(statement) = SettingStatement::parse(sql) {
             return statement.map(Self::Setting);
@@ -270,6 +279,7 @@ impl Statement {
             | Self::Optimize { .. }
             | Self::Analyze { .. }
             | Self::AlterTable(_)
+            | Self::Grant(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
     }

@@ -38,9 +38,22 @@ impl TableLoad {
     /// # Errors
     /// The declaration is wrong, or the name is taken and may not be.
     pub async fn begin(node: &RaftNode, table: NewTable, renewal: Duration) -> Result<Begun> {
-        let table = NewTable { loading: true, ..table };
-        let command = Command::CreateTable(Box::new(table));
+        Self::begin_for(node, table, renewal, None).await
+    }
+
+    /// The same, making a user the owner of the table if it is new.
+    pub(crate) async fn begin_for(
+        node: &RaftNode,
+        table: NewTable,
+        renewal: Duration,
+        owner: Option<String>,
+    ) -> Result<Begun> {
+        let name = table.name.clone();
+        let mut command = Command::CreateTable(Box::new(NewTable { loading: true, ..table }));
         ancho_control::state::locations::check_place(&node.state(), &command)?;
+        if let Some(user) = owner {
+            command = Command::Owned { user, name, command: Box::new(command) };
+        }
         let outcome = propose(node, command).await?;
         let (table, created) = created(&outcome)?;
         Ok(if created {

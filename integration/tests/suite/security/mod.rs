@@ -1,3 +1,4 @@
 //! TLS, authentication and authorization.
 mod authentication;
+mod authorization;
 mod tls;

@@ -133,7 +133,7 @@ impl ClusterState {
     /// `Unauthenticated` if its user or credential is gone.
     pub fn access(&self, identity: &Identity) -> Result<Access> {
         let role = self.current_role(identity)?;
-        // A JWT may name a subject like a stored user, and is not that user.
+        // The built-in user and the subjects of JWTs are not stored, and have only a role.
         let is_stored = self.user(&identity.name).is_some_and(|user| user.id == identity.id);
         let grants = self.grants.of(&identity.name).filter(|_| is_stored).cloned().unwrap_or_default();
         Ok(Access { user: identity.name.clone(), is_stored, role, grants })
@@ -156,7 +156,7 @@ impl ClusterState {
             if name.is_temporary() {
                 owners.push(access.clone());
             }
-            for read in &view.reads {
+            for read in view.reads.iter().filter(|read| self.has_relation(read)) {
                 let checked = owners.iter().try_for_each(|owner| owner.require(Privilege::Select, read));
                 checked.map_err(|error| error.context(&format!("view {name} reads with its owner's privileges")))?;
                 pending.push(read.clone());
@@ -187,6 +187,9 @@ impl ClusterState {
         visible.tables.retain(|_, table| sees(&table.name));
         if !access.has_role(Role::Read) {
             visible.awaited.retain(|name, _| sees(&TableName::public(name)));
+            let objects = visible.objects_mut();
+            objects.schemas.retain(|schema, _| access.sees_schema(schema));
+            objects.views.values_mut().for_each(|views| views.retain(|_, view| sees(&view.name)));
             visible.written = Written::default();
             for (request, record) in self.written.iter() {
                 if record.table.is_some_and(|id| visible.tables.contains_key(&id)) {

@@ -1,7 +1,7 @@
 //! `system` tables: the replicated state, and the loads of this scheduler, as rows.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::partition::Partitioner;
+use ancho_common::{partition::Partitioner, redact::urls_in};
 use ancho_control::{
     sessions,
     state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot, Written},
@@ -23,10 +23,11 @@ use super::{
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 14] = [
+pub const NAMES: [&str; 15] = [
     "api_keys",
     "comments",
     "executors",
+    "grants",
     "leases",
     LOADS,
     "moves",
@@ -73,6 +74,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "api_keys" => batch(super::users::api_keys(state))?,
         "comments" => batch(super::comments::columns(state))?,
         "executors" => executors(state)?,
+        "grants" => batch(super::grants::columns(state))?,
         "leases" => leases(state)?,
         LOADS => loads(&running.list())?,
         "moves" => moves(state)?,
@@ -184,7 +186,7 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("table_name", text(all.iter().map(|t| t.name.table.clone()).collect())),
         ("table_id", number(&|t| t.id.0)),
         ("partition_by", text(all.iter().map(|t| t.partition_spec.expressions.join(", ")).collect())),
-        ("source", text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| d.from.clone())).collect())),
+        ("source", text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone()))).collect())),
         ("partitions", number(&|t| t.partitions.len() as u64)),
         ("version", number(&|t| t.version)),
         ("rows", number(&|t| t.rows())),

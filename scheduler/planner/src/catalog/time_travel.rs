@@ -17,7 +17,7 @@ use datafusion::{
     logical_expr::Expr,
 };
 
-use super::{scope::Scope, table::AnchoTable, table_name, time_zone};
+use super::{guard::Guard, scope::Scope, table::AnchoTable, table_name, time_zone};
 use crate::distribute::topology::Topology;
 
 /// Owners may count the time since a version was superseded a little faster.
@@ -50,6 +50,7 @@ impl TimeTravel {
             Some(name) => table_name(&TableReference::from(name))?,
             None => return Err(Error::invalid(format!("{} takes the name of a table as a text", self.name()))),
         };
+        Guard::check_function(args.session(), &name)?;
         let topology = args.session().config().get_extension::<Topology>();
         let topology =
             topology.ok_or_else(|| Error::internal(format!("{} is planned outside a query", self.name())))?;

@@ -47,7 +47,7 @@ enum What {
 impl QueryEngine {
     /// Copies, and says how many rows.
     pub(super) async fn copy(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        files::check_local("COPY", &copy.files.from, self.local_files())?;
+        self.check_location(files::Use::Statement, "COPY", &copy.files.from).await?;
         if copy.from { self.copy_from(copy, caller).await } else { self.copy_to(copy, parameters, caller).await }
     }
 }
@@ -61,6 +61,14 @@ pub fn is_copy(sql: &str) -> bool {
 }
 
 impl Copy {
+    /// The table of `COPY … FROM`.
+    pub(crate) fn loaded_table(&self) -> Option<&ObjectName> {
+        match &self.what {
+            What::Table(name, _) if self.from => Some(name),
+            What::Table(..) | What::Query(_) => None,
+        }
+    }
+
     /// Reads `COPY { t [(columns)] | (query) } { FROM | TO } 'location' [STORED AS format] [[WITH | OPTIONS] (option value, …)]`,
     /// or with PostgreSQL's older form of options: `[WITH] CSV HEADER DELIMITER ';'`.
     ///

@@ -32,6 +32,8 @@ const REMEMBERED: usize = 1000;
 #[derive(Debug)]
 pub struct Transaction {
     id: String,
+    /// The `Principal::owner` that began it.
+    owner: String,
     /// Held by the statement that runs: they come one after the other.
     turn: tokio::sync::Mutex<()>,
     inner: Mutex<Inner>,
@@ -52,7 +54,16 @@ struct Inner {
 impl Transaction {
     pub(super) fn new() -> Self {
         let inner = Inner { touched: Instant::now(), snapshot: None, own: OwnWrites::default(), rows: 0, failed: None };
-        Self { id: Uuid::now_v7().to_string(), turn: tokio::sync::Mutex::default(), inner: Mutex::new(inner) }
+        let id = Uuid::now_v7().to_string();
+        Self { id, owner: String::new(), turn: tokio::sync::Mutex::default(), inner: Mutex::new(inner) }
+    }
+
+    /// Refuses all but the user who began it.
+    pub(crate) fn check_owner(&self, owner: &str) -> Result<()> {
+        match self.owner == owner {
+            true => Ok(()),
+            false => Err(Error::permission_denied("permission denied: the transaction belongs to another user")),
+        }
     }
 
     /// The state that it reads, in the hands of those who hold the partitions in `newest`.
@@ -211,12 +222,12 @@ impl Transactions {
         Self { writer, idle, known: Arc::default() }
     }
 
-    /// Begins one; its id. It reads the state at its first statement.
+    /// Begins one for a `Principal::owner`; its id. It reads the state at its first statement.
     ///
     /// # Errors
     /// `Exhausted` when too many are open.
-    pub fn begin(&self) -> Result<String> {
-        let transaction = Arc::new(Transaction::new());
+    pub fn begin(&self, owner: &str) -> Result<String> {
+        let transaction = Arc::new(Transaction { owner: owner.to_owned(), ..Transaction::new() });
         let id = transaction.id.clone();
         let mut known = self.known.lock();
         if known.open.len() >= MAX_OPEN {

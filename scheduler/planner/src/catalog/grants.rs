@@ -1,0 +1,33 @@
+//! `system.grants`: the role and the privileges of each user.
+use std::sync::Arc;
+
+use ancho_common::identity::Role;
+use ancho_control::state::{ClusterState, Securable};
+use arrow::array::{ArrayRef, StringArray};
+
+const COLUMNS: [&str; 5] = ["grantee", "object_type", "table_schema", "table_name", "privilege_type"];
+
+/// The columns of the table, with their names.
+pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
+    let roles = state.users().filter_map(|(name, user)| {
+        let role = match user.role? {
+            Role::Read => "read",
+            Role::Write => "write",
+            Role::Admin => "admin",
+        };
+        Some([Some(name.as_str()), Some("role"), None, None, Some(role)])
+    });
+    let privileges = state.grants().map(|(user, object, privilege)| {
+        let (kind, schema, table) = match object {
+            Securable::Schema(schema) => ("schema", schema.as_str(), None),
+            Securable::Table(name) => {
+                let kind = if state.view(name).is_some() { "view" } else { "table" };
+                (kind, name.schema.as_str(), Some(name.table.as_str()))
+            }
+        };
+        [Some(user), Some(kind), Some(schema), table, Some(privilege.name())]
+    });
+    let rows: Vec<[Option<&str>; 5]> = roles.chain(privileges).collect();
+    let column = |index: usize| -> ArrayRef { Arc::new(rows.iter().map(|row| row[index]).collect::<StringArray>()) };
+    COLUMNS.into_iter().enumerate().map(|(index, name)| (name, column(index))).collect()
+}

@@ -1,0 +1,86 @@
+//! What clients declare for good: the locations in specs and table options, and who owns a new table or view.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    error::Result,
+    identity::Role,
+    snapshot::SnapshotLocation,
+    spec::{ClusterSpec, settings::snapshot_location, source::Location},
+    table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS},
+};
+use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
+
+use crate::{
+    context::QueryEngine,
+    files::Use,
+    write::load::{Begun, TableLoad},
+};
+
+impl QueryEngine {
+    /// Checks a location that the request's user names. `what` is the statement, option or key that has it.
+    pub(crate) async fn check_location(&self, purpose: Use, what: &str, location: &Location) -> Result<()> {
+        self.local_files.check(self.is_admin(), purpose, what, location).await
+    }
+
+    pub(crate) async fn check_snapshot_location(&self, what: &str, location: &SnapshotLocation) -> Result<()> {
+        self.check_location(Use::Declaration, what, &location.as_source().from).await
+    }
+
+    /// Checks all locations of a spec, before any part of it is applied.
+    pub(crate) async fn check_spec(&self, spec: &ClusterSpec) -> Result<()> {
+        if let Some(location) = &spec.snapshots {
+            self.check_snapshot_location("runtime.state.location", location).await?;
+        }
+        for dataset in &spec.datasets {
+            self.check_location(Use::Declaration, &format!("dataset {}", dataset.name), &dataset.source.from).await?;
+            self.check_table_options(&BTreeMap::new(), &dataset.table_params()).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the options that say where snapshots and journals go, if they change.
+    async fn check_table_options(&self, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Result<()> {
+        let changed = [SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS].into_iter().find(|key| old.get(*key) != new.get(*key));
+        let Some(option) = changed else { return Ok(()) };
+        let what = format!("table option {option}");
+        self.access(&self.node().state())?.require_role(Role::Admin, &what)?;
+        match snapshot_location(new) {
+            Ok(Some(location)) => self.check_snapshot_location(&what, &location).await,
+            // A location that cannot be read is never used.
+            Ok(None) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Checks the table options that a command sets. If it creates something for a user whose role does not cover
+    /// that, returns the user and the name.
+    pub(crate) async fn check_definition(&self, command: &Command) -> Result<Option<(String, TableName)>> {
+        let created = match command {
+            Command::CreateTable(table) => {
+                self.check_table_options(&BTreeMap::new(), &table.params).await?;
+                &table.name
+            }
+            Command::SetParams { table, params, .. } => {
+                let old = self.node().state().tables.get(table).map(|table| table.params.clone());
+                return self.check_table_options(&old.unwrap_or_default(), params).await.map(|()| None);
+            }
+            Command::ChangeObjects(change) => match change.as_ref() {
+                ObjectChange::CreateView { view, .. } => &view.name,
+                _ => return Ok(None),
+            },
+            _ => return Ok(None),
+        };
+        Ok(self.owner_of(created)?.map(|user| (user, created.clone())))
+    }
+
+    /// Creates a table that a client's statement fills.
+    pub(crate) async fn begin_table(&self, table: NewTable) -> Result<Begun> {
+        self.check_table_options(&BTreeMap::new(), &table.params).await?;
+        let owner = self.owner_of(&table.name)?;
+        TableLoad::begin_for(self.node(), table, self.load_renewal(), owner).await
+    }
+
+    fn owner_of(&self, created: &TableName) -> Result<Option<String>> {
+        let access = self.access(&self.node().state())?;
+        Ok((!access.has_role(Role::Write) && !created.is_temporary()).then(|| access.user().to_owned()))
+    }
+}

@@ -1,0 +1,135 @@
+//! Decides what the user of a request may do.
+//!
+//! * `statements` – what each kind of statement needs
+//! * [`actions`] – the role that each admin action needs
+//! * `definitions` – locations in specs and table options; the owners of new tables
+//!
+//! Queries and DML are checked by each attempt, on the state that it reads anyway. So a `REVOKE` holds on every
+//! scheduler once it is acknowledged, at no extra round trip. Other statements read the state first. Below this, the
+//! planner's guard keeps unreadable tables out of plans, and `files` checks paths and URLs.
+pub(crate) mod actions;
+mod definitions;
+mod statements;
+
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    identity::Role,
+};
+use ancho_control::state::{Access, ClusterState, Privilege, TableName};
+use ancho_frontend::request::Principal;
+use ancho_planner::catalog::guard::Guard;
+use datafusion::execution::SessionState;
+
+use crate::{
+    context::QueryEngine,
+    permit::{Need, Permit},
+    statements::statement::Statement,
+};
+
+impl QueryEngine {
+    /// What the request's user may do in `state`.
+    pub(crate) fn access(&self, state: &ClusterState) -> Result<Access> {
+        match &self.request.principal {
+            Principal::User(user) => state.access(user),
+            Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
+            other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
+        }
+    }
+
+    pub(crate) fn is_admin(&self) -> bool {
+        !self.is_authenticated() || self.access(&self.node().state()).is_ok_and(|access| access.has_role(Role::Admin))
+    }
+
+    /// The part of a state that listings may show the user.
+    pub(crate) fn visible(&self, state: Arc<ClusterState>) -> Result<Arc<ClusterState>> {
+        let access = self.access(&state)?;
+        Ok(if access.has_role(Role::Read) { state } else { Arc::new(state.visible_to(&access)) })
+    }
+
+    fn is_authenticated(&self) -> bool {
+        !matches!(self.request.principal, Principal::Local | Principal::Anonymous)
+    }
+
+    /// A state with every acknowledged change of the user's privileges, also inside a transaction.
+    async fn state_of_user(&self) -> Result<Arc<ClusterState>> {
+        if self.is_authenticated() { self.node().linearizable().await } else { Ok(self.node().state()) }
+    }
+
+    /// Checks that the user may run a statement in `state`.
+    ///
+    /// # Errors
+    /// `PermissionDenied`, naming what the user lacks; `Unauthenticated` if the user is gone.
+    pub(crate) fn authorize(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
+        if let Statement::User(statement) = statement {
+            return statement.authorize(&self.request.principal, state);
+        }
+        self.check(&statements::needs(statement, state)?, state)
+    }
+
+    /// Lets a parsed statement in: authorizes it now, or leaves that to its attempts.
+    pub(crate) async fn admit(&self, statement: &Statement) -> Result<()> {
+        let mut permit = Permit { event: statements::event(statement), ..Permit::default() };
+        let is_deferred = statements::is_checked_by_attempts(statement);
+        if self.is_authenticated() && is_deferred {
+            permit.needs = statements::needs(statement, &self.node().state())?;
+            permit.target = statements::target(statement)?;
+        }
+        *self.permit.lock() = permit;
+        if self.is_authenticated() && !is_deferred {
+            self.authorize(statement, &*self.state_of_user().await?)?;
+        }
+        Ok(())
+    }
+
+    /// Authorizes a statement that is only planned, on the state that it is planned on.
+    pub(crate) fn admit_prepared(&self, statement: &Statement, state: &ClusterState) -> Result<()> {
+        if !self.is_authenticated() {
+            return Ok(());
+        }
+        let (event, target) = (statements::event(statement), statements::target(statement)?);
+        *self.permit.lock() = Permit { needs: Vec::new(), target, event };
+        self.authorize(statement, state)
+    }
+
+    /// Lets in a query whose plan is cached, and that names these tables and views.
+    pub(crate) fn admit_cached(&self, reads: &[TableName]) {
+        if self.is_authenticated() {
+            let needs = reads.iter().map(|name| Need::Table(Privilege::Select, name.clone())).collect();
+            *self.permit.lock() = Permit { needs, ..Permit::default() };
+        }
+    }
+
+    /// Authorizes bulk ingestion into `name`, which it may have to create or replace.
+    pub(crate) fn admit_ingestion(&self, name: &TableName, creates: bool, state: &ClusterState) -> Result<()> {
+        let mut needs = vec![Need::Table(Privilege::Insert, name.clone())];
+        if creates {
+            self.permit.lock().event = Some(statements::DDL);
+            needs = statements::to_create(name, state.has_relation(name));
+        }
+        self.check(&needs, state)
+    }
+
+    /// Checks what the admitted statement needs on a state that it reads.
+    pub(crate) fn check_permit(&self, state: &ClusterState) -> Result<()> {
+        if self.is_authenticated() { self.check(&self.permit.lock().needs, state) } else { Ok(()) }
+    }
+
+    fn check(&self, needs: &[Need], state: &ClusterState) -> Result<()> {
+        let access = self.access(state)?;
+        needs.iter().try_for_each(|need| need.check(&access, state))
+    }
+
+    /// Restricts the catalog of a session to what the user may see and read.
+    pub(crate) fn guard(&self, session: &mut SessionState, state: &Arc<ClusterState>) -> Result<()> {
+        if self.is_authenticated() {
+            let access = self.access(state)?;
+            if !access.has_role(Role::Admin) {
+                let target = self.permit.lock().target.clone();
+                Guard::install(session, access, state, target);
+            }
+        }
+        Ok(())
+    }
+}

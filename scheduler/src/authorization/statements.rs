@@ -1,0 +1,291 @@
+//! What each kind of statement needs. The matches have no wildcard, so a new kind does not compile without a rule.
+use std::{collections::BTreeSet, ops::ControlFlow};
+
+use ancho_common::{
+    error::{Error, Result},
+    identity::Role,
+    walk::walk_expressions,
+};
+use ancho_control::state::{ClusterState, CommentTarget, ObjectChange, Privilege, TableName, is_internal_schema};
+use ancho_planner::catalog::{
+    DEFAULT_SCHEMA, SYSTEM_SCHEMA, guard::role_for_system_table, object_name, system, table_name,
+};
+use datafusion::{
+    logical_expr::sqlparser::ast::{
+        CreateTable, CreateTableLikeKind, Expr, Insert, MergeAction, ObjectName, Query, Statement as Sql, TableObject,
+    },
+    sql::{
+        parser::Statement as DfStatement, planner::object_name_to_table_reference, resolve::resolve_table_references,
+    },
+};
+
+use crate::{
+    permit::Need,
+    statements::{
+        catalog::CatalogStatement,
+        dml::{Change, insert::updates_rows},
+        statement::Statement,
+    },
+};
+
+/// The audit event of changes to tables, views and schemas.
+pub(super) const DDL: &str = "ddl";
+
+pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<Need>> {
+    Ok(match statement {
+        Statement::Query(query) => of_query(query)?,
+        Statement::Explain { inner, .. } => needs(inner, state)?,
+        Statement::Insert(statement) => of_insert(statement)?,
+        Statement::Change(change) => of_change(change)?,
+        Statement::CreateTable(create) => of_create_table(create)?,
+        Statement::Copy(copy) => match copy.loaded_table() {
+            Some(name) => vec![on(Privilege::Insert, name)?],
+            // That role reads every table.
+            None => vec![Need::Role(Role::Write, "COPY … TO")],
+        },
+        Statement::DropTable { names, .. } => {
+            names.iter().map(|name| on(Privilege::Drop, name)).collect::<Result<_>>()?
+        }
+        Statement::AlterTable(alter) => match (alter.target(state)?, alter.new_name()) {
+            (Some(name), Some(to)) => to_rename(&name, &object_name(to)?),
+            (Some(name), None) => vec![Need::Table(Privilege::Alter, name)],
+            (None, _) => vec![Need::Role(Role::Write, "an index that does not exist")],
+        },
+        Statement::Optimize { name } | Statement::Analyze { name: Some(name) } => vec![on(Privilege::Alter, name)?],
+        Statement::Analyze { name: None } => vec![Need::Role(Role::Write, "ANALYZE of all tables")],
+        // Snapshots are filed under a table's name, and include those of former tables of that name.
+        Statement::Snapshot(statement) => vec![Need::Role(Role::Write, statement.name())],
+        Statement::Catalog(statement) => of_catalog(statement)?,
+        Statement::Grant(statement) => vec![Need::Role(Role::Admin, statement.name())],
+        // `UserStatement::authorize` has their rules; here they stand only inside another statement.
+        Statement::User(statement) => vec![Need::Role(Role::Admin, statement.name())],
+        // The registry lets users kill only their own statements.
+        Statement::Setting(_) | Statement::Kill(_) => Vec::new(),
+    })
+}
+
+/// The event under which a statement is audited, if it is.
+pub(super) fn event(statement: &Statement) -> Option<&'static str> {
+    match statement {
+        Statement::Query(_)
+        | Statement::Explain { .. }
+        | Statement::Insert(_)
+        | Statement::Change(_)
+        | Statement::Setting(_)
+        | Statement::Optimize { .. }
+        | Statement::Analyze { .. } => None,
+        Statement::Copy(copy) => copy.loaded_table().is_none().then_some("export"),
+        Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
+            Some(DDL)
+        }
+        Statement::Snapshot(_) => Some("snapshot"),
+        Statement::Grant(_) => Some("grant"),
+        Statement::User(_) => Some("user"),
+        Statement::Kill(_) => Some("kill"),
+    }
+}
+
+/// Whether all that a statement does happens in attempts, or it needs nothing.
+pub(super) fn is_checked_by_attempts(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Query(_)
+            | Statement::Explain { .. }
+            | Statement::Insert(_)
+            | Statement::Change(_)
+            | Statement::Setting(_)
+    )
+}
+
+/// The table whose stored rows a statement's plan finds by their row IDs.
+pub(super) fn target(statement: &Statement) -> Result<Option<TableName>> {
+    match statement {
+        Statement::Explain { inner, .. } => target(inner),
+        Statement::Change(change) => change.table().map(Some),
+        Statement::Insert(statement) => inserted(statement).map(|(_, name)| Some(name)),
+        _ => Ok(None),
+    }
+}
+
+pub(super) fn to_create(name: &TableName, may_replace: bool) -> Vec<Need> {
+    let replace = may_replace.then(|| Need::Table(Privilege::Drop, name.clone()));
+    [Need::Create(name.clone())].into_iter().chain(replace).collect()
+}
+
+/// In another schema a table comes under that schema's grants, so moving it needs every privilege.
+fn to_rename(name: &TableName, to: &TableName) -> Vec<Need> {
+    let privileges: &[Privilege] = if name.schema == to.schema { &[Privilege::Alter] } else { &Privilege::OF_TABLES };
+    let on_table = privileges.iter().map(|privilege| Need::Table(*privilege, name.clone()));
+    on_table.chain([Need::Create(to.clone())]).collect()
+}
+
+fn on(privilege: Privilege, name: &ObjectName) -> Result<Need> {
+    Ok(Need::Table(privilege, object_name(name)?))
+}
+
+/// A name as DataFusion resolves it, which folds only ASCII letters.
+fn planned_name(name: &ObjectName) -> Result<TableName> {
+    table_name(&object_name_to_table_reference(name.clone(), true)?)
+}
+
+/// The names that the planner will look up for a statement: this is the walk that it uses itself.
+fn references(statement: &DfStatement) -> Result<Vec<TableName>> {
+    let (tables, _) = resolve_table_references(statement, true)?;
+    let names = tables.iter().map(|reference| TableName {
+        schema: reference.schema().unwrap_or(DEFAULT_SCHEMA).to_owned(),
+        table: reference.table().to_owned(),
+    });
+    Ok(names.collect())
+}
+
+fn to_read(name: TableName) -> Need {
+    if name.schema == SYSTEM_SCHEMA
+        && system::NAMES.contains(&name.table.as_str())
+        && let Some(role) = role_for_system_table(&name.table)
+    {
+        return Need::Role(role, "this system table");
+    }
+    match is_internal_schema(&name.schema) {
+        true => Need::Role(Role::Read, "internal schemas"),
+        false => Need::Table(Privilege::Select, name),
+    }
+}
+
+/// To read all that a statement names, apart from the table that it writes. The planner's guard covers that one.
+fn reads(statement: &DfStatement, written: Option<&TableName>) -> Result<Vec<Need>> {
+    Ok(references(statement)?.into_iter().filter(|name| Some(name) != written).map(to_read).collect())
+}
+
+fn statement_of(sql: Sql) -> DfStatement {
+    DfStatement::Statement(Box::new(sql))
+}
+
+fn reads_of_query(query: &Query) -> Result<Vec<Need>> {
+    reads(&statement_of(Sql::Query(Box::new(query.clone()))), None)
+}
+
+fn of_query(statement: &DfStatement) -> Result<Vec<Need>> {
+    let DfStatement::Statement(sql) = statement else { return reads(statement, None) };
+    match sql.as_ref() {
+        Sql::ShowCreate { obj_name, .. } => Ok(vec![Need::Definition(object_name(obj_name)?)]),
+        Sql::ExplainTable { .. } | Sql::ShowColumns { .. } => {
+            Ok(references(statement)?.into_iter().map(Need::Definition).collect())
+        }
+        _ => reads(statement, None),
+    }
+}
+
+fn inserted(statement: &DfStatement) -> Result<(&Insert, TableName)> {
+    if let DfStatement::Statement(sql) = statement
+        && let Sql::Insert(insert) = sql.as_ref()
+        && let TableObject::TableName(name) = &insert.table
+    {
+        return Ok((insert, planned_name(name)?));
+    }
+    Err(Error::unsupported("INSERT needs the name of a table"))
+}
+
+fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
+    let (insert, name) = inserted(statement)?;
+    let updates = updates_rows(insert);
+    let privileges = [
+        (true, Privilege::Insert),
+        (insert.overwrite, Privilege::Delete),
+        (updates, Privilege::Update),
+        (insert.returning.is_some() || (updates && insert.on.is_some()), Privilege::Select),
+    ];
+    let mut names = BTreeSet::from([name.clone()]);
+    if let TableObject::TableName(written) = &insert.table {
+        names.insert(object_name(written)?);
+    }
+    let mut needs = Vec::new();
+    for (_, privilege) in privileges.into_iter().filter(|(is_needed, _)| *is_needed) {
+        needs.extend(names.iter().map(|name| Need::Table(privilege, name.clone())));
+    }
+    needs.extend(reads(statement, Some(&name))?);
+    Ok(needs)
+}
+
+fn of_change(change: &Change) -> Result<Vec<Need>> {
+    let name = change.table()?;
+    let Some(sql) = change.as_written()? else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
+    let returns = |has_returning: bool| has_returning.then_some(Privilege::Select);
+    let privileges: Vec<Privilege> = match change.statement() {
+        Some(Sql::Delete(delete)) => {
+            [Privilege::Delete].into_iter().chain(returns(delete.returning.is_some())).collect()
+        }
+        Some(Sql::Update(update)) => {
+            [Privilege::Update].into_iter().chain(returns(update.returning.is_some())).collect()
+        }
+        Some(Sql::Merge(merge)) => {
+            let actions = merge.clauses.iter().map(|clause| match clause.action {
+                MergeAction::Insert(_) => Privilege::Insert,
+                MergeAction::Update(_) => Privilege::Update,
+                MergeAction::Delete { .. } => Privilege::Delete,
+            });
+            actions.chain([Privilege::Select]).collect()
+        }
+        _ => Privilege::OF_TABLES.to_vec(),
+    };
+    let mut needs: Vec<Need> = privileges.into_iter().map(|privilege| Need::Table(privilege, name.clone())).collect();
+    needs.push(Need::Columns(name.clone(), identifiers(&sql)));
+    needs.extend(reads(&statement_of(sql), Some(&name))?);
+    Ok(needs)
+}
+
+/// Every name in an expression that may be a column, in lower case.
+fn identifiers(sql: &Sql) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let _: ControlFlow<()> = walk_expressions(sql, |expr| {
+        match expr {
+            Expr::Identifier(name) => found.extend([name.value.to_lowercase()]),
+            Expr::CompoundIdentifier(parts) => found.extend(parts.iter().map(|part| part.value.to_lowercase())),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    });
+    found
+}
+
+fn of_create_table(create: &CreateTable) -> Result<Vec<Need>> {
+    let mut needs = to_create(&planned_name(&create.name)?, create.or_replace);
+    if let Some(CreateTableLikeKind::Parenthesized(like) | CreateTableLikeKind::Plain(like)) = &create.like {
+        needs.push(on(Privilege::Select, &like.name)?);
+    }
+    if let Some(query) = &create.query {
+        needs.extend(reads_of_query(query)?);
+    }
+    Ok(needs)
+}
+
+fn of_catalog(statement: &CatalogStatement) -> Result<Vec<Need>> {
+    let to_drop = |names: &[TableName]| -> Vec<Need> {
+        names.iter().map(|name| Need::Table(Privilege::Drop, name.clone())).collect()
+    };
+    Ok(match statement {
+        CatalogStatement::CreateView(create) => {
+            let mut needs = to_create(&create.name, create.or_replace);
+            needs.extend(create.query.reads.iter().cloned().map(to_read));
+            needs.extend(reads(&create.query.statement, None)?);
+            needs
+        }
+        CatalogStatement::DropTables { names, .. } => to_drop(names),
+        CatalogStatement::Change(change) => match change.as_ref() {
+            ObjectChange::CreateSchema { .. } | ObjectChange::DropSchemas { .. } => {
+                vec![Need::Role(Role::Write, statement.name())]
+            }
+            ObjectChange::DropViews { names, .. } => to_drop(names),
+            ObjectChange::RenameView { name, to, .. } => to_rename(name, to),
+            ObjectChange::Comment { target, .. } => vec![match target {
+                CommentTarget::Schema(schema) => Need::Schema(Privilege::Alter, schema.clone()),
+                CommentTarget::Table(name) | CommentTarget::View(name) | CommentTarget::Column(name, _) => {
+                    Need::Table(Privilege::Alter, name.clone())
+                }
+            }],
+            // No statement is parsed into these.
+            ObjectChange::CreateView { .. }
+            | ObjectChange::CreateTemporarySchema { .. }
+            | ObjectChange::RenewTemporarySchemas { .. } => vec![Need::Role(Role::Admin, statement.name())],
+        },
+    })
+}
