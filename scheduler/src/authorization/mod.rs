@@ -101,14 +101,16 @@ impl QueryEngine {
         }
     }
 
-    /// Authorizes bulk ingestion into `name`, which it may have to create or replace.
-    pub(crate) fn admit_ingestion(&self, name: &TableName, creates: bool, state: &ClusterState) -> Result<()> {
-        let mut needs = vec![Need::Table(Privilege::Insert, name.clone())];
-        if creates {
-            self.permit.lock().event = Some(statements::DDL);
-            needs = statements::to_create(name, state.has_relation(name));
-        }
-        self.check(&needs, state)
+    /// Authorizes bulk ingestion into a table that exists in `state`.
+    pub(crate) fn admit_append(&self, name: &TableName, state: &ClusterState) -> Result<()> {
+        self.check(&[Need::Table(Privilege::Insert, name.clone())], state)
+    }
+
+    /// Authorizes bulk ingestion that creates a table.
+    pub(crate) async fn admit_load(&self, name: &TableName, may_replace: bool) -> Result<()> {
+        self.permit.lock().event = Some(statements::DDL);
+        let state = self.state_of_user().await?;
+        self.check(&statements::to_create(name, may_replace), &state)
     }
 
     /// Checks what the admitted statement needs on a state that it reads.

@@ -208,16 +208,12 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
 
 fn of_change(change: &Change) -> Result<Vec<Need>> {
     let name = change.table()?;
-    let Some(sql) = change.as_written()? else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
+    let Some(sql) = change.statement() else { return Ok(vec![Need::Table(Privilege::Delete, name)]) };
     let returns = |has_returning: bool| has_returning.then_some(Privilege::Select);
-    let privileges: Vec<Privilege> = match change.statement() {
-        Some(Sql::Delete(delete)) => {
-            [Privilege::Delete].into_iter().chain(returns(delete.returning.is_some())).collect()
-        }
-        Some(Sql::Update(update)) => {
-            [Privilege::Update].into_iter().chain(returns(update.returning.is_some())).collect()
-        }
-        Some(Sql::Merge(merge)) => {
+    let privileges: Vec<Privilege> = match &sql {
+        Sql::Delete(delete) => [Privilege::Delete].into_iter().chain(returns(delete.returning.is_some())).collect(),
+        Sql::Update(update) => [Privilege::Update].into_iter().chain(returns(update.returning.is_some())).collect(),
+        Sql::Merge(merge) => {
             let actions = merge.clauses.iter().map(|clause| match clause.action {
                 MergeAction::Insert(_) => Privilege::Insert,
                 MergeAction::Update(_) => Privilege::Update,
@@ -228,6 +224,7 @@ fn of_change(change: &Change) -> Result<Vec<Need>> {
         _ => Privilege::OF_TABLES.to_vec(),
     };
     let mut needs: Vec<Need> = privileges.into_iter().map(|privilege| Need::Table(privilege, name.clone())).collect();
+    let sql = change.with_definitions(sql)?;
     needs.push(Need::Columns(name.clone(), identifiers(&sql)));
     needs.extend(reads(&statement_of(sql), Some(&name))?);
     Ok(needs)

@@ -15,10 +15,7 @@ use ancho_planner::catalog::{
 
 use crate::{
     context::QueryEngine,
-    write::{
-        WriteKind,
-        load::{Begun, TableLoad},
-    },
+    write::{WriteKind, load::Begun},
 };
 
 impl QueryEngine {
@@ -36,8 +33,12 @@ impl QueryEngine {
         }
         let name = self.named_table(&target_of(&ingest), &state)?;
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
-            (true, WhereThere::Append, _) => self.append_rows(&name, ingest, caller).await,
+            (true, WhereThere::Append, _) => {
+                self.admit_append(&name, &state)?;
+                self.append_rows(&name, ingest, caller).await
+            }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
+                self.admit_load(&name, ingest.there == WhereThere::Replace).await?;
                 self.at_once("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
                     .await
             }
@@ -71,7 +72,7 @@ impl QueryEngine {
         let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
         let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
         let table = NewTable { or_replace: ingest.there == WhereThere::Replace, ..table };
-        let Begun::Load(load) = TableLoad::begin(self.node(), table, self.load_renewal()).await? else {
+        let Begun::Load(load) = self.begin_table(table).await? else {
             return Err(Error::already_exists(format!("table {name} already exists")));
         };
         let id = load.id();

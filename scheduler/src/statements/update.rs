@@ -28,13 +28,13 @@ use crate::{
     retry::surface,
     write::{
         WriteKind,
-        load::{Begun, TableLoad, given_up},
+        load::{Begun, given_up},
         optimize,
     },
 };
 
 impl QueryEngine {
-    pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+    pub(crate) async fn run_update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let rows = Box::pin(self.hinted(sql)?.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
@@ -100,6 +100,10 @@ impl QueryEngine {
                 let run = async |engine: Self| statement.run(&engine, parameters).await;
                 Box::pin(self.at_once(statement.name(), run)).await
             }
+            Statement::Grant(statement) => {
+                let run = async |engine: Self| statement.run(&engine).await;
+                Box::pin(self.at_once(statement.name(), run)).await
+            }
             Statement::Catalog(statement) => {
                 let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
                 self.at_once(statement.name(), run).await
@@ -162,7 +166,7 @@ impl QueryEngine {
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
         }
-        let load = match TableLoad::begin(self.node(), request.table, self.load_renewal()).await? {
+        let load = match self.begin_table(request.table).await? {
             Begun::Load(load) => load,
             Begun::Exists(id) => {
                 // What exists may be the rest of an earlier statement that was broken off.

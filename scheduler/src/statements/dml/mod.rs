@@ -5,6 +5,7 @@
 //! the same commits in all that it reads.
 mod merge;
 mod target;
+mod written;
 
 use std::sync::Arc;
 
