@@ -13,7 +13,7 @@ fn with_ann() -> Cluster {
     let mut cluster = Cluster::with_executors(&[]);
     cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V2 });
     create_ann(&mut cluster);
-    cluster.create(new_table("t", 0, &[]));
+    cluster.create(new_table("t", 1, &[]));
     cluster.ok(select_on("t"));
     cluster
 }
@@ -46,7 +46,7 @@ fn grants_outlast_a_replacement_follow_a_rename_and_go_with_a_drop() {
     let mut cluster = with_ann();
     assert!(!access(&cluster.0, "jwt:ann").sees(&TableName::public("t")));
     assert!(cluster.refused(select_on("missing")).message.contains("does not exist"));
-    cluster.create(NewTable { or_replace: true, ..new_table("t", 0, &[]) });
+    cluster.create(NewTable { or_replace: true, ..new_table("t", 1, &[]) });
     assert!(reads(&cluster.0, "t"));
     cluster.ok(rename("t", "u"));
     assert_eq!((reads(&cluster.0, "t"), reads(&cluster.0, "u")), (false, true));
@@ -67,10 +67,10 @@ fn a_new_user_of_the_same_name_has_no_grants() {
 #[test]
 fn only_who_created_a_table_owns_it() {
     let mut cluster = with_ann();
-    cluster.create(new_table("theirs", 0, &[]));
+    cluster.create(new_table("theirs", 1, &[]));
     for name in ["theirs", "mine"] {
         let command =
-            Box::new(Command::CreateTable(Box::new(NewTable { if_not_exists: true, ..new_table(name, 0, &[]) })));
+            Box::new(Command::CreateTable(Box::new(NewTable { if_not_exists: true, ..new_table(name, 1, &[]) })));
         cluster.ok(Command::Owned { user: "ann".into(), name: TableName::public(name), command });
     }
     assert_eq!((reads(&cluster.0, "theirs"), reads(&cluster.0, "mine")), (false, true));
@@ -81,10 +81,10 @@ fn only_who_created_a_table_owns_it() {
 #[test]
 fn a_new_grant_does_not_open_the_former_table_of_its_name() {
     let mut cluster = with_ann();
-    cluster.create(new_table("secret", 0, &[]));
+    cluster.create(new_table("secret", 1, &[]));
     let snapshot = cluster.0.clone();
     cluster.ok(rename("secret", "hidden"));
-    cluster.create(new_table("secret", 0, &[]));
+    cluster.create(new_table("secret", 1, &[]));
     cluster.ok(select_on("secret"));
     let seen = cluster.0.as_of(&snapshot);
     assert_eq!((reads(&cluster.0, "secret"), reads(&seen, "secret"), reads(&seen, "t")), (true, false, true));
