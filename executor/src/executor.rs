@@ -10,6 +10,7 @@ use ancho_common::{
     ids::ExecutorId,
     node_calls::NodeCalls,
     plan::{host::ScanHost, running::RunningQueries, session::plan_key},
+    trace::Traced,
 };
 use ancho_proto::v1 as proto;
 use datafusion::execution::memory_pool::MemoryPool;
@@ -110,6 +111,8 @@ impl Executor {
         let stop_server = CancellationToken::new();
         let draining = CancellationToken::new();
         let watched = Arc::new(std::sync::OnceLock::new());
+        // For a recorder that the OTLP export has installed.
+        crate::metric::describe();
         let metrics_address = match options.metrics {
             Some(address) => {
                 Some(metrics_server::start(address, Arc::clone(&watched), draining.clone(), stop_server.clone()).await?)
@@ -211,7 +214,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
-    let routes = Routes::new(ingest).add_service(statistics).add_service(calls);
+    let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls);
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 

@@ -78,6 +78,8 @@ pub struct Args {
     metrics_port: Option<u16>,
     #[command(flatten)]
     tls: NodeTlsArgs,
+    #[command(flatten)]
+    otlp: super::otlp_flags::OtlpArgs,
     /// Leave the terminal's session (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
@@ -99,6 +101,7 @@ impl Args {
 /// It cannot start (its directory is in use, or belongs to another cluster), or ends by itself.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
+    let export = args.otlp.start("executor")?;
     if args.bind.is_unspecified() && args.advertise_url.is_none() {
         anyhow::bail!(
             "--bind {} has no address that others could connect to: give --advertise-url http://this-host:{}",
@@ -137,6 +140,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     server::unless_signalled(async {
         handle.drain().await;
         handle.shutdown().await;
+        export.stop().await;
     })
     .await?;
     Ok(())

@@ -10,6 +10,7 @@ pub mod demo;
 pub mod down;
 pub mod executor;
 pub mod import;
+mod otlp_flags;
 pub mod partition;
 pub mod refresh;
 pub mod scheduler;

@@ -102,6 +102,8 @@ pub struct Args {
     tls: NodeTlsArgs,
     #[command(flatten)]
     client_tls: ClientTlsArgs,
+    #[command(flatten)]
+    otlp: super::otlp_flags::OtlpArgs,
     /// Leave the terminal's session (set by `ancho up`)
     #[arg(long, hide = true)]
     detached: bool,
@@ -116,6 +118,7 @@ pub struct Args {
 /// It cannot start, or ends by itself.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     server::detach(args.detached);
+    let export = args.otlp.start("scheduler")?;
     tls_flags::install(&args.tls, &args.client_tls, args.bind)?;
     let ready_file = args.ready_file.clone();
     let mut more = StartOptions::default();
@@ -152,6 +155,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     server::unless_signalled(async {
         handle.drain().await;
         handle.shutdown().await;
+        export.stop().await;
     })
     .await?;
     Ok(())

@@ -20,6 +20,7 @@ pub mod limits;
 pub mod machine;
 pub mod node_calls;
 pub mod object_stores;
+pub mod otlp;
 pub mod partition;
 pub mod recorder;
 pub mod recovery;
@@ -36,6 +37,7 @@ pub mod storable;
 pub mod table_options;
 pub mod text_types;
 pub mod tls;
+pub mod trace;
 pub mod walk;
 
 pub use ancho_types::digits;

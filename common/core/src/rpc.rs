@@ -95,6 +95,12 @@ pub fn connect_lazy(endpoint: Endpoint) -> Channel {
     }
 }
 
+/// Opens a channel to a server outside the cluster with its first use. It gets no certificate of this node.
+#[must_use]
+pub fn connect_external(endpoint: Endpoint) -> Channel {
+    endpoint.connect_lazy()
+}
+
 /// As [`connect_lazy`], but connects now.
 ///
 /// # Errors

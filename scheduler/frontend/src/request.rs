@@ -4,6 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Identity, Role},
+    trace::TraceContext,
 };
 use http::{Extensions, HeaderMap};
 use tokio::time::{Instant, timeout_at};
@@ -86,6 +87,8 @@ pub struct RequestContext {
     pub peer: Option<SocketAddr>,
     /// The ID of the statement in `system.queries`, if the front end chose one.
     pub query_id: Option<Arc<str>>,
+    /// The client's span, if this process exports traces.
+    pub trace: TraceContext,
 }
 
 impl RequestContext {
@@ -116,6 +119,7 @@ impl RequestContext {
             session: Some(lease.session().clone()),
             peer: connection.map(Connection::peer),
             query_id,
+            trace: TraceContext::from_headers(headers),
             ..Self::default()
         };
         Ok((context, lease))

@@ -1,5 +1,5 @@
 //! Moves the load of a dataset to the low-priority threads of refreshes.
-use ancho_common::{compute::refresh, error::Result, spec::DatasetSpec};
+use ancho_common::{compute::refresh, error::Result, spec::DatasetSpec, trace::Span};
 use ancho_control::raft::submit::in_current_refresh;
 use futures::future::BoxFuture;
 
@@ -7,6 +7,9 @@ use futures::future::BoxFuture;
 ///
 /// Not for work that queries wait for, such as the reload of a lost partition.
 pub(super) async fn run<T: Send + 'static>(spec: &DatasetSpec, work: BoxFuture<'static, Result<T>>) -> Result<T> {
+    let span = Span::child_or_root("refresh");
+    span.set_text("db.collection.name", &spec.name);
+    let work = span.run(work);
     if !spec.refresh().dedicated_thread_pool {
         return work.await;
     }

@@ -8,6 +8,7 @@ mod entry;
 mod registry;
 mod run;
 pub(crate) mod service;
+mod span;
 mod table;
 
 use std::{sync::Arc, time::Duration};

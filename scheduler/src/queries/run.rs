@@ -1,7 +1,10 @@
 //! One statement from its arrival to its end: registered, admitted, and stoppable at every step.
 use std::{future::ready, sync::Arc};
 
-use ancho_common::error::{Condition, Error, ErrorKind, Result};
+use ancho_common::{
+    error::{Condition, Error, ErrorKind, Result},
+    trace,
+};
 use ancho_frontend::{request::RequestContext, service::SharedService};
 use arrow::array::RecordBatch;
 use datafusion::{
@@ -43,6 +46,8 @@ pub(super) struct Run {
     /// The request's context with the statement's ID.
     pub(super) context: RequestContext,
     pub(super) span: Span,
+    /// The span that is exported; `span` is the log's.
+    pub(super) trace: trace::Span,
     registry: Arc<Registry>,
     number: u64,
     within: Option<Within>,
@@ -61,7 +66,8 @@ impl Run {
         let span = tracing::info_span!("statement", query_id = %id, user = context.principal.name(), state = Empty);
         let entry = Arc::new(Entry::new(id, &context, sql));
         let number = registry.add(Arc::clone(&entry));
-        Self { entry, context, span, registry: Arc::clone(registry), number, within }
+        let trace = super::span::start(&context, sql);
+        Self { entry, context, span, trace, registry: Arc::clone(registry), number, within }
     }
 
     /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and for a slot.
@@ -71,6 +77,7 @@ impl Run {
         sql: &str,
         is_query: bool,
     ) -> Result<Option<tokio::sync::OwnedMutexGuard<()>>> {
+        let _queue = self.trace.context().child("queue");
         let turn = match &self.within {
             Some(within) => Some(Arc::clone(&within.turn).lock_owned().await),
             None => None,
@@ -101,6 +108,7 @@ impl Run {
         self.registry.retire(self.number);
         self.entry.ended.cancel();
         self.span.record("state", state);
+        super::span::describe(&self.trace, &self.entry, error);
         counter!(ENDED, "state" => state).increment(1);
         if !queued.is_zero() {
             histogram!(WAIT).record(queued.as_secs_f64());

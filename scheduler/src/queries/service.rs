@@ -83,12 +83,14 @@ impl Supervised {
     ) -> Result<QueryStream> {
         let _turn = run.context.before_deadline(run.admit(ticket, sql, true)).await?;
         loop {
+            let query = run.trace.context().scope(self.inner.query_with(&run.context, sql, parameters.clone()));
             tokio::select! {
                 biased;
-                started = self.inner.query_with(&run.context, sql, parameters.clone()) => return started,
+                started = query => return started,
                 () = ticket.preempted() => {}
             }
             run.entry.set_state(State::Queued);
+            let _queue = run.trace.context().child("queue");
             run.context.before_deadline(ticket.restart()).await?;
             run.entry.set_state(State::Running);
         }
@@ -112,7 +114,8 @@ impl Supervised {
         let mut ticket = Some(ticket);
         let outcome = match admitted {
             Ok(_turn) => {
-                let mut work = work(caller, &mut ticket, &run.entry).instrument(run.span.clone());
+                let work = work(caller, &mut ticket, &run.entry).instrument(run.span.clone());
+                let mut work = run.trace.context().scope(work);
                 tokio::select! {
                     biased;
                     outcome = &mut work => outcome,
@@ -136,7 +139,7 @@ impl Supervised {
         sql: &str,
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
-        self.inner.prepare_with(&self.with_defaults(context), sql, parameters).await
+        context.trace.child("prepare").run(self.inner.prepare_with(&self.with_defaults(context), sql, parameters)).await
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
@@ -189,7 +192,7 @@ impl Supervised {
     }
 
     async fn commit(&self, transaction: &str, caller: &Caller) -> Result<()> {
-        self.inner.commit(transaction, caller).await
+        super::span::start(caller.context(), "COMMIT").run(self.inner.commit(transaction, caller)).await
     }
 
     async fn roll_back(&self, context: &RequestContext, transaction: &str) -> Result<()> {
@@ -217,7 +220,7 @@ impl Supervised {
         }
         match answer? {
             Some(answer) => Ok(answer),
-            None => self.inner.action_with(context, name, body).await,
+            None => context.trace.scope(self.inner.action_with(context, name, body)).await,
         }
     }
 

@@ -16,6 +16,7 @@ use ancho_common::{
         change::change_head, head::GRACE, names, policy::SnapshotPolicy, set::sha256_hex,
     },
     spec::settings::is_of_snapshots,
+    trace::{self, Span},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -138,7 +139,9 @@ impl Publisher {
     }
 
     async fn counted(&self, name: &TableName, unasked: bool) -> Result<Made> {
-        let made = self.resigned.run_until_cancelled(Box::pin(self.make(name, unasked))).await;
+        let span = Span::child_or_root("snapshot");
+        span.set_text("db.collection.name", &name.to_string());
+        let made = self.resigned.run_until_cancelled(span.run(Box::pin(self.make(name, unasked)))).await;
         let made = made.unwrap_or_else(|| Err(Error::unavailable("this scheduler is stopping; ask another one")));
         match &made {
             Ok(made) if made.new => metrics::published(name, made.snapshot.published_ms),
@@ -340,7 +343,7 @@ impl Publisher {
 
     async fn upload_part(&self, route: &Route, request: v1::UploadSnapshotRequest) -> Result<(SetPartition, u64)> {
         let (partition, version) = (PartitionId(request.partition_id), request.version);
-        let mut call = tonic::Request::new(request);
+        let mut call = trace::request(request);
         call.set_timeout(UPLOAD_LIMIT);
         let reply = ExecutorClient::new(self.channels.get(&route.url)?)
             .max_decoding_message_size(MAX_REPLY)

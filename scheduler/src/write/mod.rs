@@ -409,8 +409,11 @@ impl Writer {
             staged.settle();
             return self.found_nothing(target, &commit, caller).await;
         }
-        let parts = caller.unless_gone(self.seal(target, &sent, None)).await?;
-        self.commit(target, &sent, parts, &commit, &mut staged).await
+        let committing = async {
+            let parts = caller.unless_gone(self.seal(target, &sent, None)).await?;
+            self.commit(target, &sent, parts, &commit, &mut staged).await
+        };
+        ancho_common::trace::Span::child("commit").run(Box::pin(committing)).await
     }
 
     /// Empties a table, and says how many rows it had.

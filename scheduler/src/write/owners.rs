@@ -5,6 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, WriteId},
     plan::{router::SentRows, write::WriteTarget},
+    trace,
 };
 use ancho_control::state::{ColumnSummary, CommittedPart, Protection, StagedPart};
 use ancho_proto::v1::{
@@ -45,7 +46,7 @@ impl Writer {
                 schema_version: target.schema_version,
             };
             let mut client = self.client(&url)?;
-            let reply = client.seal(request).await.map_err(|status| self.failed(&url, status))?;
+            let reply = client.seal(trace::request(request)).await.map_err(|status| self.failed(&url, status))?;
             staged_parts(&executor, reply.into_inner(), sent)
         });
         Ok(try_join_all(calls).await?.into_iter().flatten().collect())
@@ -76,7 +77,8 @@ impl Writer {
         }
         let calls = by_owner.into_iter().map(|(url, partitions)| async move {
             let request = RebaseRequest { write_id: target.write_id.to_string(), partitions };
-            let reply = self.client(&url)?.rebase(request).await.map_err(|status| self.failed(&url, status))?;
+            let reply =
+                self.client(&url)?.rebase(trace::request(request)).await.map_err(|status| self.failed(&url, status))?;
             Ok::<_, Error>(reply.into_inner().partitions)
         });
         for rebased in try_join_all(calls).await?.into_iter().flatten() {
@@ -108,7 +110,8 @@ impl Writer {
         }
         let calls = by_owner.into_iter().map(|(url, partitions)| async move {
             let request = PublishRequest { write_id: target.write_id.to_string(), partitions };
-            let outcome = async { self.client(&url)?.publish(request).await.map_err(Error::from) }.await;
+            let outcome =
+                async { self.client(&url)?.publish(trace::request(request)).await.map_err(Error::from) }.await;
             if let Err(error) = outcome {
                 tracing::warn!(%url, %error, table = %target.table, "an owner was not told of a commit");
             }

@@ -7,6 +7,7 @@ use ancho_common::{
     ids::ExecutorId,
     plan::{router::Route, write::WriteTarget},
     snapshot::{SnapshotLocation, StoredObject, names},
+    trace,
 };
 use ancho_control::{
     sessions::unserved,
@@ -79,7 +80,8 @@ impl Writer {
             };
             let mut client = self.client(&follower.url)?;
             replicating.push(calls.run(&follower.url, async move {
-                let reply = client.replicate(request).await.map_err(|e| self.failed(&follower.url, e))?;
+                let reply =
+                    client.replicate(trace::request(request)).await.map_err(|e| self.failed(&follower.url, e))?;
                 Ok::<_, Error>((follower.id.clone(), reply.into_inner().incarnation))
             }));
         }
@@ -105,7 +107,8 @@ impl Writer {
             least_version: if partition.journal_at(location).is_some() { 0 } else { partition.version },
         };
         let mut client = self.client(&primary.url)?;
-        let call = async move { client.journal(request).await.map_err(|e| self.failed(&primary.url, e)) };
+        let call =
+            async move { client.journal(trace::request(request)).await.map_err(|e| self.failed(&primary.url, e)) };
         let reply = calls.run(&primary.url, call).await?;
         let proto::JournalReply { version, generation, checkpoint, write } = reply.into_inner();
         let checkpoint = Checkpoint { version, epoch: partition.epoch, generation, manifest: object(checkpoint)? };

@@ -19,7 +19,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::refresh::Pool;
 pub use self::service::{OnCompute, end_of_call};
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    trace::TraceContext,
+};
 
 /// Stack of a thread that may plan a query, in bytes: planning recurses with the depth of the statement.
 pub const STACK_BYTES: usize = 16 << 20;
@@ -148,7 +151,7 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T>> + Send + 'static,
 {
-    let task = AbortOnDropHandle::new(handle.spawn(work));
+    let task = AbortOnDropHandle::new(handle.spawn(TraceContext::current().scope(Box::pin(work))));
     async move {
         match task.await {
             Ok(outcome) => outcome,

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{HeaderMap, HeaderValue};
 use url::Url;
 
-use super::{channels::Channels, keep_alive};
+use super::{channels::Channels, keep_alive, task_span};
 use crate::operators::SeparateStreams;
 
 /// Header that tells a task the name of the node it runs on.
@@ -104,6 +104,7 @@ impl WorkerChannel for Callee {
         context: &Arc<TaskContext>,
     ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
         NodeName(self.url.clone()).write_to(&mut headers);
+        task_span::write_headers(context.session_config(), &request.task_key, &mut headers);
         refresh::mark(&mut headers);
         let named = self.naming(context);
         let tasks = keep_alive::tasks(&request)?;

@@ -51,6 +51,7 @@ pub mod snapshot_scan;
 pub mod source_scan;
 pub mod stable_scan;
 mod task_root;
+mod task_span;
 pub mod write;
 
 pub use ancho_core::row_ids;

@@ -13,6 +13,7 @@ use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
     row_ids, text_types,
+    trace::TraceContext,
 };
 use ancho_proto::v1::{
     StageBatch, StageEnd, StageHeader, StageReply, StageRequest, executor_client::ExecutorClient, stage_request::Body,
@@ -106,6 +107,7 @@ pub struct RowRouter {
     channels: Channels,
     /// What errors call this node.
     caller: String,
+    trace: TraceContext,
     sender_id: String,
     routes: HashMap<PartitionKey, Route>,
     /// Routes of the partitions that rows were read from.
@@ -131,6 +133,7 @@ impl RowRouter {
             assigner,
             channels,
             caller: "this node".to_owned(),
+            trace: TraceContext::current(),
             sender_id: uuid::Uuid::now_v7().to_string(),
             routes,
             sources,
@@ -147,6 +150,11 @@ impl RowRouter {
     #[must_use]
     pub fn called_by(self, caller: String) -> Self {
         Self { caller, ..self }
+    }
+
+    /// The same, whose calls continue this trace.
+    pub(super) fn traced_in(self, trace: TraceContext) -> Self {
+        Self { trace, ..self }
     }
 
     /// The same, which holds back no more rows than this pool has room for.
@@ -338,6 +346,7 @@ impl RowRouter {
         let (caller, url) = (self.caller.clone(), route.url.clone());
         let (mut request, mut headers) = (Request::new(ReceiverStream::new(receiver)), HeaderMap::new());
         refresh::mark(&mut headers);
+        self.trace.write_to(&mut headers);
         *request.metadata_mut() = MetadataMap::from_headers(headers);
         let call = tokio::spawn(async move {
             let reply = client.stage(request).await;

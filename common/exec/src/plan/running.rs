@@ -2,6 +2,7 @@
 //! no call is made to them whose end would tell.
 use std::{collections::HashMap, sync::Arc};
 
+use ancho_core::trace::TraceContext;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -85,8 +86,9 @@ impl RunningQuery {
         self.0.all.queries.lock().get(&self.0.id)?.profile.clone()
     }
 
-    /// Names it in the headers of its tasks.
+    /// Names it, and the current trace, in the headers of its tasks.
     pub fn name_in(&self, headers: &mut HeaderMap) {
+        TraceContext::current().write_to(headers);
         // A UUID is a header value.
         if let Ok(id) = HeaderValue::from_str(&self.0.id) {
             headers.insert(QUERY_HEADER, id);

@@ -39,7 +39,7 @@ use super::{
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
     source_scan::SourceReader,
-    task_root,
+    task_root, task_span,
 };
 use crate::{
     functions::{aggregates, configure},
@@ -222,6 +222,7 @@ fn worker_session(
         builder = builder.with_runtime_env(runtime_with_s3(&parts.runtime, &options)?);
     }
     if let Some(end) = end_of_call().or_else(|| parts.running.end_of(&context.headers)) {
+        task_span::start(builder.config().get_or_insert_default(), &context.headers, &end);
         builder.config().get_or_insert_default().set_extension(Arc::new(EndOfTask(end)));
     }
     Ok(builder)

@@ -16,7 +16,7 @@ use datafusion_distributed::BroadcastExec;
 
 use super::{
     profile::{Follower, task::LiveTask},
-    small_batches,
+    small_batches, task_span,
 };
 
 /// Whether the statement's metrics are read.
@@ -80,7 +80,7 @@ impl ExecutionPlan for TaskRootExec {
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let rows = self.input.execute(stream, context)?;
+        let rows = task_span::observe(context.session_config(), self.input.execute(stream, Arc::clone(&context))?);
         Ok(if self.concatenates { small_batches::concatenated(rows) } else { rows })
     }
 

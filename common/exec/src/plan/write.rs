@@ -189,11 +189,12 @@ impl ExecutionPlan for PartitionWriteExec {
         })?;
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
         let (caller, pool) = (NodeName::of(config), Arc::clone(context.memory_pool()));
+        let trace = super::task_span::parent(config);
         let rows = self.input.execute(stream, context)?;
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let target = Arc::clone(&self.target);
         let router = RowRouter::try_new(Arc::clone(&target), Arc::clone(&assigner.0), channels)?;
-        let router = router.called_by(caller).charged_to(&pool);
+        let router = router.called_by(caller).charged_to(&pool).traced_in(trace);
         let sending = Sending { rows, router, target, baseline, reported: HashMap::new() };
         let reports = futures::stream::try_unfold(Some(sending), |sending: Option<Sending>| async move {
             match sending {

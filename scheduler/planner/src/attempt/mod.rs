@@ -15,6 +15,7 @@ use ancho_common::{
     operators,
     plan::{pace::PacedExec, pacing::pace, running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
+    trace::Span,
     workarounds::{floats::canonicalize_keys, logical::simplify_expressions},
 };
 use ancho_sql::{ast::duplicate_columns, logical::parameters::bind, passes};
@@ -24,7 +25,7 @@ use datafusion::{
         ScalarValue,
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
-    execution::{SendableRecordBatchStream, SessionState},
+    execution::{SendableRecordBatchStream, SessionState, TaskContext},
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
     optimizer::Optimizer,
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
@@ -151,6 +152,7 @@ impl Attempt {
     /// # Errors
     /// The statement is wrong or does not fit the parameters.
     pub async fn logical(&self, mut statement: DfStatement, parameters: Option<&RecordBatch>) -> Result<LogicalPlan> {
+        let _span = Span::child("analyze");
         parameters_in_values::rewrite(&mut statement, parameters);
         bind(passes::run_on_plan(files::plan(&self.session, statement).await?)?, parameters)
     }
@@ -185,6 +187,7 @@ impl Attempt {
     }
 
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
+        let _span = Span::child("plan");
         gather::check(&plan, &self.session)?;
         let datasets = datasets::find(&plan)?;
         let reads_datasets = !datasets.is_empty();
@@ -293,12 +296,17 @@ impl Attempt {
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.planned_with(plan, memo).await?.physical;
-        let context = crate::batch_size::task_context(&self.session, &physical);
+        let mut context = crate::batch_size::task_context(&self.session, &physical);
+        let span = Span::child("execute");
+        if span.is_recording() {
+            let config = context.session_config().clone().with_extension(Arc::new(span.context().clone()));
+            context = Arc::new(TaskContext::from(&self.session).with_session_config(config));
+        }
         let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let rows = execute_stream(physical, context)?;
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
-            let _ = (&running, &sources);
+            let _ = (&running, &sources, &span);
             if let (Some(followed), Ok(rows)) = (&mut followed, rows) {
                 followed.returned(rows.num_rows());
             }

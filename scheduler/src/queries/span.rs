@@ -1,0 +1,72 @@
+//! The span of a statement, with the attributes of OpenTelemetry's conventions for databases.
+use ancho_common::{error::Error, trace::Span};
+use ancho_frontend::request::RequestContext;
+
+use super::entry::Entry;
+
+const SYSTEM: &str = "ancho";
+
+/// Backends index spans by name, so only these words become one.
+const OPERATIONS: &str = "ALTER ANALYZE COMMENT COMMIT COPY CREATE DELETE DESCRIBE DROP EXPLAIN GRANT INGEST INSERT KILL \
+                          MERGE OPTIMIZE PIN RESET RESTORE REVOKE SELECT SET SHOW TRUNCATE UNPIN UPDATE VALUES WITH";
+
+pub(super) fn start(context: &RequestContext, sql: &str) -> Span {
+    let span = context.trace.server_span(SYSTEM);
+    if !span.is_recording() {
+        return span;
+    }
+    if let Some(operation) = operation(sql) {
+        span.rename(operation);
+        span.set_text("db.operation.name", operation);
+    }
+    span.set_text("db.system.name", SYSTEM);
+    span.set_text("user.name", context.principal.name());
+    if let Some(peer) = context.peer {
+        span.set_text("client.address", &peer.ip().to_string());
+    }
+    span
+}
+
+/// Adds what `system.queries` shows of a statement that has ended, which holds no secret.
+pub(super) fn describe(span: &Span, entry: &Entry, error: Option<&Error>) {
+    if !span.is_recording() {
+        return;
+    }
+    let info = entry.info(0);
+    span.set_text("db.query.text", &info.sql);
+    span.set_text("ancho.query.id", &info.id);
+    span.set_text("ancho.query.state", info.state.name());
+    span.set_number("ancho.rows", info.rows);
+    if let Some(error) = error {
+        span.set_text("db.response.status_code", error.sqlstate());
+        span.fail(error.kind.code(), info.error.as_deref().unwrap_or_default());
+    }
+}
+
+/// The first keyword, after any comments.
+fn operation(mut sql: &str) -> Option<&'static str> {
+    loop {
+        sql = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
+        sql = match sql.get(..2) {
+            Some("--") => sql.split_once('\n')?.1,
+            Some("/*") => sql.split_once("*/")?.1,
+            _ => break,
+        };
+    }
+    let word = sql.split(|c: char| !c.is_ascii_alphabetic()).next()?;
+    OPERATIONS.split(' ').find(|known| known.eq_ignore_ascii_case(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_keyword_names_a_span() {
+        assert_eq!(operation(" -- a\n/* b */ (select 1)"), Some("SELECT"));
+        assert_eq!(operation("merge into t"), Some("MERGE"));
+        for sql in ["", "hunter2", "äöü", "/* SELECT", "selection"] {
+            assert_eq!(operation(sql), None, "{sql}");
+        }
+    }
+}
