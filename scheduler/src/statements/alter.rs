@@ -115,6 +115,11 @@ impl AlterTable {
         Ok(Self { name: index.table_name, if_exists: false, operation: Operation::AddIndex(columns) })
     }
 
+    /// The new name, if it renames the table.
+    pub(crate) fn new_name(&self) -> Option<&ObjectName> {
+        if let Operation::RenameTable(to) = &self.operation { Some(to) } else { None }
+    }
+
     /// Carries it out, again if the columns of the table are changed meanwhile.
     ///
     /// # Errors
@@ -164,7 +169,10 @@ impl AlterTable {
                 ColumnChange::Drop { name: name.clone() }
             }
             Operation::RenameColumn { name, to } => ColumnChange::Rename { name: name.clone(), to: to.clone() },
-            Operation::ChangeType(column) => ColumnChange::Widen { column: planned(session, column).await? },
+            Operation::ChangeType(column) => {
+                super::text_columns::check_new_type(column)?;
+                ColumnChange::Widen { column: planned(session, column).await? }
+            }
         };
         check_change(state, table, &change)?;
         let (schema_version, write_id) = (table.schema_version, WriteId::new());
@@ -210,13 +218,16 @@ fn check_options(column: &ColumnDef) -> Result<()> {
 
 /// A column as it would be in a table that is created with it.
 async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
+    let mut column = column.clone();
+    let text_type = super::text_columns::take(&mut column);
     let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column.clone()]).build();
     let statement = DfStatement::Statement(Box::new(Sql::CreateTable(table)));
     match session.statement_to_plan(statement).await? {
         LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) if create.input.schema().fields().len() == 1 => {
             let columns = ancho_planner::catalog::time_zone::stored(create.input.schema().as_arrow(), session);
             let field = columns.field(0);
-            Ok(arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable()))
+            let field = arrow::datatypes::Field::new(field.name(), stored_type(field.data_type()), field.is_nullable());
+            super::text_columns::marked(session, field, text_type)
         }
         _ => Err(Error::internal(format!("column {} was planned as something else", column.name))),
     }

@@ -62,6 +62,7 @@ pub async fn create_request(
     }
     let has_query = create.query.is_some();
     let arrow_types = arrow_types::take(&mut create)?;
+    let text_types: Vec<_> = create.columns.iter_mut().map(super::text_columns::take).collect();
     let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
     parameters_in_values::rewrite(&mut statement, parameters);
     let plan = files::plan(session, statement).await?;
@@ -72,6 +73,8 @@ pub async fn create_request(
         return Err(Error::unsupported(format!("column {column}: DEFAULT is not offered; give the value in INSERT")));
     }
     let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
+    let text_types =
+        if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
     let input = result_types::resolve(input, session)?;
     let declared = arrow_types::put_back(&time_zone::stored(input.schema().as_arrow(), session), arrow_types);
     if let Some((name, _)) = declared.fields().iter().find_map(|field| field.name().split_once(duplicate_columns::MARK))
@@ -80,6 +83,7 @@ pub async fn create_request(
         return Err(Error::invalid(text).with(Condition::DuplicateColumn));
     }
     let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
+    let schema = super::text_columns::all_marked(session, &schema, &text_types)?;
     let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let table = new_table(name, schema, partition_by, primary_key, params)?;

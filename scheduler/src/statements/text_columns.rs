@@ -1,7 +1,11 @@
 //! The column types `JSON` and `UUID` in `CREATE TABLE` and `ALTER TABLE`.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, release::ClusterVersion, text_types::TextType};
+use ancho_common::{
+    error::{Error, Result},
+    release::ClusterVersion,
+    text_types::TextType,
+};
 use ancho_planner::distribute::topology::Topology;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::{
@@ -33,4 +37,14 @@ pub(super) fn all_marked(session: &SessionState, schema: &Schema, types: &[Optio
     let fields = schema.fields().iter().enumerate();
     let fields = fields.map(|(at, field)| marked(session, field.as_ref().clone(), types.get(at).copied().flatten()));
     Ok(Arc::new(Schema::new_with_metadata(fields.collect::<Result<Vec<_>>>()?, schema.metadata().clone())))
+}
+
+/// Refuses `ALTER COLUMN … TYPE` with one of these types, since it would not check the stored values.
+pub(super) fn check_new_type(column: &ColumnDef) -> Result<()> {
+    let Some(text_type) = TextType::from_sql(&column.data_type) else { return Ok(()) };
+    Err(Error::unsupported(format!(
+        "changing column {} to {} is not supported; add a column of that type and fill it with UPDATE",
+        column.name,
+        text_type.name()
+    )))
 }

@@ -7,6 +7,7 @@ use std::sync::{
 use ancho_common::{
     convert::{convert, find_name, match_names},
     error::{Condition, Error, Result},
+    text_types::normalized,
 };
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, new_null_array},
@@ -62,8 +63,9 @@ impl Fitting {
                 Some(index) => fit_column(batch.column(*index), batch.schema_ref().field(*index), field, first_row),
             })
             .collect::<Result<Vec<ArrayRef>>>()?;
-        RecordBatch::try_new(Arc::clone(&self.schema), columns)
-            .map_err(|e| Error::invalid(format!("a row does not fit the table: {e}")))
+        let rows = RecordBatch::try_new(Arc::clone(&self.schema), columns)
+            .map_err(|e| Error::invalid(format!("a row does not fit the table: {e}")))?;
+        Ok(normalized(&self.schema, &rows)?.into_owned())
     }
 }
 

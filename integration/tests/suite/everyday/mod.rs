@@ -1,3 +1,4 @@
 //! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.
 mod catalog;
 mod sessions;
+mod text_types;
