@@ -5,6 +5,7 @@ use ancho_common::{
     durability::{DURABILITY, Durability},
     error::{Error, Result},
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
+    text_types::TextType,
 };
 use ancho_control::state::{ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing};
 use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
@@ -119,7 +120,8 @@ fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
 
 fn column(field: &Field) -> String {
     let data_type = field.data_type();
-    let sql = sql_type(data_type).unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
+    let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
+    let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }
 
