@@ -1,7 +1,10 @@
 //! A thin Flight SQL client whose failures say what kind they are and who reported them.
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, path::Path, sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, ErrorKind};
+use ancho_common::{
+    error::{Error, ErrorKind},
+    tls,
+};
 use anyhow::{bail, ensure};
 use arrow::{
     array::{Array, AsArray, RecordBatch},
@@ -10,13 +13,14 @@ use arrow::{
     util::display::{ArrayFormatter, FormatOptions},
 };
 use arrow_flight::{
-    Action, FlightData, FlightDescriptor,
+    Action, FlightData, FlightDescriptor, HandshakeRequest,
     error::FlightError,
     sql::{
         CommandStatementIngest, CommandStatementUpdate, DoPutUpdateResult, EndTransaction, ProstMessageExt,
         TableDefinitionOptions, TableExistsOption, TableNotExistOption, client::FlightSqlServiceClient,
     },
 };
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
 use prost::Message;
@@ -141,13 +145,51 @@ impl Client {
     /// # Errors
     /// The text is not a URL.
     pub fn new(url: &str) -> Result<Self> {
-        let address = url.split_once("://").map_or(url, |(_, rest)| rest);
-        let endpoint = Endpoint::try_from(format!("http://{address}"))
-            .map_err(|e| Failure::local(Error::invalid(format!("{url:?} is not a URL: {e}"))))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .http2_max_header_list_size(64 * 1024)
-            .tcp_nodelay(true);
-        Ok(Self { url: url.to_owned(), inner: FlightSqlServiceClient::new(endpoint.connect_lazy()), transaction: None })
+        Ok(Self::over(url, &endpoint("http", url)?))
+    }
+
+    /// As [`Client::new`] with TLS, trusting the certificates in the file `ca`.
+    ///
+    /// # Errors
+    /// The text is not a URL, or the file holds no certificate.
+    pub fn with_tls(url: &str, ca: &Path) -> Result<Self> {
+        Ok(Self::over(url, &tls::client_endpoint(endpoint("https", url)?, Some(ca)).map_err(Failure::local)?))
+    }
+
+    fn over(url: &str, endpoint: &Endpoint) -> Self {
+        Self { url: url.to_owned(), inner: FlightSqlServiceClient::new(endpoint.connect_lazy()), transaction: None }
+    }
+
+    /// The same connection with a token, an API key or a JWT in place of its credentials.
+    #[must_use]
+    pub fn with_token(&self, token: &str) -> Self {
+        let mut client = self.clone();
+        client.inner.set_header("authorization", format!("Bearer {token}"));
+        client
+    }
+
+    /// The same connection with a user and password in place of its credentials.
+    #[must_use]
+    pub fn with_password(&self, user: &str, password: &str) -> Self {
+        let mut client = self.clone();
+        client.inner.set_header("authorization", basic(user, password));
+        client
+    }
+
+    /// Exchanges a password for a token.
+    ///
+    /// # Errors
+    /// The server's error or a broken connection.
+    pub async fn log_in(&self, user: &str, password: &str) -> Result<String> {
+        // The library's handshake loses the kind of an error.
+        let mut request = tonic::Request::new(stream::iter([HandshakeRequest::default()]));
+        let credentials = tonic::metadata::AsciiMetadataValue::try_from(basic(user, password))
+            .map_err(|e| Failure::local(Error::invalid(format!("the credentials cannot be a header: {e}"))))?;
+        request.metadata_mut().insert("authorization", credentials);
+        let response = self.inner.inner().clone().handshake(request).await?;
+        let header = response.metadata().get("authorization").and_then(|value| value.to_str().ok());
+        let token = header.and_then(|value| value.strip_prefix("Bearer ")).map(str::to_owned);
+        token.ok_or_else(|| Failure::local(Error::internal("the handshake ended without a token")))
     }
 
     /// The same connection, with a gRPC deadline in every call that only the server keeps.
@@ -325,6 +367,17 @@ impl Client {
     pub async fn status_as_known(&self) -> Result<serde_json::Value> {
         parse(&self.action("ancho.cluster_status", Bytes::new()).await?)
     }
+}
+
+fn endpoint(scheme: &str, url: &str) -> Result<Endpoint> {
+    let address = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let endpoint = Endpoint::try_from(format!("{scheme}://{address}"))
+        .map_err(|e| Failure::local(Error::invalid(format!("{url:?} is not a URL: {e}"))))?;
+    Ok(endpoint.connect_timeout(CONNECT_TIMEOUT).http2_max_header_list_size(64 * 1024).tcp_nodelay(true))
+}
+
+fn basic(user: &str, password: &str) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
 }
 
 fn parse<T: for<'a> Deserialize<'a>>(reply: &Bytes) -> Result<T> {

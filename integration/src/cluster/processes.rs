@@ -1,5 +1,6 @@
 //! A cluster of real processes of the `ancho` binary, which can be killed, paused and started again.
 mod reconfigure;
+mod secure;
 mod terminate;
 
 use std::{
@@ -22,6 +23,7 @@ use nix::{
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
+pub use self::secure::ADMIN_PASSWORD;
 use super::{leader, metrics, network::Network, options::ClusterOptions, wait_serving};
 use crate::{client::Client, object_store::S3Server, ports::free_port, wait::wait_until};
 
@@ -43,6 +45,7 @@ pub struct ProcessBuilder {
     executor_flags: Vec<String>,
     clock_library: Option<PathBuf>,
     environment: Vec<(String, String)>,
+    secure: bool,
 }
 
 impl ProcessBuilder {
@@ -175,14 +178,24 @@ impl ProcessBuilder {
     ///
     /// # Errors
     /// The binary is not built, or a node is not ready in time; its log is shown.
-    pub async fn start(self) -> anyhow::Result<Processes> {
+    pub async fn start(mut self) -> anyhow::Result<Processes> {
         let binary = binary()?;
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
         let logs = dir.path().join("logs");
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
+        if self.secure {
+            self.write_secrets(dir.path())?;
+        }
         let builder = self.clone();
-        let mut cluster =
-            Processes { schedulers: Vec::new(), executors: Vec::new(), builder, logs, finished: false, dir };
+        let mut cluster = Processes {
+            schedulers: Vec::new(),
+            executors: Vec::new(),
+            builder,
+            admin_token: None,
+            logs,
+            finished: false,
+            dir,
+        };
         let ports = (0..self.options.schedulers).map(|_| SchedulerPorts::take()).collect::<anyhow::Result<Vec<_>>>()?;
         let internal: Vec<String> = ports
             .iter()
@@ -210,6 +223,9 @@ impl ProcessBuilder {
             executor.spawn()?;
         }
         cluster.wait_ready().await?;
+        if self.secure {
+            cluster.log_in().await?;
+        }
         Ok(cluster)
     }
 
@@ -416,6 +432,7 @@ pub struct Processes {
     executors: Vec<Node>,
     /// For nodes that are added later.
     builder: ProcessBuilder,
+    admin_token: Option<String>,
     logs: PathBuf,
     finished: bool,
     dir: TempDir,
@@ -446,7 +463,8 @@ impl Processes {
     /// Where a scheduler (from 0) serves Flight SQL.
     #[must_use]
     pub fn flight_url(&self, scheduler: usize) -> String {
-        format!("grpc://{}:{}", self.schedulers[scheduler].node.address, self.schedulers[scheduler].ports.flight)
+        let SchedulerNode { node, ports } = &self.schedulers[scheduler];
+        format!("{}://{}:{}", if self.builder.secure { "grpc+tls" } else { "grpc" }, node.address, ports.flight)
     }
 
     /// Where a scheduler (from 0) serves HTTP.
@@ -462,12 +480,12 @@ impl Processes {
         nodes.filter_map(|node| node.child.as_ref().map(Child::id)).collect()
     }
 
-    /// A client of a scheduler (from 0).
+    /// A client of a scheduler (from 0); in a secure cluster, as `admin`.
     ///
     /// # Errors
     /// Never, with the URLs of a cluster.
     pub fn client(&self, scheduler: usize) -> anyhow::Result<Client> {
-        Ok(Client::new(&self.flight_url(scheduler))?)
+        Ok(self.with_admin(self.anonymous_client(scheduler)?))
     }
 
     /// The folder of an executor (from 0).
@@ -625,17 +643,15 @@ impl Processes {
     /// # Errors
     /// It is not within a minute, or has ended.
     pub async fn wait_scheduler_ready(&mut self, scheduler: usize) -> anyhow::Result<()> {
-        let node = &mut self.schedulers[scheduler];
-        let (address, port, name) = (node.node.address, node.ports.http, node.node.name.clone());
-        let what = format!("{name} ready");
+        let what = format!("{} ready", self.schedulers[scheduler].node.name);
+        let cluster = &*self;
         let waited = wait_until(&what, READY_LIMIT, || async move {
-            let (status, body) =
-                tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready?scope=node")).await??;
+            let (status, body) = cluster.readiness(scheduler).await?;
             ensure!(status == 200, "it says {status} {body}");
             Ok(Some(()))
         });
         let result = waited.await;
-        node.node.check_alive()?;
+        self.schedulers[scheduler].node.check_alive()?;
         result.with_context(|| tail(&self.schedulers[scheduler].node.log))
     }
 

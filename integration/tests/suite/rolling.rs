@@ -1,6 +1,7 @@
 //! Rolling upgrades between two binaries whose plan key and cluster versions differ, under reads and writes.
 //!
 //! By default the cluster rolls once; with `ANCHO_GATE=full` it goes old → new → old → new.
+//! That cluster has TLS and authentication; the one whose nodes are killed has neither.
 mod command;
 mod draining;
 mod readers;
@@ -29,7 +30,7 @@ fn no_statement_fails_while_every_node_is_upgraded() {
     run(async {
         let _turn = turns::alone().await?;
         let (old, new) = (binary()?, next_binary()?);
-        let mut loaded = Loaded::start().await?;
+        let mut loaded = Loaded::start(ProcessBuilder::default().secure()).await?;
         for binary in gate::pick(vec![&new], vec![&new, &old, &new]) {
             for node in 0..NODES {
                 loaded.restart_executor(node, binary).await?;
@@ -53,7 +54,7 @@ fn nothing_is_lost_when_nodes_are_killed_midway() {
     run(async {
         let _turn = turns::alone().await?;
         let new = next_binary()?;
-        let mut loaded = Loaded::start().await?;
+        let mut loaded = Loaded::start(ProcessBuilder::default()).await?;
         for node in 0..NODES {
             loaded.restart_executor(node, &new).await?;
             match node {
@@ -88,9 +89,8 @@ struct Loaded {
 }
 
 impl Loaded {
-    async fn start() -> anyhow::Result<Self> {
-        let builder = ProcessBuilder::default().schedulers(NODES).executors(NODES).partition_wait(LIMIT);
-        let cluster = builder.start().await?;
+    async fn start(builder: ProcessBuilder) -> anyhow::Result<Self> {
+        let cluster = builder.schedulers(NODES).executors(NODES).partition_wait(LIMIT).start().await?;
         let clients = (0..NODES).map(|node| cluster.client(node)).collect::<anyhow::Result<Vec<_>>>()?;
         let readers = Readers::start(&clients).await?;
         let single = Ledger::start(&clients, "single", "PRIMARY KEY", "replicas = 1", true).await?;

@@ -4,7 +4,7 @@ use std::process::ExitStatus;
 use anyhow::{Context, ensure};
 use nix::sys::signal::Signal;
 
-use super::{Node, Processes, STOP_LIMIT, http_get, tail};
+use super::{Node, Processes, STOP_LIMIT, tail};
 
 impl Node {
     async fn exit_status(&mut self) -> anyhow::Result<ExitStatus> {
@@ -59,7 +59,6 @@ impl Processes {
     /// # Errors
     /// It does not answer.
     pub async fn scheduler_is_ready(&self, scheduler: usize) -> anyhow::Result<bool> {
-        let (address, port) = self.http_address(scheduler);
-        Ok(tokio::task::spawn_blocking(move || http_get(address, port, "/v1/ready?scope=node")).await??.0 == 200)
+        Ok(self.readiness(scheduler).await?.0 == 200)
     }
 }

@@ -1,4 +1,5 @@
-//! One fault after the other in a cluster of three schedulers and three executors, each on a host of its own, with S3.
+//! One fault after the other in a cluster of three schedulers and three executors, each on a host of its own, with S3,
+//! TLS and authentication.
 //! `ANCHO_FAULT_ROUNDS` repeats the series with other victims; `ANCHO_FAULT_ONLY=Isolate,Kill` keeps the faults so named.
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -254,7 +255,7 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
         let store = StoreProxy::start_at(reached, &server.address()).await?;
         let builder =
             cluster_of(EACH).s3(&server, &store.endpoint()).own_clocks()?.env("NO_PROXY", &reached.to_string());
-        let mut cluster = builder.schedulers(EACH).network(Some(Arc::clone(&network))).start().await?;
+        let mut cluster = builder.secure().schedulers(EACH).network(Some(Arc::clone(&network))).start().await?;
         let clients = (0..EACH).map(|scheduler| cluster.client(scheduler)).collect::<anyhow::Result<Vec<_>>>()?;
         let stored = format!("durability = 'object_store', snapshots_location = 's3://{}/faults'", S3Server::BUCKET);
         let stored = format!("{stored}, snapshots = 'enabled', snapshots_trigger_threshold = '3s'");

@@ -33,8 +33,11 @@ fn a_local_cluster_is_rolled_and_survives_bad_binaries_and_interruptions() {
         let _turn = turns::shared().await?;
         let (old, new) = (binary()?, next_binary()?);
         let local = Local { dir: tempfile::tempdir()?, cli: old.clone() };
-        local.create(&["--schedulers", "3", "--executors", "2", "--streams", "3"]).await?;
-        let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
+        local.create(&["--secure", "--schedulers", "3", "--executors", "2", "--streams", "3"]).await?;
+        let url = ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0].clone();
+        let password = fs::read_to_string(local.dir.path().join("admin-password"))?;
+        let client = Client::with_tls(&url, &local.dir.path().join("tls/ca.crt"))?;
+        let client = client.with_token(&client.log_in("admin", password.trim_end()).await?);
         client.update("CREATE TABLE t (k BIGINT) WITH (replicas = 2) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t SELECT value FROM range(100)").await?;
         let first = all_nodes_run(&client, &old, NODES).await?;
