@@ -324,6 +324,7 @@ impl Scheduler {
         }
         let mut extras = FrontendExtras::default();
         extras.transaction_idle = options.transaction_idle;
+        extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
         let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
         warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
         if let Some(auth) = auth {

@@ -21,7 +21,7 @@ use tower::util::MapResponseLayer;
 use super::{
     auth::{ProtectedFlight, SharedAuthenticator, protect_http},
     flight::{FlightFrontend, undecodable_as_invalid},
-    http::router_with,
+    http::{SharedPeers, router_with},
     jobs::Jobs,
     metrics::{UPKEEP_INTERVAL, install_recorder},
     service::{Readiness, SharedService},
@@ -61,6 +61,8 @@ pub struct FrontendExtras {
     pub sessions: Sessions,
     /// The statements that run in the background.
     pub jobs: Jobs,
+    /// The other schedulers, which have asynchronous queries of their own.
+    pub peers: Option<SharedPeers>,
     /// The idle timeout of transactions, which `GetSqlInfo` reports.
     pub transaction_idle: Duration,
 }
@@ -100,7 +102,7 @@ impl Frontends {
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router_with(service, extras.sessions.clone())
+            let routes = router_with(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
                 .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
             let routes = protect_http(routes, extras.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));

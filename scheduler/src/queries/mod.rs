@@ -3,8 +3,10 @@
 //! * [`service`] – registers, admits and times every statement of the front ends
 //! * `run` – one statement on its way through that
 //! * `registry`, `entry` – the statements of this scheduler, in memory
+//! * `jobs` – asynchronous queries over HTTP, from any scheduler
 //! * `table` – the rows of `system.queries`
 mod entry;
+mod jobs;
 mod registry;
 mod run;
 pub(crate) mod service;

@@ -17,6 +17,7 @@ pub enum Rule {
 const ADMIN: Rule = Rule::Role(Role::Admin);
 
 /// Method, route as the router spells it, and rule. `HEAD` follows `GET`.
+/// The router and the OpenAPI document are built from these rows.
 pub const HTTP_ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/health", Rule::Public),
     ("GET", "/v1/ready", Rule::Public),
@@ -24,7 +25,16 @@ pub const HTTP_ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/login", Rule::Public),
     ("POST", "/v1/logout", Rule::Public),
     ("GET", "/v1/whoami", Rule::Authenticated),
+    ("GET", "/v1/openapi.json", Rule::Public),
     ("POST", "/v1/sql", Rule::Authenticated),
+    ("POST", "/v1/queries", Rule::Authenticated),
+    ("GET", "/v1/queries", Rule::Authenticated),
+    ("GET", "/v1/queries/{id}", Rule::Authenticated),
+    ("DELETE", "/v1/queries/{id}", Rule::Authenticated),
+    ("GET", "/v1/queries/{id}/results", Rule::Authenticated),
+    ("POST", "/v1/queries/{id}/cancel", Rule::Authenticated),
+    ("GET", "/v1/queries/{id}/profile", Rule::Authenticated),
+    ("POST", "/v1/queries/{id}/kill", Rule::Authenticated),
     ("GET", "/v1/cluster", Rule::Authenticated),
     ("POST", "/v1/cluster/drain", ADMIN),
     ("POST", "/v1/cluster/undrain", ADMIN),

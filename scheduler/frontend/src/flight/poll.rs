@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::{call::Call, decode_command, encode::schema_bytes, ticket::StatementTicket};
 use crate::{
     handle::StatementHandle,
-    jobs::{Job, JobState},
+    jobs::{Job, JobState, returns_secret},
     metrics::StatementMeter,
     service::StatementKind,
     statements::{EdgeRows, ScriptResult},
@@ -27,7 +27,7 @@ impl Call {
             return self.report(&job, ticket, LATER_WAIT).await;
         }
         let command = decode_command(&descriptor.cmd)?;
-        let planned = self.planned(&command).await?;
+        let planned = self.planned(&command).await?.filter(|(handle, _)| !returns_secret(&handle.sql));
         let Some((handle, schema)) = planned else {
             let info = self.info(descriptor, meter).await?;
             return Ok(PollInfo { info: Some(info), progress: Some(1.0), ..PollInfo::default() });

@@ -7,6 +7,13 @@ use arrow::{
     util::display::{ArrayFormatter, FormatOptions},
 };
 
+/// How JSON has integers of 64 bits. Many of its readers round numbers beyond 2^53.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BigIntegers {
+    Numbers,
+    Strings,
+}
+
 /// Writes the values of one array.
 pub(super) struct Cell<'a> {
     array: &'a dyn Array,
@@ -28,37 +35,41 @@ enum CellValue<'a> {
 
 impl<'a> Cell<'a> {
     /// For an array of an edge type.
-    pub(super) fn new(array: &'a dyn Array) -> Result<Self, ArrowError> {
+    pub(super) fn new(array: &'a dyn Array, big_integers: BigIntegers) -> Result<Self, ArrowError> {
+        let child = |array: &'a dyn Array| Self::new(array, big_integers);
         // By default a value without a text form would be replaced by a note inside the text.
         let options = FormatOptions::new().with_display_error(false);
         let value = match array.data_type() {
             DataType::Utf8 | DataType::LargeUtf8 => CellValue::Text,
             DataType::Float16 | DataType::Float32 | DataType::Float64 => CellValue::Float,
-            DataType::List(_) => CellValue::List(Box::new(Self::new(array.as_list::<i32>().values().as_ref())?)),
-            DataType::LargeList(_) => CellValue::List(Box::new(Self::new(array.as_list::<i64>().values().as_ref())?)),
+            DataType::List(_) => CellValue::List(Box::new(child(array.as_list::<i32>().values().as_ref())?)),
+            DataType::LargeList(_) => CellValue::List(Box::new(child(array.as_list::<i64>().values().as_ref())?)),
             DataType::FixedSizeList(..) => {
-                CellValue::List(Box::new(Self::new(array.as_fixed_size_list().values().as_ref())?))
+                CellValue::List(Box::new(child(array.as_fixed_size_list().values().as_ref())?))
             }
             DataType::Struct(fields) => {
                 let columns = fields.iter().zip(array.as_struct().columns());
-                CellValue::Struct(
-                    columns
-                        .map(|(f, c)| Ok((f.name().as_str(), Self::new(c.as_ref())?)))
-                        .collect::<Result<_, ArrowError>>()?,
-                )
+                CellValue::Struct(columns.map(|(f, c)| Ok((f.name().as_str(), child(c.as_ref())?))).collect::<Result<
+                    _,
+                    ArrowError,
+                >>(
+                )?)
             }
             DataType::Map(..) => {
                 let map = array.as_map();
-                CellValue::Map(Box::new(Self::new(map.keys().as_ref())?), Box::new(Self::new(map.values().as_ref())?))
+                CellValue::Map(Box::new(child(map.keys().as_ref())?), Box::new(child(map.values().as_ref())?))
             }
             DataType::Union(fields, _) => {
                 let union = array.as_union();
                 CellValue::Union(
                     fields
                         .iter()
-                        .map(|(id, _)| Ok((id, Self::new(union.child(id).as_ref())?)))
+                        .map(|(id, _)| Ok((id, child(union.child(id).as_ref())?)))
                         .collect::<Result<_, ArrowError>>()?,
                 )
+            }
+            DataType::Int64 | DataType::UInt64 if big_integers == BigIntegers::Strings => {
+                CellValue::Quoted(ArrayFormatter::try_new(array, &options)?)
             }
             kind if kind.is_integer() || matches!(kind, DataType::Boolean | DataType::Null) => {
                 CellValue::Plain(ArrayFormatter::try_new(array, &options)?)

@@ -8,7 +8,7 @@ use axum::{
 };
 use http::{HeaderValue, header};
 
-use super::HttpError;
+use super::error::HttpError;
 use crate::{
     connection::Connection,
     request::{Protocol, RequestContext},

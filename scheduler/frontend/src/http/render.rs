@@ -24,7 +24,7 @@ use arrow::{array::RecordBatch, datatypes::Schema, error::ArrowError, ipc::write
 use bytes::Bytes;
 use http::{HeaderMap, header};
 
-use super::cell::{Cell, csv_text, json_text};
+use super::cell::{BigIntegers, Cell, csv_text, json_text};
 
 /// Form of an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,13 +41,16 @@ impl Format {
     /// The first format of `Accept` that is offered, JSON without such a header; `None` if none is.
     #[must_use]
     pub fn accepted(headers: &HeaderMap) -> Option<Self> {
-        let Some(accept) = headers.get(header::ACCEPT) else { return Some(Self::Json) };
-        accept.to_str().ok()?.split(',').find_map(|range| match range.split(';').next().unwrap_or_default().trim() {
+        media_ranges(headers).find_map(Self::of_media_range)
+    }
+
+    pub(super) fn of_media_range(range: &str) -> Option<Self> {
+        match range {
             "application/json" | "application/*" | "*/*" | "" => Some(Self::Json),
             "text/csv" | "text/*" => Some(Self::Csv),
             "application/vnd.apache.arrow.stream" => Some(Self::Arrow),
             _ => None,
-        })
+        }
     }
 
     /// Its media type.
@@ -59,6 +62,15 @@ impl Format {
             Self::Arrow => "application/vnd.apache.arrow.stream",
         }
     }
+}
+
+/// The media ranges of `Accept` in their order, without parameters.
+pub(super) fn media_ranges(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+    let accept = headers.get(header::ACCEPT).map_or(Some("*/*"), |accept| accept.to_str().ok());
+    accept
+        .into_iter()
+        .flat_map(|accept| accept.split(','))
+        .map(|range| range.split(';').next().unwrap_or_default().trim())
 }
 
 /// Renders one answer part by part.
@@ -138,7 +150,7 @@ impl Renderer {
     }
 }
 
-fn unrendered(error: ArrowError) -> Error {
+pub(super) fn unrendered(error: ArrowError) -> Error {
     Error::invalid(format!("a result value has no form in this format: {error}"))
 }
 
@@ -186,7 +198,8 @@ fn json_rows(
     mut before: impl FnMut() -> &'static str,
     after: &str,
 ) -> Result<Bytes, ArrowError> {
-    let columns = batch.columns().iter().map(|c| Cell::new(c.as_ref())).collect::<Result<Vec<_>, _>>()?;
+    let columns =
+        batch.columns().iter().map(|c| Cell::new(c.as_ref(), BigIntegers::Numbers)).collect::<Result<Vec<_>, _>>()?;
     let mut out = Vec::new();
     for row in 0..batch.num_rows() {
         out.extend_from_slice(before().as_bytes());
@@ -205,7 +218,8 @@ fn json_rows(
 }
 
 fn csv_rows(batch: &RecordBatch, header: Vec<u8>) -> Result<Bytes, ArrowError> {
-    let columns = batch.columns().iter().map(|c| Cell::new(c.as_ref())).collect::<Result<Vec<_>, _>>()?;
+    let columns =
+        batch.columns().iter().map(|c| Cell::new(c.as_ref(), BigIntegers::Numbers)).collect::<Result<Vec<_>, _>>()?;
     let mut out = header;
     for row in 0..batch.num_rows() {
         for (index, column) in columns.iter().enumerate() {

@@ -1,13 +1,16 @@
 //! One background statement: its state, progress and cancellation.
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, SystemTime},
 };
 
-use ancho_core::error::{Error, ErrorKind, Result};
+use ancho_core::{
+    clock::now_ms,
+    error::{Error, ErrorKind, Result},
+};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -67,6 +70,9 @@ struct Shared {
     owner: String,
     kind: StatementKind,
     timeout: Duration,
+    submitted_ms: u64,
+    started: Instant,
+    ended: OnceLock<Instant>,
     state: watch::Sender<JobState>,
     last_used: Mutex<Instant>,
     bytes: AtomicUsize,
@@ -83,6 +89,9 @@ impl Job {
             owner: owner.to_owned(),
             kind,
             timeout,
+            submitted_ms: now_ms(),
+            started: Instant::now(),
+            ended: OnceLock::new(),
             state: watch::Sender::new(JobState::Running),
             last_used: Mutex::new(Instant::now()),
             bytes: AtomicUsize::new(0),
@@ -102,6 +111,20 @@ impl Job {
     #[must_use]
     pub fn query_id(&self) -> &str {
         self.0.query_id.as_deref().unwrap_or(&self.0.id)
+    }
+
+    pub(crate) fn kind(&self) -> StatementKind {
+        self.0.kind
+    }
+
+    /// When it was started, in milliseconds since the epoch.
+    pub(crate) fn submitted_ms(&self) -> u64 {
+        self.0.submitted_ms
+    }
+
+    /// From its start to its end, or to now.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.0.ended.get().copied().unwrap_or_else(Instant::now) - self.0.started
     }
 
     /// The state now.
@@ -151,7 +174,8 @@ impl Job {
         SystemTime::now() + self.expires().saturating_duration_since(Instant::now())
     }
 
-    fn stop(&self) {
+    pub(crate) fn stop(&self) {
+        self.0.ended.get_or_init(Instant::now);
         self.0.state.send_replace(JobState::Failed(Error::new(ErrorKind::Cancelled, "the query was cancelled")));
         self.0.stopped.cancel();
         self.mark_delivered();
@@ -165,6 +189,7 @@ impl Job {
 
     /// Records the outcome, unless the job was cancelled first.
     pub(super) fn finish(&self, outcome: JobState) {
+        self.0.ended.get_or_init(Instant::now);
         self.0.state.send_if_modified(|state| {
             let is_running = matches!(state, JobState::Running);
             if is_running {

@@ -14,6 +14,7 @@ use std::{
 use ancho_core::{
     error::{Error, Result},
     limits::too_large,
+    sql_text::{Kind, Scanner},
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -91,6 +92,17 @@ impl Jobs {
         })
     }
 
+    /// The jobs of this owner. Listing them is no use.
+    pub(crate) fn of_owner(&self, owner: &str) -> Vec<Job> {
+        self.table.lock().values().filter(|job| job.owner() == owner).cloned().collect()
+    }
+
+    /// Forgets a job, and frees its result.
+    pub(crate) fn remove(&self, job: &Job) {
+        self.table.lock().remove(job.id());
+        job.remove();
+    }
+
     fn add(&self, context: &RequestContext, kind: StatementKind) -> Result<Job> {
         let (owner, Limits { jobs, jobs_per_owner, .. }) = (context.principal.owner(), self.limits);
         let mut table = self.table.lock();
@@ -155,6 +167,15 @@ impl Jobs {
         }
         Ok(())
     }
+}
+
+/// Whether a text has `CREATE API KEY`. It must not run as a job: any credential of its user could fetch the new key.
+pub(crate) fn returns_secret(sql: &str) -> bool {
+    let mut last = [""; 3];
+    Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word).any(|token| {
+        last = [last[1], last[2], token.text];
+        last.iter().zip(["create", "api", "key"]).all(|(word, wanted)| word.eq_ignore_ascii_case(wanted))
+    })
 }
 
 /// Removes the least recently used of the jobs whose outcome has been delivered.

@@ -3,6 +3,7 @@ mod commands;
 mod double;
 mod edge;
 mod http;
+mod http_api;
 mod prepared;
 mod protocol;
 mod requests;

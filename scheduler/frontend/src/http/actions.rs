@@ -1,0 +1,149 @@
+//! Readiness, and the routes that run an admin action.
+use std::sync::Arc;
+
+use ancho_core::error::{Error, Result};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    response::{IntoResponse, Response},
+    routing::{MethodFilter, MethodRouter, get, on, post},
+};
+use http::{StatusCode, Uri, header};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    error::HttpError,
+    extract::{Name, WholeBody},
+};
+use crate::{service::DATASET_REASON, statements::Statements};
+
+pub(super) async fn ready(Extension(statements): Extension<Arc<Statements>>, uri: Uri) -> Response {
+    let mut readiness = statements.service().ready();
+    if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
+        readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
+        readiness.ready = readiness.reasons.is_empty();
+    }
+    let status = if readiness.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    (status, Json(readiness)).into_response()
+}
+
+/// A route that hands its body to a management action.
+pub(super) fn act(action: &'static str) -> MethodRouter {
+    post(async move |Extension(statements): Extension<Arc<Statements>>, WholeBody(body): WholeBody| {
+        acted(&statements, action, body).await
+    })
+}
+
+/// A route to an action that only looks.
+pub(super) fn show(action: &'static str) -> MethodRouter {
+    get(async move |Extension(statements): Extension<Arc<Statements>>| acted(&statements, action, Bytes::new()).await)
+}
+
+/// A route to an action about the statement whose ID is in the path.
+pub(super) fn of_statement(method: MethodFilter, action: &'static str) -> MethodRouter {
+    on(method, async move |Extension(statements): Extension<Arc<Statements>>, Name(id): Name| {
+        acted(&statements, action, json!({ "id": id }).to_string().into()).await
+    })
+}
+
+async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Response, HttpError> {
+    let answer = statements.service().action_with(statements.context(), action, body).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
+}
+
+pub(super) async fn refresh(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    let done = acted(&statements, "ancho.refresh", json!({ "table": name }).to_string().into()).await?;
+    Ok((StatusCode::CREATED, done).into_response())
+}
+
+pub(super) async fn cancel_refresh(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    acted(&statements, "ancho.cancel_refresh", json!({ "table": name }).to_string().into()).await
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AccelerationPatch {
+    refresh_sql: String,
+}
+
+pub(super) async fn set_refresh_sql(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+    WholeBody(body): WholeBody,
+) -> Result<Response, HttpError> {
+    let AccelerationPatch { refresh_sql } = serde_json::from_slice(&body)
+        .map_err(|e| Error::invalid(format!("send {{\"refresh_sql\": a SELECT statement}}: {e}")))?;
+    let wanted = json!({ "table": name, "refresh_sql": refresh_sql });
+    acted(&statements, "ancho.set_refresh_sql", wanted.to_string().into()).await
+}
+
+pub(super) async fn list_snapshots(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    snapshots(&statements, &json!({ "table": name })).await
+}
+
+pub(super) async fn verify_snapshot(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    snapshots(&statements, &json!({ "table": name, "verify": true })).await
+}
+
+pub(super) async fn create_snapshot(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    snapshots(&statements, &json!({ "table": name, "create": true })).await
+}
+
+/// Names a snapshot.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ChosenSnapshot {
+    snapshot_id: String,
+}
+
+impl ChosenSnapshot {
+    fn of(body: &[u8]) -> Result<Self> {
+        serde_json::from_slice(body)
+            .map_err(|e| Error::invalid(format!("send {{\"snapshot_id\": the id of a listed snapshot}}: {e}")))
+    }
+}
+
+pub(super) async fn pin_snapshot(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+    WholeBody(body): WholeBody,
+) -> Result<Response, HttpError> {
+    let ChosenSnapshot { snapshot_id } = ChosenSnapshot::of(&body)?;
+    snapshots(&statements, &json!({ "table": name, "pin": snapshot_id })).await
+}
+
+pub(super) async fn unpin_snapshot(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+) -> Result<Response, HttpError> {
+    snapshots(&statements, &json!({ "table": name, "unpin": true })).await
+}
+
+pub(super) async fn restore_snapshot(
+    Extension(statements): Extension<Arc<Statements>>,
+    Name(name): Name,
+    WholeBody(body): WholeBody,
+) -> Result<Response, HttpError> {
+    let ChosenSnapshot { snapshot_id } = ChosenSnapshot::of(&body)?;
+    snapshots(&statements, &json!({ "table": name, "restore": snapshot_id })).await
+}
+
+async fn snapshots(statements: &Statements, wanted: &Value) -> Result<Response, HttpError> {
+    acted(statements, "ancho.snapshots", wanted.to_string().into()).await
+}

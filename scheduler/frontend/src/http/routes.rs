@@ -1,0 +1,54 @@
+//! The handler of each route. Only the rows of [`HTTP_ROUTES`] are served, so no route exists without a rule.
+use axum::{
+    Router,
+    routing::{MethodFilter, MethodRouter, delete, get, patch, post, put},
+};
+
+use super::{
+    actions::{self, act, of_statement, show},
+    openapi, queries, sql,
+};
+use crate::auth::rules::HTTP_ROUTES;
+
+pub(super) fn all() -> Router {
+    let handlers = HTTP_ROUTES.iter().filter_map(|&(method, path, _)| Some((path, handler(method, path)?)));
+    handlers.fold(Router::new(), |router, (path, handler)| router.route(path, handler))
+}
+
+fn handler(method: &str, path: &str) -> Option<MethodRouter> {
+    Some(match (method, path) {
+        ("GET", "/health") => get(async || "ok"),
+        ("GET", "/v1/ready") => get(actions::ready),
+        ("GET", "/v1/openapi.json") => get(openapi::serve),
+        ("POST", "/v1/sql") => post(sql::sql),
+        ("POST", "/v1/queries") => post(queries::submit),
+        ("GET", "/v1/queries") => get(queries::list),
+        ("GET", "/v1/queries/{id}") => get(queries::status),
+        ("DELETE", "/v1/queries/{id}") => delete(queries::remove),
+        ("GET", "/v1/queries/{id}/results") => get(queries::results),
+        ("POST", "/v1/queries/{id}/cancel") => post(queries::cancel),
+        ("GET", "/v1/queries/{id}/profile") => of_statement(MethodFilter::GET, "ancho.query_profile"),
+        ("POST", "/v1/queries/{id}/kill") => of_statement(MethodFilter::POST, "ancho.kill_query"),
+        ("GET", "/v1/cluster") => show("ancho.cluster_status"),
+        ("POST", "/v1/cluster/drain") => act("ancho.drain"),
+        ("POST", "/v1/cluster/undrain") => act("ancho.undrain"),
+        ("POST", "/v1/cluster/remove") => act("ancho.remove_executor"),
+        ("POST", "/v1/cluster/add-scheduler") => act("ancho.add_scheduler"),
+        ("POST", "/v1/cluster/remove-scheduler") => act("ancho.remove_scheduler"),
+        ("POST", "/v1/cluster/rebalance") => act("ancho.rebalance"),
+        ("POST", "/v1/partitions/recover") => act("ancho.recover"),
+        ("GET", "/v1/datasets") => show("ancho.datasets"),
+        ("PATCH", "/v1/datasets/{name}/acceleration") => patch(actions::set_refresh_sql),
+        ("POST", "/v1/datasets/{name}/acceleration/refresh") => post(actions::refresh),
+        ("DELETE", "/v1/datasets/{name}/acceleration/refresh") => delete(actions::cancel_refresh),
+        ("GET", "/v1/datasets/{name}/acceleration/snapshots") => get(actions::list_snapshots),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots") => post(actions::create_snapshot),
+        ("PUT", "/v1/datasets/{name}/acceleration/snapshots/pin") => put(actions::pin_snapshot),
+        ("DELETE", "/v1/datasets/{name}/acceleration/snapshots/pin") => delete(actions::unpin_snapshot),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/current") => post(actions::pin_snapshot),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/restore") => post(actions::restore_snapshot),
+        ("POST", "/v1/datasets/{name}/acceleration/snapshots/verify") => post(actions::verify_snapshot),
+        // `auth::protect_http` adds the routes for logging in.
+        _ => return None,
+    })
+}
