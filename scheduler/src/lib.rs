@@ -16,6 +16,7 @@
 //! * `retry`, `plan_cache` – planning again, and not planning again
 //! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
+//! * `health` – what probes and Prometheus see of the cluster
 //! * `peers` – calls to the other schedulers
 //! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
@@ -29,6 +30,7 @@ mod compat;
 mod context;
 mod datasets;
 mod files;
+mod health;
 pub mod node;
 mod peers;
 mod permit;

@@ -214,6 +214,10 @@ impl Scheduler {
             restrict_local_files,
         } = more;
         let audit = AuditLog::open(audit_log.as_deref())?;
+        if options.metrics.is_some() {
+            // Before any task starts: what is set without a recorder is lost.
+            ancho_common::recorder::install()?;
+        }
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
@@ -316,7 +320,6 @@ impl Scheduler {
         }));
 
         if options.metrics.is_some() {
-            ancho_common::recorder::install()?;
             snapshot::metrics::describe();
             refresher::metrics::describe();
             streams::metrics::describe();
@@ -324,6 +327,13 @@ impl Scheduler {
         }
         let mut extras = FrontendExtras::default();
         extras.transaction_idle = options.transaction_idle;
+        if options.metrics.is_some() {
+            let checking = crate::health::run(node.clone(), Arc::clone(&extras.has_quorum));
+            let checking = stop.clone().run_until_cancelled_owned(checking);
+            tasks.push(tokio::spawn(async move {
+                checking.await;
+            }));
+        }
         extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
         let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
         warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));

@@ -31,6 +31,7 @@ pub mod jobs;
 mod message_size;
 pub mod metrics;
 pub mod placeholders;
+mod probes;
 pub mod request;
 pub mod returned;
 pub mod script;

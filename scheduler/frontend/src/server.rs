@@ -1,5 +1,9 @@
 //! Opens the sockets of the front ends and closes them in order.
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use ancho_core::{
     error::{Error, Result},
@@ -24,6 +28,7 @@ use super::{
     http::{SharedPeers, router_with},
     jobs::Jobs,
     metrics::{UPKEEP_INTERVAL, install_recorder},
+    probes,
     service::{Readiness, SharedService},
     session::Sessions,
 };
@@ -65,6 +70,8 @@ pub struct FrontendExtras {
     pub peers: Option<SharedPeers>,
     /// The idle timeout of transactions, which `GetSqlInfo` reports.
     pub transaction_idle: Duration,
+    /// What `/v1/quorum` on the metrics port answers.
+    pub has_quorum: Arc<AtomicBool>,
 }
 
 /// Starts front ends.
@@ -110,7 +117,9 @@ impl Frontends {
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
             let listener = Listener::new(listener, Port::Metrics);
-            tasks.push(serve_http("metrics", listener, metrics_router(handle.stop.clone())?, handle.stop.clone()));
+            let probes = probes::router(Arc::clone(&extras.has_quorum), handle.draining.clone());
+            let routes = metrics_router(handle.stop.clone())?.merge(probes);
+            tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
         }
         handle.tasks = tasks;
         Ok(handle)

@@ -7,6 +7,7 @@ pub(crate) mod api_keys;
 mod jwks;
 mod jwt;
 mod options;
+mod outcomes;
 pub(crate) mod passwords;
 mod throttle;
 mod tokens;
@@ -61,6 +62,7 @@ impl Authentication {
     /// `Invalid` for options that cannot work.
     pub(crate) async fn start(options: AuthOptions, node: RaftNode, audit: AuditLog) -> Result<SharedAuthenticator> {
         options.check()?;
+        outcomes::describe();
         let AuthOptions { admin_password, token_lifetime, login_failures, jwt } = options;
         let jwt = match jwt {
             Some(options) => Some(JwtVerifier::start(options).await?),
@@ -86,14 +88,16 @@ impl Authentication {
     }
 
     async fn identify(&self, credentials: &Credentials, peer: Option<SocketAddr>) -> Result<Identity, Rejection> {
-        match credentials {
+        let outcome = match credentials {
             Credentials::Bearer(bearer) => self.by_bearer(bearer.expose(), None, peer).await,
             // For tools that know only user and password.
             Credentials::Password { user, password } if api_keys::is_api_key(password.expose()) => {
                 self.by_bearer(password.expose(), Some(user.as_str()), peer).await
             }
             Credentials::Password { user, password } => self.by_password(user, password, peer).await,
-        }
+        };
+        outcomes::count(outcome.as_ref().err().map(|rejection| rejection.error.kind));
+        outcome
     }
 
     async fn by_password(

@@ -4,20 +4,22 @@
 //! |---|---|---|---|
 //! | `dataset_acceleration_snapshot_failure_count` | counter | `dataset` | snapshots that could not be made |
 //! | `dataset_acceleration_snapshot_write_timestamp` | gauge | `dataset` | when the newest one was published, seconds since 1970 by the store's clock |
+//! | `ancho_snapshot_pending_commits` | gauge | `dataset` | commits since the newest one |
 //! | `ancho_scheduler_dropped_tables_with_snapshots` | gauge | | tables that are gone and whose snapshots are not yet, as the leader counts them each hour |
 use std::collections::BTreeMap;
 
-use ancho_common::ids::TableId;
 use ancho_control::state::{ClusterState, TableName};
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 const FAILURES: &str = "dataset_acceleration_snapshot_failure_count";
 const WRITTEN: &str = "dataset_acceleration_snapshot_write_timestamp";
+const PENDING: &str = "ancho_snapshot_pending_commits";
 
 /// Texts for whoever reads the metrics.
 pub(crate) fn describe() {
     describe_counter!(FAILURES, "Snapshots that could not be made");
     describe_gauge!(WRITTEN, Unit::Seconds, "When the newest snapshot of a table was published");
+    describe_gauge!(PENDING, "Commits of a table since its newest snapshot");
 }
 
 #[expect(clippy::cast_precision_loss, reason = "gauges are for people")]
@@ -26,15 +28,23 @@ pub(super) fn published(table: &TableName, at_ms: u64) {
     gauge!(WRITTEN, "dataset" => table.to_string()).set(at_ms as f64 / 1000.0);
 }
 
-/// Takes the times from the replicated state, so that every scheduler has them, also after a restart. `shown` holds those
-/// that are set already.
-pub(super) fn follow(state: &ClusterState, shown: &mut BTreeMap<TableId, u64>) {
-    shown.retain(|id, _| state.tables.contains_key(id));
+/// Takes the gauges from the replicated state, so that every scheduler has them, also after a restart. `shown` holds the
+/// values that are set already.
+pub(super) fn follow(state: &ClusterState, shown: &mut BTreeMap<TableName, (u64, u64)>) {
+    let mut former = std::mem::take(shown);
     for table in state.listed() {
-        if let Some(newest) = state.snapshots.newest(table.id)
-            && shown.insert(table.id, newest.published_ms) != Some(newest.published_ms)
-        {
+        let Some(newest) = state.snapshots.newest(table.id) else { continue };
+        let pending = table.version.saturating_sub(newest.table_version);
+        if former.remove(&table.name) != Some((newest.published_ms, pending)) {
             published(&table.name, newest.published_ms);
+            gauge!(PENDING, "dataset" => table.name.to_string()).set(pending as f64);
+        }
+        shown.insert(table.name.clone(), (newest.published_ms, pending));
+    }
+    // The recorder cannot remove a series, and the values of a dropped or renamed table would keep an alert firing.
+    for name in former.keys() {
+        for metric in [WRITTEN, PENDING] {
+            gauge!(metric, "dataset" => name.to_string()).set(f64::NAN);
         }
     }
 }

@@ -38,6 +38,7 @@ const SCHEDULER: &[&str] = &[
     "temporary",
     "queries",
     "admission",
+    "health",
     "peers",
     "permit",
     "audit",
