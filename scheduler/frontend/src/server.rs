@@ -1,5 +1,9 @@
 //! Opens the sockets of the front ends and closes them in order.
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use ancho_core::{
     error::{Error, Result},
@@ -21,9 +25,10 @@ use tower::util::MapResponseLayer;
 use super::{
     auth::{ProtectedFlight, SharedAuthenticator, protect_http},
     flight::{FlightFrontend, undecodable_as_invalid},
-    http::router_with,
+    http::{SharedPeers, router_with},
     jobs::Jobs,
     metrics::{UPKEEP_INTERVAL, install_recorder},
+    probes,
     service::{Readiness, SharedService},
     session::Sessions,
 };
@@ -61,8 +66,12 @@ pub struct FrontendExtras {
     pub sessions: Sessions,
     /// The statements that run in the background.
     pub jobs: Jobs,
+    /// The other schedulers, which have asynchronous queries of their own.
+    pub peers: Option<SharedPeers>,
     /// The idle timeout of transactions, which `GetSqlInfo` reports.
     pub transaction_idle: Duration,
+    /// What `/v1/quorum` on the metrics port answers.
+    pub has_quorum: Arc<AtomicBool>,
 }
 
 /// Starts front ends.
@@ -100,7 +109,7 @@ impl Frontends {
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router_with(service, extras.sessions.clone())
+            let routes = router_with(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
                 .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
             let routes = protect_http(routes, extras.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
@@ -108,7 +117,9 @@ impl Frontends {
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
             let listener = Listener::new(listener, Port::Metrics);
-            tasks.push(serve_http("metrics", listener, metrics_router(handle.stop.clone())?, handle.stop.clone()));
+            let probes = probes::router(Arc::clone(&extras.has_quorum), handle.draining.clone());
+            let routes = metrics_router(handle.stop.clone())?.merge(probes);
+            tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
         }
         handle.tasks = tasks;
         Ok(handle)
