@@ -93,10 +93,8 @@ impl Rows {
         }
         let after = change.after.as_ref().ok_or_else(|| Error::invalid("the event has no row `after`"))?;
         let key = self.key_of(after, columns)?.ok_or_else(|| Error::invalid("the row's primary key has a NULL"))?;
-        let moved = match &change.before {
-            Some(before) if change.op == Op::Update => {
-                self.key_of(before, columns)?.filter(|old| *old != key).map(|old| self.push_delete(old))
-            }
+        let moved = match change.op {
+            Op::Update => self.old_key(change, columns)?.filter(|old| *old != key).map(|old| self.push_delete(old)),
             _ if change.changes_key => self.moved.remove(&change.log_position),
             _ => None,
         };
@@ -152,6 +150,22 @@ impl Rows {
             self.moved.entry(change.log_position).or_insert(moved);
         }
         Ok(())
+    }
+
+    /// The key before an update; `None` if the update does not tell, because it keeps the key.
+    fn old_key(&self, change: &Change, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
+        let old = change.before.as_ref().map(|before| self.key_of(before, columns)).transpose()?.flatten();
+        // Only the columns of the message key are known to stay. Were another one changed, the old row would be left.
+        if old.is_none()
+            && let Some(key) = &change.key
+            && self.message_key(key)?.is_none()
+        {
+            return Err(Error::invalid(
+                "the update lacks the old primary key, which is not the key of the messages; remove `primary_key`, or \
+                 set REPLICA IDENTITY FULL on the table and take a new snapshot",
+            ));
+        }
+        Ok(old)
     }
 
     fn message_key(&self, key: &[u8]) -> Result<Option<Vec<ScalarValue>>> {

@@ -149,6 +149,23 @@ fn events_become_changes_of_the_followed_columns() {
 }
 
 #[test]
+fn an_update_needs_its_old_key_unless_the_message_key_has_it() {
+    let key = json!({"schema": {"type": "struct", "fields": [{"field": "id", "type": "int32"}]}, "payload": {"id": 1}});
+    let update = |before: Value| Change {
+        key: Some(key.to_string().into_bytes()),
+        ..event(json!({"op": "u", "before": before, "after": {"id": 1, "v": "b"}}))
+    };
+    add(&mut Rows::new(&followed(), false).unwrap(), &update(Value::Null)).unwrap();
+
+    let mut rows = Rows::new(&Followed { primary_key: vec!["v".to_owned()], ..followed() }, false).unwrap();
+    for before in [Value::Null, json!({"id": 1, "v": null})] {
+        assert!(add(&mut rows, &update(before)).unwrap_err().contains("REPLICA IDENTITY FULL"));
+    }
+    add(&mut rows, &update(json!({"id": 1, "v": "a"}))).unwrap();
+    assert_eq!(rows.take().unwrap().unwrap().operations.len(), 2);
+}
+
+#[test]
 fn repeated_events_take_no_values_from_deleted_rows() {
     let mut rows = Rows::new(&followed(), false).unwrap();
     let changes = [
