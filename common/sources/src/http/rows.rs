@@ -33,6 +33,10 @@ pub(super) fn schema() -> SchemaRef {
 
 /// The contents of a body's rows: the elements of a JSON array, the objects of JSON Lines, or else the whole text.
 pub(super) fn contents(body: &[u8], is_text: bool) -> Result<Vec<&str>> {
+    // Some servers ignore `Accept-Encoding: identity`.
+    if body.starts_with(&[0x1f, 0x8b]) {
+        return Err(Error::unsupported("the response is compressed with gzip, which only files may be"));
+    }
     let text = std::str::from_utf8(body).map_err(|_| Error::invalid("the response is not text in UTF-8"))?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let values: Option<Vec<&RawValue>> = match text.trim_start().as_bytes().first() {
@@ -85,5 +89,6 @@ mod tests {
         }
         assert_eq!(contents(b"[1, 2]", true).unwrap(), ["[1, 2]"]);
         assert!(contents(&[0xff], false).is_err());
+        assert!(contents(&[0x1f, 0x8b, 8], false).unwrap_err().message.contains("gzip"));
     }
 }
