@@ -109,7 +109,12 @@ impl<'a> Applier<'a> {
             return Box::pin(datasets::streams::apply(self.engine, spec, refresh)).await;
         }
         if refresh && is_disabled(spec) && state.table(&TableName::public(&spec.name)).is_some() {
-            return Err(Error::invalid(format!("dataset {} has `refresh_mode: disabled`", spec.name)));
+            let why = if stores_rows(spec) {
+                "has `refresh_mode: disabled`"
+            } else {
+                "is not accelerated: queries read its source, so there is nothing to refresh"
+            };
+            return Err(Error::invalid(format!("dataset {} {why}", spec.name)));
         }
         if stores_rows(spec)
             && let Some(done) = Box::pin(self.bootstrap(spec)).await?

@@ -180,6 +180,8 @@ mod full {
         apply(client, &spec("refresh_mode: disabled"), "unchanged").await?;
         is(client, "SELECT sum(v) FROM modes", 6).await?;
         apply(client, &spec("enabled: false"), "replaced").await?;
+        let refused = client.action("ancho.refresh", r#"{"table": "modes"}"#.to_owned()).await.err();
+        ensure!(format!("{refused:?}").contains("is not accelerated"), "{refused:?}");
         is(client, "SELECT sum(v) FROM modes", 7).await
     }
 
