@@ -118,6 +118,13 @@ impl AccelerationSpec {
         let primary_key = read_primary_key(&mut fields, problems);
         check_mode(&mut fields, !partition_by.is_empty() && !other_engine, problems);
         let mode = declared.read_mode(&mut fields, problems);
+        if mode == CACHING_MODE {
+            for key in ["primary_key", "partition_by", "indexes", durability::REPLICAS, durability::DURABILITY] {
+                if let Some((path, _)) = fields.get(key) {
+                    problems.warn(&path, "it has no effect with `refresh_mode: caching`: responses are not stored");
+                }
+            }
+        }
         let mut says = |key, word| fields.get(key).is_some_and(|(_, value)| value.as_str() == Some(word));
         // Other engines have none of the limits of Cayenne's memory mode.
         let (recreate, in_memory) = (says("mode", "file_create"), says("mode", "memory") && !other_engine);

@@ -213,6 +213,8 @@ fn keys_without_effect_get_a_warning() {
         ("debezium:orders", "refresh_check_interval: 1m", "refresh_check_interval"),
         ("http://127.0.0.1:1/a.csv", "refresh_mode: caching, on_zero_results: use_source", "on_zero_results"),
         ("http://127.0.0.1:1/a.csv", "refresh_mode: caching, snapshots: enabled", "snapshots"),
+        ("http://127.0.0.1:1/a.csv", "refresh_mode: caching, primary_key: k", "primary_key"),
+        ("http://127.0.0.1:1/a.csv", "refresh_mode: caching, indexes: {k: enabled}", "indexes"),
     ] {
         let (_, warnings) = read(&yaml(from, "", acceleration));
         assert!(warnings.contains(&format!("datasets[0].acceleration.{key}: ")), "{acceleration}: {warnings}");
