@@ -23,8 +23,10 @@ def create(root: Path) -> None:
     vectors(root / "vectors")
     write_deltalake(root / "blank", pa.table({"id": [1, 2, 3], "label": ["", None, "a"]}), partition_by=["label"])
     create_log(root)
-    for name in ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors", "blank"]:
+    for name in ["types", "parts", "vacant", "changed", "evolved", "mapped", "vectors"]:
         read_back(root, name)
+    # The protocol makes the empty partition value NULL; the library's query engine keeps it.
+    expect(root, "blank", pa.table({"id": [1, 2, 3], "label": [None, None, "a"]}))
 
     write_deltalake(root / "future", events(1, 2))
     features = {"readerFeatures": ["timeMachine"], "writerFeatures": ["timeMachine"]}

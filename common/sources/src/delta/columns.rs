@@ -121,12 +121,10 @@ fn primitive_type(primitive: &PrimitiveType) -> Option<DataType> {
     })
 }
 
-/// `None` for NULL. An empty text is a value of strings and binaries, as it is when the kernel skips files.
+/// `None` for NULL. By the protocol, that is what an empty text means for every type.
 fn partition_value(text: &str, primitive: &PrimitiveType) -> Result<Option<Value>> {
     let invalid = || Error::invalid(format!("the Delta log has the partition value `{text}` for the type {primitive}"));
     Ok(Some(match primitive.parse_scalar(text).map_err(|_| invalid())? {
-        Scalar::Null(_) if matches!(primitive, PrimitiveType::String) => Value::Text(String::new()),
-        Scalar::Null(_) if matches!(primitive, PrimitiveType::Binary) => Value::Bytes(Vec::new()),
         Scalar::Null(_) => return Ok(None),
         Scalar::Boolean(value) => Value::Number(value.into()),
         Scalar::Byte(value) => Value::Number(value.into()),

@@ -18,7 +18,15 @@ pub(super) fn translate(condition: &Condition, schema: &Schema) -> Option<Predic
         Condition::Any(parts) => {
             Predicate::or_from(parts.iter().map(|part| translate(part, schema)).collect::<Option<Vec<_>>>()?)
         }
-        Condition::IsNull(name) => Predicate::is_null(column(name)),
+        // An empty partition value is NULL, but the kernel takes it for a value of a string or a binary.
+        Condition::IsNull(name) => match schema.field_with_name(name).ok()?.data_type() {
+            DataType::Utf8View => Predicate::or_from([
+                Predicate::is_null(column(name)),
+                Predicate::eq(column(name), Expression::literal(Scalar::String(String::new()))),
+            ]),
+            DataType::BinaryView => return None,
+            _ => Predicate::is_null(column(name)),
+        },
         Condition::IsNotNull(name) => Predicate::is_not_null(column(name)),
         Condition::Compare(name, comparison, value) => {
             let value = Expression::literal(scalar(value, schema.field_with_name(name).ok()?.data_type())?);
