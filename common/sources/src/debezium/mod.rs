@@ -5,8 +5,10 @@
 //!
 //! * `kafka` – brokers, topics and partitions; `cursor` – one partition, message by message; `position` – their offsets
 //! * `message` – the envelope; `schema` – its columns; `value` – their values; `rows` – batches of changes
+//! * `before` – whether the old values of an event are real
 //! * `newest` – the table as its newest message describes it
 //! * `stream` – the partitions merged into the source's order; `transactions` – where that order can be cut
+mod before;
 mod cursor;
 mod kafka;
 mod message;

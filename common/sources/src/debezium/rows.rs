@@ -12,6 +12,7 @@ use arrow::{
 use datafusion::common::ScalarValue;
 
 use super::{
+    before::may_lack_key,
     message::{self, Change, LogPosition, Op, Row},
     schema::Columns,
     value,
@@ -140,11 +141,16 @@ impl Rows {
 
     fn delete(&mut self, change: &Change, columns: &Columns) -> Result<()> {
         let key = match (&change.before, &change.key) {
-            (Some(before), _) => self.key_of(before, columns)?,
+            (Some(_), _) => self.key_before(change, columns)?,
             (None, Some(key)) => self.message_key(key)?,
             (None, None) => None,
         };
-        let lacking = || Error::invalid("the delete lacks the primary key; set REPLICA IDENTITY FULL on the table");
+        let lacking = || {
+            Error::invalid(
+                "the delete lacks the primary key, or has only zeros and defaults for it; remove `primary_key`, or \
+                 set REPLICA IDENTITY FULL on the table and take a new snapshot",
+            )
+        };
         let moved = self.push_delete(key.ok_or_else(lacking)?);
         if change.changes_key {
             self.moved.entry(change.log_position).or_insert(moved);
@@ -154,7 +160,7 @@ impl Rows {
 
     /// The key before an update; `None` if the update does not tell, because it keeps the key.
     fn old_key(&self, change: &Change, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
-        let old = change.before.as_ref().map(|before| self.key_of(before, columns)).transpose()?.flatten();
+        let old = self.key_before(change, columns)?;
         // Only the columns of the message key are known to stay. Were another one changed, the old row would be left.
         if old.is_none()
             && let Some(key) = &change.key
@@ -166,6 +172,15 @@ impl Rows {
             ));
         }
         Ok(old)
+    }
+
+    /// The key in `before`; `None` unless that has real values for it.
+    fn key_before(&self, change: &Change, columns: &Columns) -> Result<Option<Vec<ScalarValue>>> {
+        let names: Vec<&str> = self.key.iter().map(|index| self.schema.field(*index).name().as_str()).collect();
+        match &change.before {
+            Some(before) if !may_lack_key(change, &names) => self.key_of(before, columns),
+            _ => Ok(None),
+        }
     }
 
     fn message_key(&self, key: &[u8]) -> Result<Option<Vec<ScalarValue>>> {

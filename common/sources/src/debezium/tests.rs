@@ -166,6 +166,40 @@ fn an_update_needs_its_old_key_unless_the_message_key_has_it() {
 }
 
 #[test]
+fn a_delete_by_another_key_than_that_of_the_messages_needs_real_values() {
+    let id = json!({"field": "id", "type": "int32"});
+    let fields =
+        json!([id, {"field": "v", "type": "string", "default": "new"}, {"field": "n", "type": "int32", "default": 7}]);
+    let schema = json!({"type": "struct", "fields": [{"field": "after", "type": "struct", "fields": fields}]});
+    let key = json!({"schema": {"type": "struct", "fields": [id]}, "payload": {"id": 1}});
+    for (primary_key, before, deleted) in [
+        ("id", json!({"id": 1, "v": "", "n": 0}), Some("1")),
+        ("v", json!({"id": 1, "v": "a", "n": 0}), Some("a")),
+        ("v", json!({"id": 1, "v": "", "n": 3}), Some("")),
+        ("v", json!({"id": 1, "v": "", "n": 0}), None),
+        ("v", json!({"id": 1, "v": "new", "n": 7}), None),
+        ("v", json!({"id": 1, "v": null, "n": 3}), None),
+        // The replica identity is an index on `n`.
+        ("v", json!({"id": 0, "v": "", "n": 3}), None),
+    ] {
+        let delete = Change {
+            schema: to_raw_value(&schema).unwrap(),
+            key: Some(key.to_string().into_bytes()),
+            ..event(json!({"op": "d", "before": before}))
+        };
+        let mut rows = Rows::new(&Followed { primary_key: vec![primary_key.to_owned()], ..followed() }, false).unwrap();
+        let found = match add(&mut rows, &delete) {
+            Ok(()) => Some(array_value_to_string(&rows.take().unwrap().unwrap().rows[primary_key], 0).unwrap()),
+            Err(message) => {
+                assert!(message.contains("REPLICA IDENTITY FULL"), "{message}");
+                None
+            }
+        };
+        assert_eq!(found.as_deref(), deleted, "{before}");
+    }
+}
+
+#[test]
 fn repeated_events_take_no_values_from_deleted_rows() {
     let mut rows = Rows::new(&followed(), false).unwrap();
     let changes = [
