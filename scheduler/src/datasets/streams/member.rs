@@ -10,6 +10,7 @@ use ancho_control::{
     state::{ClusterState, Command, PositionUpdate},
 };
 use ancho_sources::changes::Position;
+use backon::ExponentialBackoff;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, watch},
@@ -20,10 +21,9 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     Fault, Streamed,
     backlog::{Backlog, Batch, order_of},
-    backoff,
     checkpoint::{Checkpoint, Halt, gap_error},
     horizon::Standing,
-    metrics,
+    metrics, pauses,
     reader::Reader,
 };
 use crate::{context::QueryEngine, datasets, write::progress::Progress};
@@ -43,6 +43,7 @@ pub(super) struct Member {
     connection: Option<Connection>,
     progress: Progress,
     failures: u32,
+    backoff: ExponentialBackoff,
     retry_at: Instant,
     /// The status may show an error, also one from an earlier leader.
     shows_error: bool,
@@ -76,6 +77,7 @@ impl Member {
             connection: None,
             progress: Progress { order, behind_since_ms },
             failures: 0,
+            backoff: pauses(FIRST_PAUSE, LONGEST_PAUSE),
             retry_at: now,
             shows_error: true,
             busy_until: now,
@@ -234,7 +236,7 @@ impl Member {
             datasets::note(self.engine.node(), name, Some(&error)).await;
             self.shows_error = true;
         }
-        self.retry_at = Instant::now() + backoff(self.failures, FIRST_PAUSE, LONGEST_PAUSE);
+        self.retry_at = Instant::now() + self.backoff.next().unwrap_or(LONGEST_PAUSE);
     }
 
     /// Records that the stream has ended, and returns what to show. If that fails, the stream meets the same end again.
@@ -253,7 +255,7 @@ impl Member {
     }
 
     async fn recover(&mut self) {
-        self.failures = 0;
+        (self.failures, self.backoff) = (0, pauses(FIRST_PAUSE, LONGEST_PAUSE));
         if self.shows_error {
             let name = &self.dataset.spec.name;
             datasets::note(self.engine.node(), name, None).await;

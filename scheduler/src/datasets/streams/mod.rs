@@ -44,6 +44,7 @@ use ancho_common::{
 };
 use ancho_control::state::ClusterState;
 use ancho_sources::changes::ChangeSource;
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 
 use self::checkpoint::{Checkpoint, Halt};
 pub(crate) use self::{applying::apply, supervisor::run};
@@ -90,7 +91,7 @@ fn is_being_copied(state: &ClusterState, table: TableId) -> bool {
     state.tables.values().any(|other| other.load.is_some_and(|load| load.replaces == Some(table)))
 }
 
-/// The pause after so many failures in a row.
-fn backoff(failures: u32, first: Duration, longest: Duration) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(longest)
+/// The pauses between attempts, without end.
+fn pauses(first: Duration, longest: Duration) -> ExponentialBackoff {
+    ExponentialBuilder::new().with_min_delay(first).with_max_delay(longest).without_max_times().build()
 }

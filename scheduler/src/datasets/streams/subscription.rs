@@ -16,7 +16,7 @@ use ancho_control::{
 };
 use tokio::time::sleep;
 
-use super::{backoff, remote_of};
+use super::{pauses, remote_of};
 use crate::context::QueryEngine;
 
 /// Characters of the cluster's ID in a name. With the longest table ID, a name then has 47.
@@ -48,11 +48,10 @@ pub(super) async fn record(node: &RaftNode, subscriber: &str, spec: &DatasetSpec
 
 /// Releases a subscription, and tries until that works.
 pub(super) async fn release(engine: Arc<QueryEngine>, subscriber: String, subscription: Subscription) {
-    let mut failures = 0_u32;
+    let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
     while let Err(error) = try_release(engine.node(), &subscriber, &subscription).await {
-        failures = failures.saturating_add(1);
         tracing::warn!(dataset = subscription.dataset, subscriber, %error, "the source still keeps changes for a dropped table");
-        sleep(backoff(failures, FIRST_PAUSE, LONGEST_PAUSE)).await;
+        sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
     }
 }
 

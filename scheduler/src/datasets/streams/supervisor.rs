@@ -20,10 +20,10 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    Streamed, backoff,
+    Streamed,
     checkpoint::{Checkpoint, Halt, gap_error},
     copy::copy,
-    group, is_being_copied, lag, metrics, remote_of, subscription,
+    group, is_being_copied, lag, metrics, pauses, remote_of, subscription,
 };
 use crate::{context::QueryEngine, datasets};
 
@@ -230,7 +230,7 @@ async fn check_history(spec: &DatasetSpec, cause: &str) -> Result<()> {
 
 /// Copies a table until it is replaced or dropped.
 async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turns: Arc<Semaphore>) {
-    let (mut failures, mut pause) = (0_u32, Duration::ZERO);
+    let (mut backoff, mut pause) = (pauses(FIRST_PAUSE, LONGEST_PAUSE), Duration::ZERO);
     // The definition of the last attempt. A new one is tried at once.
     let mut tried: Option<Dataset> = None;
     loop {
@@ -260,8 +260,7 @@ async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turn
         }
         datasets::note(engine.node(), &spec.name, copied.as_ref().err()).await;
         let Err(error) = copied else { return };
-        failures = failures.saturating_add(1);
-        (pause, tried) = (backoff(failures, FIRST_PAUSE, LONGEST_PAUSE), table.dataset.clone());
+        (pause, tried) = (backoff.next().unwrap_or(LONGEST_PAUSE), table.dataset.clone());
         tracing::warn!(dataset = spec.name, %error, ?pause, "the dataset could not be copied yet");
     }
 }
