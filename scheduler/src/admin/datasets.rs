@@ -57,15 +57,16 @@ pub(super) async fn refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     Ok(done)
 }
 
-/// Cancels the running refresh of a dataset.
+/// Cancels the running or pending refresh of a dataset.
 pub(super) async fn cancel_refresh(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
     let Refresh { table } = read("cancel refresh", body)?;
     let cancelled = requests::cancel(engine, &table).await?;
     let message = match cancelled {
-        true => format!("cancelled the refresh of dataset {table}"),
-        false => format!("no refresh of dataset {table} is running"),
+        Some(requests::Cancelled::Running) => format!("cancelled the refresh of dataset {table}"),
+        Some(requests::Cancelled::Pending) => format!("cancelled the pending refresh of dataset {table}"),
+        None => format!("no refresh of dataset {table} is running"),
     };
-    Ok(json!({ "table": table, "cancelled": cancelled, "message": message }))
+    Ok(json!({ "table": table, "cancelled": cancelled.is_some(), "message": message }))
 }
 
 /// Overrides the `refresh_sql` of a dataset.

@@ -15,6 +15,8 @@ use crate::state::{ClusterState, RefreshEnd, RefreshRecord, RefreshState, Table,
 const FIRST_BACKOFF_MS: u64 = 1000;
 /// The longest one.
 const MAX_BACKOFF_MS: u64 = 300_000;
+/// How long the apply that bootstrapped a dataset has to claim its first append, before the leader runs that.
+const FIRST_APPEND_GRACE_MS: u64 = 5000;
 
 /// A dataset as the refresh scheduler sees it.
 #[derive(Debug, Clone, Copy)]
@@ -84,6 +86,18 @@ impl Declared<'_> {
         self.refreshes.is_some_and(|state| state.run.is_some())
     }
 
+    /// Whether a refresh waits that a cancel would drop: a retry, a request, or the first append after a bootstrap.
+    #[must_use]
+    pub fn is_pending(&self, policy: &Policy, now_ms: u64) -> bool {
+        let retries = || self.next(policy, now_ms).is_some_and(|next| next.trigger == Trigger::Retry);
+        let is_requested = self.refreshes.is_some_and(|state| state.requested.is_some());
+        !self.is_running() && (is_requested || self.awaits_first_append(policy) || retries())
+    }
+
+    fn awaits_first_append(&self, policy: &Policy) -> bool {
+        policy.is_refreshed && self.refreshes.is_some_and(|state| state.bootstrapped)
+    }
+
     /// Its next refresh, if any is to come without being asked for.
     #[must_use]
     pub fn next(&self, policy: &Policy, now_ms: u64) -> Option<Next> {
@@ -125,7 +139,10 @@ impl Declared<'_> {
             // It lost rows, or was restored from the executors' disks.
             None => policy.is_scheduled().then(|| at(Trigger::Schedule, since_ms)),
         };
-        requested.into_iter().chain(own).min_by_key(|next| next.start_ms)
+        let first_append = self
+            .awaits_first_append(policy)
+            .then(|| at(Trigger::FirstLoad, self.last_refresh_ms().unwrap_or(0).saturating_add(FIRST_APPEND_GRACE_MS)));
+        requested.into_iter().chain(own).chain(first_append).min_by_key(|next| next.start_ms)
     }
 
     fn retry_at(&self, policy: &Policy, last: &RefreshRecord) -> Option<u64> {
@@ -135,6 +152,8 @@ impl Declared<'_> {
         let pause = match last.end {
             RefreshEnd::Interrupted if number == 1 => 0,
             RefreshEnd::Interrupted => backoff_ms(number),
+            // Its client went away. A cancel on request would have ended the wait.
+            RefreshEnd::Cancelled if self.awaits_first_append(policy) => 0,
             RefreshEnd::Failed { transient: true, .. } if may_retry => backoff_ms(number),
             _ => return None,
         };

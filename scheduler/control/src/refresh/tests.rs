@@ -197,3 +197,32 @@ fn a_first_load_in_the_background_waits_for_its_jitter() {
     t.commit(1000, id).unwrap();
     assert_eq!(t.next(), None);
 }
+
+#[test]
+fn a_retry_and_a_request_are_pending_until_a_cancel() {
+    let mut t = Clocked::new(every(10_000));
+    let is_pending = |t: &Clocked| datasets(&t.cluster.0)[0].is_pending(&t.policy, 0);
+    assert!(!is_pending(&t));
+    t.run(failed(true));
+    assert!(is_pending(&t));
+    t.step(10_500, RefreshStep::Cancel);
+    assert!(!is_pending(&t));
+    t.step(11_000, RefreshStep::Override { refresh_sql: "SELECT * FROM t".into() });
+    assert!(is_pending(&t));
+    t.step(11_001, RefreshStep::Cancel);
+    assert!(!is_pending(&t));
+}
+
+#[test]
+fn the_leader_runs_the_first_append_that_an_apply_left_undone() {
+    let mut t = Clocked::new(Policy { is_refreshed: true, ..Policy::default() });
+    let after_bootstrap = |t: &Clocked| {
+        let state = RefreshState { bootstrapped: true, ..t.cluster.0.refresh_state("t").cloned().unwrap_or_default() };
+        let dataset = Declared { refreshes: Some(&state), ..datasets(&t.cluster.0)[0] };
+        dataset.next(&t.policy, 0).map(|next| (next.start_ms, next.trigger))
+    };
+    assert_eq!(after_bootstrap(&t), Some((FIRST_APPEND_GRACE_MS, Trigger::FirstLoad)));
+    let id = t.begin(10, Trigger::Apply, 1);
+    t.step(20, RefreshStep::End { id, end: RefreshEnd::Cancelled });
+    assert_eq!((after_bootstrap(&t), t.next()), (Some((20, Trigger::Retry)), None));
+}

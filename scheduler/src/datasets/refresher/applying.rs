@@ -30,16 +30,26 @@ const WITHOUT_LOAD: [&str; 4] = ["unchanged", "adjusted", "blocked", "waiting"];
 pub(crate) async fn apply(
     engine: &QueryEngine,
     spec: &DatasetSpec,
-    work: BoxFuture<'_, Result<Value>>,
+    mut work: BoxFuture<'_, Result<Value>>,
 ) -> Result<Value> {
     let (node, started) = (engine.node(), Instant::now());
-    let claim = match competes_with_refreshes(&*node.linearizable().await?, spec) {
+    let mut claim = match competes_with_refreshes(&*node.linearizable().await?, spec) {
         true => Some(Claim::begin(node, &spec.name, Trigger::Apply).await?),
         false => None,
     };
-    let result = match &claim {
-        Some(claim) => claim.keep_during(engine.load_renewal(), work).await,
-        None => work.await,
+    let mut ended = None;
+    if claim.is_none() && spec.appends() {
+        // Without a claim, the leader would take the first append for abandoned and run it too.
+        tokio::select! {
+            biased;
+            result = &mut work => ended = Some(result),
+            () = bootstrapped(node, &spec.name) => claim = Some(Claim::begin(node, &spec.name, Trigger::Apply).await?),
+        }
+    }
+    let result = match (ended, &claim) {
+        (Some(result), _) => result,
+        (None, Some(claim)) => claim.keep_during(engine.load_renewal(), work).await,
+        (None, None) => work.await,
     };
     if let Err(error) = &result {
         metrics::failed(&spec.name, error);
@@ -49,6 +59,17 @@ pub(crate) async fn apply(
         tracing::warn!(dataset = spec.name, %error, "an apply could not be added to the history of refreshes");
     }
     result
+}
+
+/// Returns once the dataset has only the rows of a snapshot.
+async fn bootstrapped(node: &RaftNode, name: &str) {
+    let mut states = node.watch();
+    loop {
+        let has_snapshot = states.borrow_and_update().refresh_state(name).is_some_and(|known| known.bootstrapped);
+        if has_snapshot || states.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Whether the apply must take the place of refreshes while it runs. One that has nothing to do leaves them running.

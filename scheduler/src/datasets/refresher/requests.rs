@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    clock::now_ms,
     error::{Error, ErrorKind, Result},
     release::ClusterVersion,
     spec::{DatasetSpec, refresh::RefreshSql},
@@ -9,7 +10,7 @@ use ancho_common::{
 use ancho_connectors::filters::Predicate;
 use ancho_control::{
     raft::RaftNode,
-    refresh::Policy,
+    refresh::{Policy, datasets},
     state::{ClusterState, RefreshEnd, RefreshStep, Table, TableName, Trigger, lookup::existing},
 };
 use ancho_planner::options::PlanOptions;
@@ -55,19 +56,31 @@ pub(crate) async fn refresh(engine: &QueryEngine, name: &str) -> Result<Value> {
     }
 }
 
-/// Ends the refresh that runs, and drops a pending retry. Returns whether one ran.
+/// What a cancel ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cancelled {
+    Running,
+    /// A retry or a request that had not begun.
+    Pending,
+}
+
+/// Ends the refresh that runs, and drops a pending retry or request.
 ///
 /// # Errors
 /// `NotFound`; `Invalid` for a table that is no dataset; `Unsupported` at cluster version 1.
-pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<bool> {
+pub(crate) async fn cancel(engine: &QueryEngine, name: &str) -> Result<Option<Cancelled>> {
     let state = engine.node().linearizable().await?;
-    declared(&state, name)?;
+    let policy = Policy::of(&declared(&state, name)?);
     state.require(ClusterVersion::V2, "cancelling a refresh")?;
     let before = state.refresh_state(name).and_then(|known| known.latest());
+    let was_pending = datasets(&state).iter().any(|found| found.name == name && found.is_pending(&policy, now_ms()));
     step(engine.node(), name, RefreshStep::Cancel).await?;
     let state = engine.node().state();
     let last = state.refresh_state(name).and_then(|known| known.history.back());
-    Ok(last.is_some_and(|last| Some(last.attempt.id) != before && last.end == RefreshEnd::Cancelled))
+    if last.is_some_and(|last| Some(last.attempt.id) != before && last.end == RefreshEnd::Cancelled) {
+        return Ok(Some(Cancelled::Running));
+    }
+    Ok(was_pending.then_some(Cancelled::Pending))
 }
 
 /// Replaces the `refresh_sql` of a dataset until its next apply or the cluster's next start-up, and asks for a refresh.
