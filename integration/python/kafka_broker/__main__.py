@@ -10,7 +10,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 
-from . import gateway
+from . import gateway, sasl
 from .mock import MockCluster
 
 TIMEOUT = 30
@@ -44,8 +44,8 @@ def main() -> None:
             "security.protocol": "SASL_SSL",
             "ssl.ca.location": sys.argv[1],
             "sasl.mechanism": "PLAIN",
-            "sasl.username": gateway.USER,
-            "sasl.password": gateway.PASSWORD,
+            "sasl.username": sasl.USER,
+            "sasl.password": sasl.PASSWORD,
         }
     settings["bootstrap.servers"] = f"127.0.0.1:{port}"
     print(settings["bootstrap.servers"], flush=True)

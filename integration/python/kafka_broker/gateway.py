@@ -1,4 +1,4 @@
-"""TLS and SASL PLAIN in front of the mock cluster, which has neither."""
+"""TLS and SASL in front of the mock cluster, which has neither."""
 
 import contextlib
 import socket
@@ -9,7 +9,8 @@ import threading
 from io import BufferedIOBase
 from pathlib import Path
 
-USER, PASSWORD = "ancho", "open-sesame"
+from .sasl import MECHANISMS, Exchange
+
 SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 17, 18, 36
 SASL_AUTHENTICATION_FAILED = 58
 
@@ -41,20 +42,28 @@ def serve(context: ssl.SSLContext, connection: socket.socket, broker_port: int) 
         client.makefile("rb") as requests,
         broker.makefile("rb") as replies,
     ):
-        authenticated = False
+        exchange = Exchange(b"PLAIN")
         while request := read_frame(requests):
             (api,), correlation = struct.unpack_from(">h", request), request[4:8]
             if api == SASL_HANDSHAKE:
-                reply = correlation + struct.pack(">hih", 0, 1, 5) + b"PLAIN"
+                exchange = Exchange(body(request)[2:])
+                names = b"".join(struct.pack(">h", len(name)) + name for name in MECHANISMS)
+                reply = correlation + struct.pack(">hi", 0, len(MECHANISMS)) + names
             elif api == SASL_AUTHENTICATE:
-                authenticated = request.endswith(f"\0{USER}\0{PASSWORD}".encode())
-                reply = correlation + struct.pack(">hhi", 0 if authenticated else SASL_AUTHENTICATION_FAILED, -1, 0)
-            elif authenticated or api == API_VERSIONS:
+                answer = exchange.answer(body(request)[4:])
+                error = SASL_AUTHENTICATION_FAILED if answer is None else 0
+                reply = correlation + struct.pack(">hh", error, -1) + frame(answer or b"")
+            elif exchange.authenticated or api == API_VERSIONS:
                 broker.sendall(frame(request))
                 reply = with_sasl(read_frame(replies)) if api == API_VERSIONS else read_frame(replies)
             else:
                 return
             client.sendall(frame(reply))
+
+
+def body(request: bytes) -> bytes:
+    """What follows the client's ID."""
+    return request[10 + int.from_bytes(request[8:10], "big") :]
 
 
 def with_sasl(reply: bytes) -> bytes:

@@ -1,5 +1,6 @@
 """Iceberg tables."""
 
+import gzip
 import json
 import os
 import shutil
@@ -78,6 +79,9 @@ def create(root: Path) -> None:
     for _, name in catalog.list_tables("n"):
         read_back(root, name, catalog.load_table(f"n.{name}"))
     shutil.copy(local(catalog.load_table("n.changed").metadata_location), root / "pinned.metadata.json")
+    packed = root / "packed" / "metadata" / "v1.gz.metadata.json"
+    packed.parent.mkdir(parents=True)
+    packed.write_bytes(gzip.compress((root / "pinned.metadata.json").read_bytes()))
 
     with_deletes(new("equality", events(1, 1)), DataFileContent.EQUALITY_DELETES)
     future = local(new("future", events(1, 1)).metadata_location)

@@ -75,6 +75,11 @@ fn filters_and_time_columns_are_read_and_are_no_table_options() {
     assert_eq!((options.ready_state, options.use_source_on_zero_results), (ReadyState::OnSchemaResolved, true));
     assert!(spec.table_params().is_empty());
     assert!(DatasetSpec::from_definition(&spec.definition()).unwrap().keeps_columns);
+    assert_eq!(
+        quiet("time_column: at, time_format: unix_nanos", "").refresh().time_format,
+        Some(TimeFormat::UnixNanos)
+    );
+    assert!(!quiet("", "on_zero_results: return_empty").refresh().use_source_on_zero_results);
     assert!(quiet("on_schema_change: sync_all_columns", "refresh_check_interval: 1m").refresh().sync_columns);
 }
 
@@ -305,6 +310,23 @@ fn a_postgres_key_without_effect_gets_a_warning() {
         "datasets: [{name: t, from: 'postgres:t', params: {pg_replication_slot: s}, acceleration: {enabled: true}}]";
     let (_, warnings) = ClusterSpec::parse_with_warnings(text).unwrap();
     assert!(warnings.iter().any(|warning| warning.contains("pg_replication_slot: it has no effect")), "{warnings:?}");
+}
+
+#[test]
+fn pool_and_consumer_keys_get_a_warning() {
+    let broker = "kafka_bootstrap_servers: '127.0.0.1:1', ";
+    for (from, required, key) in [
+        ("postgres:t", "", "pg_connection_pool_min_idle"),
+        ("mysql:t", "", "mysql_pool_min"),
+        ("mysql:t", "", "mysql_pool_max"),
+        ("debezium:t", broker, "kafka_consumer_group_id"),
+        ("debezium:t", broker, "batch_max_size"),
+        ("debezium:t", broker, "batch_max_duration"),
+    ] {
+        let params = format!("params: {{{required}{key}: '1'}}");
+        let (_, warnings) = read(&format!("datasets: [{{name: t, from: '{from}', {params}, acceleration: {{}}}}]"));
+        assert!(warnings.contains(&format!("params.{key}: it has no effect")), "{warnings}");
+    }
 }
 
 #[test]

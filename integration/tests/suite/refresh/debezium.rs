@@ -245,6 +245,7 @@ mod full {
             let trusted = ("kafka_ssl_ca_location", certificate.to_str().context("the path is no text")?);
             let by_name = kafka.address().replace("127.0.0.1", "localhost");
             let by_name = ("kafka_bootstrap_servers", by_name.as_str());
+            let scram = ("kafka_sasl_mechanism", "SCRAM-SHA-512");
             let login = [
                 ("kafka_security_protocol", "SASL_SSL"),
                 ("kafka_sasl_mechanism", "PLAIN"),
@@ -258,7 +259,9 @@ mod full {
                 (vec![trusted, by_name], Some("certificate")),
                 (vec![trusted, by_name, ("kafka_ssl_endpoint_identification_algorithm", "none")], None),
                 (vec![trusted, ("kafka_sasl_password", "wrong")], Some("SaslAuthenticationFailed")),
-                (vec![trusted, ("kafka_sasl_mechanism", "SCRAM-SHA-256")], Some("unsupported sasl mechanism")),
+                (vec![trusted, ("kafka_sasl_mechanism", "SCRAM-SHA-256")], None),
+                (vec![trusted, scram], None),
+                (vec![trusted, scram, ("kafka_sasl_password", "wrong")], Some("SaslAuthenticationFailed")),
             ] {
                 let source = remote(&kafka, "t", &[&login[..], &params[..]].concat());
                 let opened = ancho_sources::open(&source).await;

@@ -238,8 +238,11 @@ mod full {
                 ["types", "parts", "vacant", "changed", "first_version", "evolved", "imported", "positions", "log"];
             lake.check_tables(&client, &tables, &["parts", "changed"]).await?;
             lake.compare(&client, "direct_evolved", "evolved", "id = 1 AND again IS NULL").await?;
-            client.apply(&spec("pinned", &lake.source("pinned.metadata.json"), COPY)).await?;
-            lake.compare(&client, "pinned", "changed", "true").await?;
+            // The metadata of the second is compressed with gzip.
+            for (name, location) in [("pinned", "pinned.metadata.json"), ("packed", "packed")] {
+                client.apply(&spec(name, &lake.source(location), COPY)).await?;
+                lake.compare(&client, name, "changed", "true").await?;
+            }
             lake.check_appends(&client).await?;
             for (table, reason) in [
                 ("equality", "equality deletes are not supported"),

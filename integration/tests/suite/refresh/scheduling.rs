@@ -18,7 +18,7 @@ use crate::loading::integer;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Status and JSON body of an HTTP request.
-async fn http(at: &str, method: &str, path: &str, body: &str) -> anyhow::Result<(u16, Value)> {
+pub(super) async fn http(at: &str, method: &str, path: &str, body: &str) -> anyhow::Result<(u16, Value)> {
     let mut stream = TcpStream::connect(at).await?;
     let head = format!("{method} {path} HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\nContent-Length: {}", body.len());
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;

@@ -24,6 +24,8 @@ mod full {
     use serde_json::{Value, json};
     use tokio::net::TcpListener;
 
+    use crate::refresh::scheduling::http;
+
     const PATIENCE: Duration = Duration::from_secs(60);
 
     async fn count(client: &Client, table: &str) -> anyhow::Result<i64> {
@@ -188,6 +190,10 @@ mod full {
                 ensure!(failure.kind() == ErrorKind::Unavailable && failure.error.message.contains(why), "{failure:?}");
             }
             ensure!(!is_ready(&new, "waits").await? && is_ready(&new, "early").await?);
+            let at = successor.http_address().context("HTTP")?;
+            let (status, probe) = http(&at, "GET", "/v1/ready", "").await?;
+            let reason = "dataset waits has not been refreshed since it was restored";
+            ensure!(status == 503 && probe["reasons"].to_string().contains(reason), "{status} {probe}");
 
             // A missing file is not retried, and the other is cancelled.
             new.action("ancho.cancel_refresh", r#"{"table": "given_up"}"#).await?;
@@ -200,6 +206,7 @@ mod full {
                 let first = wait_until(name, PATIENCE, || async { Ok(Some(count(&new, name).await?)) }).await?;
                 ensure!(first == 4 && is_ready(&new, name).await?, "{name}: {first}");
             }
+            ensure!(http(&at, "GET", "/v1/ready", "").await?.0 == 200);
             successor.stop().await
         });
     }

@@ -23,9 +23,10 @@ fn kept(filter: Expr, rows: &RecordBatch) -> Result<Vec<usize>> {
 
 #[test]
 fn every_format_is_compared_as_a_time() {
-    let cases: [(ArrayRef, TimeFormat, &[usize]); 6] = [
+    let cases: [(ArrayRef, TimeFormat, &[usize]); 7] = [
         (Arc::new(Int32Array::from(vec![90_000, 90_001])), TimeFormat::UnixSeconds, &[1]),
         (Arc::new(Int64Array::from(vec![90_000_499, 90_000_500])), TimeFormat::UnixMillis, &[1]),
+        (Arc::new(Int64Array::from(vec![90_000_499_999_999, 90_000_500_000_000])), TimeFormat::UnixNanos, &[1]),
         (Arc::new(Int32Array::from(vec![i32::MAX])), TimeFormat::UnixNanos, &[]),
         (Arc::new(Date32Array::from(vec![0, 1])), TimeFormat::Date, &[1]),
         (Arc::new(StringArray::from(vec!["1970-01-01", "1970-01-02"])), TimeFormat::Date, &[1]),

@@ -222,6 +222,7 @@ mod tests {
             (SERVERS, "kafka://a:1", "host:port"),
             (PASSWORD, "hunter2", "reference"),
             ("kafka_sasl_mechanism", "GSSAPI", "PLAIN or SCRAM-SHA-256"),
+            ("debezium_transport", "nats", "expected kafka"),
             ("debezium_message_format", "avro", "Avro"),
             ("debezium_transaction_topic", "a b", "name of a topic"),
             ("kafka_typo", "${env:X}", "unknown key"),

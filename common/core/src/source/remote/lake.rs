@@ -270,6 +270,7 @@ mod tests {
             ("delta_lake_aws_endpoint", "s3.example.com"),
             ("delta_lake_aws_access_key_id", "id"),
             ("delta_lake_aws_secret_access_key", "${secrets:KEY}"),
+            ("delta_lake_aws_session_token", "${secrets:TOKEN}"),
             ("client_timeout", "5s"),
         ];
         let remote = remote("delta_lake:s3a://b/t", &params);
@@ -278,6 +279,7 @@ mod tests {
         assert_eq!(s3.region.as_deref(), Some("eu-west-1"));
         assert_eq!(s3.endpoint.as_deref(), Some("https://s3.example.com"));
         assert_eq!((s3.key, s3.secret), (Some(Secret::new("id")), Some(Secret::new("${env:KEY}"))));
+        assert_eq!(s3.session_token, Some(Secret::new("${env:TOKEN}")));
         assert_eq!(s3.client_timeout.as_deref(), Some("5s"));
     }
 

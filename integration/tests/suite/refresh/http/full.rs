@@ -188,6 +188,21 @@ fn cached_responses_expire_and_a_refresh_reaches_every_scheduler() {
         let is_new = || async { check(client, "SELECT content FROM stale", &["2"]).await.map(Some) };
         wait_until("the revalidation", Duration::from_secs(60), is_new).await?;
 
+        // The limit holds for the misses of the first query, and for the revalidations of the second.
+        server.set("/v1/slow", &[Reply::Slow]);
+        let limited = "params: {allowed_request_paths: /slow, request_query_filters: enabled, max_concurrent_requests: 2}, \
+                       acceleration: {refresh_mode: caching, \
+                       params: {caching_ttl: 0s, caching_stale_while_revalidate_ttl: 1h}}";
+        client.apply(&dataset("limited", &format!("{}/v1", server.url), limited)).await?;
+        let five =
+            "SELECT count(*) FROM limited WHERE request_path = '/slow' AND request_query IN ('a', 'b', 'c', 'd', 'e')";
+        for sent in [5, 10] {
+            check(client, five, &["5"]).await?;
+            let have_arrived = || async { Ok((server.requests("/v1/slow").len() == sent).then_some(())) };
+            wait_until("the requests", Duration::from_secs(60), have_arrived).await?;
+            ensure!((1..=2).contains(&server.most_at_once()), "{} at once", server.most_at_once());
+        }
+
         server.set("/a.csv", &[plain("id\n1\n")]);
         client.apply(&cached("file", "/a.csv", "caching_ttl: 1h")).await?;
         let queries = (0..8).map(|_| check(&clients[1], "SELECT id FROM file", &["1"]));

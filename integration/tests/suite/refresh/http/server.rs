@@ -6,6 +6,7 @@ use std::{
     path::Path,
     process::Command,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use anyhow::ensure;
@@ -39,6 +40,8 @@ pub enum Reply {
     Redirect(String),
     /// The query and the body of the request.
     Echo,
+    /// `1`, after a pause in which other requests can arrive.
+    Slow,
     Never,
 }
 
@@ -51,6 +54,8 @@ struct Site {
     /// By path. Each request takes one, and the last one stays.
     replies: HashMap<String, Vec<Reply>>,
     log: Vec<(Uri, HeaderMap)>,
+    pausing: usize,
+    most_pausing: usize,
 }
 
 pub struct Server {
@@ -104,6 +109,11 @@ impl Server {
         site.log.iter().filter(|(uri, _)| uri.path() == path).map(|(_, headers)| headers.clone()).collect()
     }
 
+    /// The most slow requests that were unanswered at one time.
+    pub fn most_at_once(&self) -> usize {
+        self.site.lock().unwrap().most_pausing
+    }
+
     pub fn total(&self) -> usize {
         self.site.lock().unwrap().log.len()
     }
@@ -141,9 +151,23 @@ async fn answer(State(site): State<Arc<Mutex<Site>>>, uri: Uri, headers: HeaderM
         (Reply::Status(status), _) => response.status(status).body(Body::empty()),
         (Reply::Redirect(to), _) => response.status(307).header("location", to).body(Body::empty()),
         (Reply::Echo, _) => response.body(Body::from(format!("{} {body}", uri.query().unwrap_or_default()))),
+        (Reply::Slow, _) => {
+            pause(&site).await;
+            response.body(Body::from("1"))
+        }
         (Reply::Never, _) => return std::future::pending().await,
     };
     response.unwrap()
+}
+
+async fn pause(site: &Mutex<Site>) {
+    {
+        let mut site = site.lock().unwrap();
+        site.pausing += 1;
+        site.most_pausing = site.most_pausing.max(site.pausing);
+    }
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    site.lock().unwrap().pausing -= 1;
 }
 
 struct Tls(TcpListener, TlsAcceptor);

@@ -211,9 +211,10 @@ fn splits_share_one_snapshot_whatever_is_written() {
                 ensure!(values.len() as u64 == rows && Some(found.to_string()) == *sum, "{name}: {found}, not {sum:?}");
             }
         }
-        let few = Source::open(remote(&postgres, "t", &[("connection_pool_size", "2")])).await?;
-        ensure!(few.splits(&[], None).await?.len() == 2);
-        drop(few);
+        for key in ["connection_pool_size", "pg_connection_pool_size"] {
+            let few = Source::open(remote(&postgres, "t", &[(key, "2")])).await?;
+            ensure!(few.splits(&[], None).await?.len() == 2, "{key}");
+        }
 
         // A table that is reloaded while it is being opened does not appear empty.
         let writer = postgres.connect().await?;

@@ -4,12 +4,14 @@ use std::{fs, ops::Range};
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client,
-    cluster::processes::{ProcessBuilder, Processes},
+    cluster::processes::{ProcessBuilder, Processes, binary},
     postgres::Postgres,
     run, turns,
     wait::wait_until,
 };
 use anyhow::ensure;
+use serde_json::Value;
+use tokio::process::Command;
 
 use super::{PATIENCE, becomes, history, http, patch, recorded, spec, status, write_source};
 use crate::loading::integer;
@@ -178,4 +180,55 @@ async fn lag_comes_into(cluster: &Processes, wanted: Range<u64>) -> anyhow::Resu
         .await?;
     }
     Ok(())
+}
+
+/// What a command of the CLI prints.
+async fn ancho(cluster: &Processes, command: &str) -> anyhow::Result<String> {
+    let output =
+        Command::new(binary()?).args(command.split(' ')).arg("--url").arg(cluster.flight_url(0)).output().await?;
+    ensure!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
+}
+
+#[test]
+fn the_cli_shows_failures_cancels_retries_and_takes_new_columns() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().executors(1).start().await?;
+        let (client, folder) = (cluster.client(0)?, tempfile::tempdir()?);
+        let dir = folder.path();
+        ensure!(ancho(&cluster, "datasets").await? == "no datasets");
+        write_source(dir, "a", 3)?;
+        let hourly = spec(dir, "a", "refresh_check_interval: 1h");
+        client.apply(&hourly).await?;
+        let listed: Value = serde_json::from_str(&ancho(&cluster, "datasets --json").await?)?;
+        ensure!(listed[0]["name"] == "a" && listed[0]["status"] == "Ready", "{listed}");
+        ensure!(listed[0]["next_refresh"].as_str() > listed[0]["last_refresh"].as_str(), "{listed}");
+
+        fs::remove_file(dir.join("a.csv"))?;
+        ensure!(refresh(&client).await.is_err());
+        recorded(&client, "a", "attempt = 4 AND status = 'failed'").await?;
+        let shown = ancho(&cluster, "datasets").await?;
+        for part in ["┆ full ┆ Error", "\na: file://", "a.csv is no file"] {
+            ensure!(shown.contains(part), "{part} is not in\n{shown}");
+        }
+        let log = cluster.log("scheduler-1")?;
+        ensure!(log.matches("a refresh failed;").count() == 1, "three failed retries are logged once:\n{log}");
+
+        // The next retry is 3 s away, but may have begun.
+        let said = ancho(&cluster, "refresh --cancel a").await?;
+        ensure!(said.starts_with("cancelled the") && said.ends_with("refresh of dataset a"), "{said}");
+        ensure!(history(&client, "a").await?.last().is_some_and(|next| next == "schedule scheduled"));
+        ensure!(ancho(&cluster, "refresh --cancel a").await? == "no refresh of dataset a is running");
+
+        write_source(dir, "a", 3)?;
+        client.apply(&hourly).await?;
+        fs::write(dir.join("a.csv"), "v,w\n1,5\n")?;
+        ensure!(refresh(&client).await.is_err_and(|failure| failure.error.message.contains("column w is new")));
+        client.apply(&hourly.replace("name: a,", "name: a, on_schema_change: sync_all_columns,")).await?;
+        fs::write(dir.join("a.csv"), "v,w,x\n1,5,7\n")?;
+        ensure!(ancho(&cluster, "refresh a").await?.starts_with("replaced a "));
+        ensure!(integer(&client, "SELECT sum(x) FROM a").await? == 7);
+        cluster.stop().await
+    });
 }

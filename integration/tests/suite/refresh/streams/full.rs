@@ -1,6 +1,7 @@
 //! Change streams under load, changes of the schema and crashes.
 use std::{
     fs,
+    ops::RangeInclusive,
     process::{Child, Stdio},
     time::Duration,
 };
@@ -8,7 +9,10 @@ use std::{
 use ancho_integration::{
     Client,
     client::{first_column, single_integer},
-    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    cluster::{
+        in_process::ClusterBuilder,
+        processes::{ProcessBuilder, Processes},
+    },
     postgres::Postgres,
     run, turns, wait_until,
 };
@@ -68,6 +72,15 @@ async fn wait_for_progress(client: &Client, postgres: &Postgres) -> anyhow::Resu
         DEADLINE,
         || async move { Ok((integer(client, newest).await? > before).then_some(())) },
     )
+    .await
+}
+
+async fn wait_for_metric(cluster: &Processes, name: &str, wanted: RangeInclusive<f64>) -> anyhow::Result<()> {
+    wait_until(name, DEADLINE, || async {
+        let found = cluster.metric(name).await?;
+        ensure!(wanted.contains(&found), "it is {found}");
+        Ok(Some(()))
+    })
     .await
 }
 
@@ -220,6 +233,57 @@ fn a_lost_partition_leads_to_a_new_copy_that_follows_the_source() {
         wait_for_error(&client, "t", None).await?;
         wait_for_slots(&postgres, 1).await?;
         ensure!(in_source(&postgres, slots).await? != first_slots, "the table was not copied again");
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_stream_on_the_threads_of_queries_has_metrics_and_is_copied_after_an_accepted_loss() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let mut postgres = Postgres::start().await?;
+        let url = format!("postgresql://postgres@127.0.0.1:{}/postgres?sslmode=disable", postgres.port());
+        let builder = ProcessBuilder::default().executors(2).session_ttl(Duration::from_secs(4)).env("PG_URL", &url);
+        // Only the accepted loss may lead to the copy.
+        let mut cluster = builder.failover_after(Duration::from_secs(600)).start().await?;
+        let client = cluster.client(0)?;
+        postgres
+            .execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 200), 0")
+            .await?;
+        let spec = "runtime: {params: {dedicated_thread_pool: disabled}}\n\
+                    datasets: [{name: t, from: 'postgres:public.t', params: {pg_connection_string: '${env:PG_URL}'}, \
+                    acceleration: {partition_by: ['bucket(4, id)'], refresh_mode: changes}}]";
+        client.apply(spec).await?;
+        let (rows, slots) = ("SELECT concat(id, ' ', n) FROM t", "SELECT slot_name FROM pg_replication_slots");
+        postgres.execute("UPDATE t SET n = 1 WHERE id <= 100").await?;
+        converge(&client, &postgres, rows).await?;
+        wait_for_metric(&cluster, "ancho_dataset_cdc_applied_rows_total", 100.0..=100.0).await?;
+        ensure!(!has_apply_threads(cluster.pids()[0])?);
+        let first_slots = in_source(&postgres, slots).await?;
+
+        cluster.kill_executor(1)?;
+        postgres.execute("DELETE FROM t WHERE id <= 20").await?;
+        let unserved = "SELECT CAST(partition_id AS VARCHAR) FROM system.partitions WHERE state <> 'served'";
+        let lost = wait_until("lost partitions", DEADLINE, || async {
+            Ok(Some(first_column(&client.query(unserved).await?)?).filter(|ids| !ids.is_empty()))
+        })
+        .await?;
+        for (index, id) in lost.iter().enumerate() {
+            let accepted =
+                client.action("ancho.recover", format!(r#"{{"partition": {id}, "accept_loss": true}}"#)).await;
+            // After the first, the copy may have replaced the table.
+            ensure!(accepted.is_ok() || index > 0, "{accepted:?}");
+        }
+        converge(&client, &postgres, rows).await?;
+        postgres.execute("UPDATE t SET n = n + 10 WHERE id % 2 = 0").await?;
+        converge(&client, &postgres, rows).await?;
+        wait_for_slots(&postgres, 1).await?;
+        ensure!(in_source(&postgres, slots).await? != first_slots, "the table was not copied again");
+
+        let failures = cluster.metric("ancho_dataset_cdc_failures_total").await?;
+        postgres.kill();
+        wait_for_metric(&cluster, "ancho_dataset_cdc_failures_total", failures + 1.0..=f64::MAX).await?;
+        wait_for_metric(&cluster, "ancho_dataset_cdc_lag_seconds", 1.0..=f64::MAX).await?;
         cluster.stop().await
     });
 }
