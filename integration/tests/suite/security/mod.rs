@@ -1,4 +1,7 @@
 //! TLS, authentication and authorization.
 mod authentication;
 mod authorization;
+mod matrix;
+mod openapi;
+mod server;
 mod tls;

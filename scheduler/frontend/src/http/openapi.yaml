@@ -21,6 +21,37 @@ tags:
   - { name: datasets, description: Datasets and the snapshots of tables. }
 
 paths:
+  /:
+    get:
+      operationId: getConsole
+      tags: [cluster]
+      summary: Serves the web console
+      responses:
+        "200":
+          description: Its page.
+          content:
+            text/html:
+              schema: { type: string }
+  /console/{file}:
+    get:
+      operationId: getConsoleFile
+      tags: [cluster]
+      summary: Serves a file of the web console
+      parameters:
+        - name: file
+          in: path
+          required: true
+          schema: { type: string }
+      responses:
+        "200":
+          description: The file.
+          content:
+            text/javascript:
+              schema: { type: string }
+            text/css:
+              schema: { type: string }
+            image/svg+xml:
+              schema: { type: string }
   /health:
     get:
       operationId: getHealth
@@ -749,10 +780,11 @@ components:
                 type: array
                 items:
                   type: object
-                  required: [node_id, url]
+                  required: [node_id, url, voter]
                   properties:
                     node_id: { type: integer }
                     url: { type: string }
+                    voter: { type: boolean }
     Refresh:
       description: What was done.
       content:

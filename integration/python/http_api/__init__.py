@@ -1,0 +1,1 @@
+"""Checks the HTTP API of a running cluster against its OpenAPI document."""

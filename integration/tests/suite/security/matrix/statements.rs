@@ -1,0 +1,101 @@
+//! Every kind of statement, by every way of sending one.
+use std::{collections::BTreeSet, path::Path};
+
+use ancho_scheduler::{frontend::StatementKind, query::statement::Statement};
+use anyhow::{Context, Result};
+
+use super::{
+    Allowed::{self, IsAnswered, Succeeds},
+    Level::{self, Admin, Read, User, Write},
+    Matrix,
+    calls::Call,
+    first_word, source,
+};
+
+/// They run in this order, each once. `DIR` stands for the URL of the local files.
+const STATEMENTS: &[(&str, Level, Allowed)] = &[
+    ("SELECT 1", User, Succeeds),
+    ("SHOW TABLES", User, Succeeds),
+    ("SELECT count(*) FROM system.queries", User, Succeeds),
+    ("SET application_name = 'matrix'", User, Succeeds),
+    ("SHOW timezone", User, Succeeds),
+    ("KILL QUERY 'none'", User, IsAnswered),
+    ("SELECT * FROM t", Read, Succeeds),
+    ("SELECT (SELECT max(a) FROM t) AS a", Read, Succeeds),
+    ("DESCRIBE t", Read, Succeeds),
+    ("SHOW CREATE TABLE t", Read, Succeeds),
+    ("EXPLAIN SELECT * FROM t", Read, Succeeds),
+    ("EXPLAIN ANALYZE SELECT * FROM t", Read, Succeeds),
+    ("SELECT * FROM system.users", Admin, Succeeds),
+    ("SELECT * FROM system.api_keys", Admin, Succeeds),
+    ("CREATE TABLE u AS SELECT * FROM t", Write, Succeeds),
+    ("CREATE TEMP TABLE scratch (a INT)", Write, Succeeds),
+    ("INSERT INTO u VALUES (5)", Write, Succeeds),
+    ("UPDATE u SET a = a + 1", Write, Succeeds),
+    ("EXPLAIN DELETE FROM u WHERE a = 6", Write, Succeeds),
+    ("DELETE FROM u WHERE a = 6", Write, Succeeds),
+    ("MERGE INTO u USING (SELECT 2 AS a) s ON u.a = s.a WHEN MATCHED THEN DELETE", Write, Succeeds),
+    ("TRUNCATE TABLE u", Write, Succeeds),
+    ("COPY t TO 'DIR/t.csv'", Write, Succeeds),
+    ("COPY u FROM 'DIR/t.csv'", Write, Succeeds),
+    ("ALTER TABLE u ADD COLUMN b INT", Write, Succeeds),
+    ("OPTIMIZE TABLE u", Write, Succeeds),
+    ("ANALYZE u", Write, Succeeds),
+    ("ANALYZE", Write, Succeeds),
+    ("CREATE SCHEMA s", Write, Succeeds),
+    ("CREATE VIEW s.v AS SELECT * FROM u", Write, Succeeds),
+    ("SELECT * FROM s.v", Read, Succeeds),
+    ("COMMENT ON TABLE u IS 'text'", Write, Succeeds),
+    ("ALTER VIEW s.v RENAME TO s.w", Write, Succeeds),
+    ("DROP VIEW s.w", Write, Succeeds),
+    ("DROP SCHEMA s", Write, Succeeds),
+    ("CREATE TABLE kept (a INT) WITH (snapshots_location = 'DIR/snapshots/')", Admin, Succeeds),
+    ("CREATE SNAPSHOT OF kept", Write, Succeeds),
+    ("PIN SNAPSHOT '00000000-0000-0000-0000-000000000000' OF kept", Write, IsAnswered),
+    ("UNPIN SNAPSHOT OF kept", Write, Succeeds),
+    ("RESTORE TABLE kept FROM SNAPSHOT '00000000-0000-0000-0000-000000000000'", Write, IsAnswered),
+    ("CREATE USER ann", Admin, Succeeds),
+    ("ALTER USER ann ROLE read", Admin, Succeeds),
+    ("CREATE API KEY of_ann FOR ann", Admin, Succeeds),
+    ("DROP API KEY IF EXISTS gone", User, Succeeds),
+    ("GRANT INSERT ON u TO ann", Admin, Succeeds),
+    ("REVOKE INSERT ON u FROM ann", Admin, Succeeds),
+    ("DROP USER ann", Admin, Succeeds),
+    ("DROP TABLE u", Write, Succeeds),
+];
+
+pub(super) async fn check(matrix: &mut Matrix, files: &Path) -> Result<()> {
+    let mut covered = BTreeSet::new();
+    for (number, &(sql, needs, allowed)) in STATEMENTS.iter().enumerate() {
+        let sql = sql.replace("DIR", &format!("file://{}", files.display()));
+        // Only its kind is needed, and without a session nothing is temporary.
+        let statement = Statement::parse(&sql.replace(" TEMP ", " ")).with_context(|| sql.clone())?;
+        covered.insert(first_word(&format!("{statement:?}")).to_owned());
+        let mut ways = vec![Call::Http("POST", "/v1/sql".to_owned(), sql.clone()), Call::Query(sql.clone())];
+        if !sql.starts_with("CREATE API KEY") {
+            ways.push(Call::Submit(sql.clone()));
+        }
+        if statement.kind() == StatementKind::Update {
+            ways.push(Call::Update(sql));
+        }
+        for way in &ways {
+            matrix.refuses(way, needs).await?;
+        }
+        matrix.allows(&ways[number % ways.len()], needs, allowed).await?;
+    }
+    let transaction = "BEGIN; SELECT 1; DELETE FROM t WHERE a = 2; COMMIT";
+    for way in [Call::Http("POST", "/v1/sql".to_owned(), transaction.to_owned()), Call::Submit(transaction.to_owned())]
+    {
+        matrix.check(&way, Write, Succeeds).await?;
+    }
+    matrix.covers("the cases of statements", &covered, &variants()?);
+    Ok(())
+}
+
+/// The names of the variants of [`Statement`].
+fn variants() -> Result<BTreeSet<String>> {
+    let text = source("scheduler/src/statements/statement.rs")?;
+    let lines = text.lines().skip_while(|line| *line != "pub enum Statement {").take_while(|line| *line != "}");
+    let names = lines.filter_map(|line| line.strip_prefix("    ")).map(first_word);
+    Ok(names.filter(|name| !name.is_empty()).map(str::to_owned).collect())
+}
