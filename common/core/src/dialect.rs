@@ -7,7 +7,7 @@ use std::{any::TypeId, cell::Cell};
 use datafusion::{
     error::DataFusionError,
     logical_expr::sqlparser::{
-        ast::{Expr, Ident},
+        ast::{Expr, Ident, Statement},
         dialect::{Dialect, GenericDialect, Precedence},
         keywords::Keyword,
         parser::{Parser, ParserError},
@@ -28,7 +28,8 @@ const QUERY_STARTS: [Keyword; 5] = [Keyword::SELECT, Keyword::WITH, Keyword::VAL
 /// # Errors
 /// Those of `parse`; the bound was reached.
 pub fn with_dialect<T>(length: usize, parse: impl FnOnce(&dyn Dialect) -> Result<T>) -> Result<T> {
-    let dialect = Bounded { attempts_left: Cell::new(ATTEMPTS + ATTEMPTS_PER_BYTE * length) };
+    let dialect =
+        Bounded { attempts_left: Cell::new(ATTEMPTS + ATTEMPTS_PER_BYTE * length), insert_alias: Cell::new(false) };
     let parsed = parse(&dialect);
     if dialect.attempts_left.get() > 0 {
         return parsed;
@@ -100,9 +101,24 @@ fn is_at_set_operation(parser: &Parser) -> bool {
     after.nth(1).is_some_and(|token| is(token, &[Keyword::UNION, Keyword::EXCEPT, Keyword::INTERSECT]))
 }
 
+/// Whether the next statement is an `INSERT` that gives its table an alias.
+fn has_insert_alias(parser: &Parser) -> bool {
+    if !is(&parser.peek_token_ref().token, &[Keyword::INSERT, Keyword::WITH]) {
+        return false;
+    }
+    let tokens = (parser.index()..).map(|at| &parser.token_at(at).token);
+    let tokens = tokens.take_while(|token| !matches!(token, Token::EOF | Token::SemiColon));
+    let tokens = tokens.filter(|token| !matches!(token, Token::Whitespace(_)));
+    // The tokens that follow the parts of the table's name.
+    let mut after_parts = tokens.skip_while(|token| !is(token, &[Keyword::INTO])).skip(2).step_by(2);
+    after_parts.find(|token| **token != Token::Period).is_some_and(|token| is(token, &[Keyword::AS]))
+}
+
 #[derive(Debug)]
 struct Bounded {
     attempts_left: Cell<usize>,
+    /// The statement has `INSERT INTO t AS`. Without `AS`, the parser would take a keyword for the alias.
+    insert_alias: Cell<bool>,
 }
 
 macro_rules! as_generic {
@@ -138,6 +154,15 @@ impl Dialect for Bounded {
         use Token::{Arrow, HashArrow, HashLongArrow, LongArrow, StringConcat};
         matches!(parser.peek_token_ref().token, StringConcat | Arrow | LongArrow | HashArrow | HashLongArrow)
             .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+    }
+
+    fn parse_statement(&self, parser: &mut Parser) -> Option<Result<Statement, ParserError>> {
+        self.insert_alias.set(has_insert_alias(parser));
+        None
+    }
+
+    fn supports_insert_table_alias(&self) -> bool {
+        self.insert_alias.get()
     }
 
     fn supports_numeric_literal_underscores(&self) -> bool {

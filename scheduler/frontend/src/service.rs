@@ -25,7 +25,8 @@ pub enum StatementKind {
 /// What planning a statement tells without running it.
 #[derive(Debug, Clone)]
 pub struct PreparedStatement {
-    /// Columns of the result. Any Arrow type may occur here: the front end turns them into the edge's types. Ignored for updates.
+    /// Columns of the result. Any Arrow type may occur here: the front end turns them into the edge's types. An update has
+    /// those of its `RETURNING` clause, whose rows go to [`Caller::returned`].
     pub schema: SchemaRef,
     /// One field per parameter in the order of position (`$1` first, `$10` after `$9`), of the type that the planner
     /// gave it; of type `Null` if it gave none, which clients see as text.

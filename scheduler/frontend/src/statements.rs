@@ -19,9 +19,10 @@ use super::{
     handle::StatementHandle,
     placeholders::number_placeholders,
     request::RequestContext,
+    returned::{ReturnedRows, may_return},
     script::Script,
     service::{Ingest, QueryStream, SharedService, StatementKind},
-    split::encoded_bytes,
+    split::{encoded_bytes, split_batch},
 };
 
 /// Rows on their way to a client, all of exactly `schema`.
@@ -36,7 +37,7 @@ pub struct EdgeRows {
 pub struct Prepared {
     /// To run it by.
     pub handle: StatementHandle,
-    /// Columns of the result in edge types; none for an update.
+    /// Columns of the result in edge types; none for an update without `RETURNING`.
     pub schema: SchemaRef,
     /// One field per parameter, in edge types.
     pub parameters: SchemaRef,
@@ -94,6 +95,7 @@ impl Statements {
         let prepared = self.service_in(transaction.as_deref())?.prepare_with(&self.context, &sql, None).await?;
         let schema = match prepared.kind {
             StatementKind::Query => announced_schema(&prepared.schema, !prepared.parameters.fields().is_empty()),
+            StatementKind::Update if may_return(&sql) => announced_schema(&prepared.schema, true),
             // Drivers tell updates from queries by the absence of result columns.
             StatementKind::Update => Arc::new(Schema::empty()),
         };
@@ -121,7 +123,7 @@ impl Statements {
     /// As [`SqlService::prepare`](super::service::SqlService::prepare).
     pub async fn announced(&self, handle: &StatementHandle) -> Result<SchemaRef> {
         if handle.kind == StatementKind::Update {
-            return Ok(count_schema());
+            return Ok(self.returned_schema(handle).await?.unwrap_or_else(count_schema));
         }
         let row = handle.parameters.as_ref().map(planning_row);
         let service = self.service_in(handle.transaction.as_deref())?;
@@ -135,10 +137,24 @@ impl Statements {
         Ok(announced_schema(&planned.schema, !handle.wanted.fields().is_empty()))
     }
 
+    /// The columns of an update's `RETURNING` clause, if it has one.
+    async fn returned_schema(&self, handle: &StatementHandle) -> Result<Option<SchemaRef>> {
+        if handle.changed.is_some() {
+            return Ok(handle.parameters.as_ref().map(RecordBatch::schema));
+        }
+        if !may_return(&handle.sql) {
+            return Ok(None);
+        }
+        let service = self.service_in(handle.transaction.as_deref())?;
+        let schema = service.prepare_with(&self.context, &handle.sql, None).await?.schema;
+        Ok((!schema.fields().is_empty()).then(|| announced_schema(&schema, true)))
+    }
+
     /// Runs a statement and yields its rows.
     ///
     /// A query with N bound rows runs N times, one after the other, and yields the results in that order; with none it
-    /// yields no row. An update is applied and yields one row with the count of changed rows.
+    /// yields no row. An update is applied and yields the rows of `RETURNING`, or else one row with the count of changed
+    /// rows.
     ///
     /// # Errors
     /// Whatever fails before the first row.
@@ -182,12 +198,38 @@ impl Statements {
     /// # Errors
     /// As [`SqlService::update`](super::service::SqlService::update).
     pub async fn update(&self, handle: StatementHandle, request: RequestId) -> Result<i64> {
+        self.update_returning(handle, request, None).await
+    }
+
+    /// Applies an update as [`Statements::update`] does, for a client that takes messages of `limit` bytes. The handle that
+    /// it gives carries the outcome: `changed`, and in `parameters` the rows of `RETURNING`. Running it writes nothing.
+    ///
+    /// # Errors
+    /// As [`Statements::update`]. Rows beyond the limit fail the update before its commit.
+    pub async fn apply(&self, handle: StatementHandle, request: RequestId, limit: usize) -> Result<StatementHandle> {
+        if handle.changed.is_some() {
+            return Ok(handle);
+        }
+        let schema = self.returned_schema(&handle).await?;
+        let returned = schema.is_some().then(|| Arc::new(ReturnedRows::new(limit)));
+        let changed = Some(self.update_returning(handle, request, returned.clone()).await?);
+        let parameters = returned.zip(schema).map(|(returned, schema)| returned.take(schema)).transpose()?;
+        Ok(StatementHandle { changed, parameters, ..StatementHandle::plain(String::new(), StatementKind::Update) })
+    }
+
+    async fn update_returning(
+        &self,
+        handle: StatementHandle,
+        request: RequestId,
+        returned: Option<Arc<ReturnedRows>>,
+    ) -> Result<i64> {
         if let Some(changed) = handle.changed {
             return Ok(changed);
         }
         let service = self.service_in(handle.transaction.as_deref())?;
         let request = request.asking(&handle.sql, handle.parameters.as_ref())?;
         let (caller, _here) = self.caller(request);
+        let caller = caller.returning(returned);
         let update = async move {
             match handle.parameters {
                 None => service.update(&handle.sql, None, &caller).await,
@@ -255,15 +297,17 @@ impl Statements {
         let _open = OpenScript { statements: self.clone(), transaction: id.clone() };
         let mut result = ScriptResult::Changed(0);
         for sql in &script.statements {
-            let prepared = self.prepare(sql, Some(id.clone())).await?;
+            // A statement sees the settings that an earlier one made.
+            let this = self.for_request(self.context.with_current_settings());
+            let prepared = this.prepare(sql, Some(id.clone())).await?;
             if !prepared.handle.wanted.fields().is_empty() {
                 return Err(Error::invalid("statements of a transaction in one request cannot have parameters"));
             }
             result = match prepared.handle.kind {
-                StatementKind::Update => {
-                    ScriptResult::Changed(self.update(prepared.handle, RequestId::default()).await?)
+                StatementKind::Update if prepared.schema.fields().is_empty() => {
+                    ScriptResult::Changed(this.update(prepared.handle, RequestId::default()).await?)
                 }
-                StatementKind::Query => collected(self.run(prepared.handle).await?).await?,
+                StatementKind::Update | StatementKind::Query => collected(this.run(prepared.handle).await?).await?,
             };
         }
         if script.commits {
@@ -275,7 +319,12 @@ impl Statements {
     }
 
     async fn run_update(&self, handle: StatementHandle) -> Result<EdgeRows> {
-        let count = self.update(handle, RequestId::default()).await?;
+        let done = self.apply(handle, RequestId::default(), usize::MAX).await?;
+        if let Some(rows) = done.parameters {
+            let schema = rows.schema();
+            return Ok(EdgeRows { schema, rows: stream::iter(split_batch(rows, self.slice_bytes)).map(Ok).boxed() });
+        }
+        let count = done.changed.unwrap_or(0);
         let schema = count_schema();
         let batch = RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(Int64Array::from(vec![count]))])
             .map_err(|e| Error::internal(format!("count does not fit its schema: {e}")))?;

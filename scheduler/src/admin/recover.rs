@@ -132,6 +132,8 @@ async fn load(engine: &QueryEngine, table: &Table, lost: &Partition, contents: &
     let plan = &fitted(contents, table, &since.map(|alteration| &alteration.change).collect::<Vec<_>>())?;
     let mut params = table.params.clone();
     params.retain(|name, _| !OPTIONS.contains(&name.as_str()));
+    // Rows that predate a constraint are better than none.
+    params.remove(ancho_control::state::CONSTRAINTS);
     params.insert(DURABILITY.to_owned(), table.durability().as_str().to_owned());
     let alike = new_table(
         table.name.recovered(),

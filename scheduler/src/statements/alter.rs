@@ -1,17 +1,20 @@
-//! `ALTER TABLE`: names, columns and parameters of a table. Each is one entry of the log; no row is rewritten.
+//! `ALTER TABLE`, `CREATE INDEX` and `DROP INDEX`. Each is one entry of the log and rewrites no row, except for a new
+//! constraint and a new column with a default.
 use std::sync::Arc;
 
 use ancho_common::{
     alter::ColumnChange,
     dialect::folded,
     error::{Error, Result},
-    ids::WriteId,
     partition::Partitioner,
     table_options::{Alter, INDEXES, OptionSpec, TableOptions, check_table_option, index_list},
 };
-use ancho_control::state::{ClusterState, Command, Table, alter::adjusted};
+use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{definition::stored_type, federation::check_stores_rows, object_name};
+use ancho_planner::{
+    catalog::{definition::stored_type, federation::check_stores_rows, object_name},
+    options::PlanOptions,
+};
 use datafusion::{
     execution::SessionState,
     logical_expr::{
@@ -24,12 +27,21 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::ddl;
+use super::{
+    constraints::{
+        alter::{Edit, column_command},
+        declare::{Declarations, Declared, Rule, default_sql, plain_columns},
+        text,
+    },
+    ddl,
+    show_create::identifier,
+};
 use crate::{context::QueryEngine, write::routes};
 
 /// An `ALTER TABLE` of one operation.
 #[derive(Debug, Clone)]
 pub struct AlterTable {
+    /// The table, or for `DROP INDEX` the index.
     name: ObjectName,
     /// A missing table is fine.
     if_exists: bool,
@@ -56,6 +68,14 @@ enum Operation {
     ChangeType(ColumnDef),
     SetOptions(Vec<SqlOption>),
     AddIndex(Vec<String>),
+    /// A change of defaults, constraints or index names in one step.
+    Edit(Edit),
+    AddConstraint(Declared),
+    AddUniqueIndex {
+        constraint: Declared,
+        /// An index of that name is fine and stays.
+        if_not_exists: bool,
+    },
 }
 
 impl AlterTable {
@@ -69,50 +89,86 @@ impl AlterTable {
         let Ok([operation]) = <[AlterTableOperation; 1]>::try_from(alter.operations) else {
             return Err(Error::unsupported("ALTER TABLE takes one change at a time; write one statement for each"));
         };
-        let operation = if plain { Operation::of(operation) } else { None };
+        let operation = match operation {
+            _ if !plain => None,
+            AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
+                Declared::of(&constraint)?.map(Operation::AddConstraint)
+            }
+            other => Operation::of(other),
+        };
         let operation = operation.ok_or_else(|| {
             Error::unsupported(
                 "of ALTER TABLE these forms are offered: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
-                 ALTER COLUMN … TYPE …, SET (option = value)",
+                 ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT, ADD CHECK or UNIQUE, DROP CONSTRAINT …, \
+                 SET (option = value)",
             )
         })?;
         Ok(Self { name, if_exists, operation })
     }
 
-    /// Sorts out what is offered of `CREATE INDEX ON t (a, b)`.
+    /// Sorts out what is supported of `CREATE [UNIQUE] INDEX [name] ON t (a, b)`.
     ///
     /// # Errors
-    /// `Unsupported`, saying what is offered instead.
+    /// `Unsupported`, saying what is supported instead.
     pub fn create_index(index: ast::CreateIndex) -> Result<Self> {
-        let offered = "CREATE INDEX ON t (a, b) is offered: an index is over columns, finds exact values, and goes \
-                       by its columns; ALTER TABLE t SET (indexes = 'a, (b, c)') sets them all";
-        let refused = |what: &str| Err(Error::unsupported(format!("{what}; {offered}")));
-        if index.name.is_some() {
-            return refused("indexes have no names");
-        }
+        let supported =
+            "write CREATE [UNIQUE] INDEX [name] ON t (a, b): an index is over columns and finds exact values";
+        let refused = |what: &str| Err(Error::unsupported(format!("{what}; {supported}")));
         let plain =
             index.using.is_none() && index.include.is_empty() && index.predicate.is_none() && index.with.is_empty();
-        if index.unique {
-            return refused("an index rejects no row that repeats a value; declare a PRIMARY KEY for that");
-        }
         let options = index.index_options.is_empty() && index.alter_options.is_empty();
-        if !plain || !options || index.nulls_distinct.is_some() || index.concurrently {
-            return refused("this form of CREATE INDEX is not offered");
+        if !plain || !options || index.nulls_distinct == Some(false) || index.concurrently {
+            return refused("this form of CREATE INDEX is not supported");
         }
-        let column = |column: &ast::IndexColumn| match &column.column.expr {
-            ast::Expr::Identifier(name)
-                if column.operator_class.is_none()
-                    && column.column.options == ast::OrderByOptions::default()
-                    && column.column.with_fill.is_none() =>
-            {
-                Some(folded(name))
-            }
-            _ => None,
-        };
-        let Some(columns) = index.columns.iter().map(column).collect::<Option<Vec<_>>>() else {
+        let Some(columns) = plain_columns(&index.columns) else {
             return refused("an index is over columns, without an order");
         };
-        Ok(Self { name: index.table_name, if_exists: false, operation: Operation::AddIndex(columns) })
+        let name = match index.name.as_ref().map(|name| name.0.as_slice()) {
+            None => None,
+            Some([only]) => only.as_ident().map(folded),
+            Some(_) => return refused("an index is in the schema of its table, so its name has none"),
+        };
+        let if_not_exists = index.if_not_exists;
+        let operation = match name {
+            name if index.unique => {
+                Operation::AddUniqueIndex { constraint: Declared { name, rule: Rule::Unique(columns) }, if_not_exists }
+            }
+            Some(name) => Operation::Edit(Edit::AddIndex { name, columns, if_not_exists }),
+            None => Operation::AddIndex(columns),
+        };
+        Ok(Self { name: index.table_name, if_exists: false, operation })
+    }
+
+    /// `DROP INDEX`.
+    pub(super) fn drop_index(names: Vec<ObjectName>, if_exists: bool) -> Result<Self> {
+        let Ok([name]) = <[ObjectName; 1]>::try_from(names) else {
+            return Err(Error::unsupported("DROP INDEX takes one index at a time"));
+        };
+        let operation = Operation::Edit(Edit::DropIndex(object_name(&name)?.table));
+        Ok(Self { name, if_exists, operation })
+    }
+
+    /// The name of the table that it changes; none if it drops an index that does not exist.
+    pub(crate) fn target(&self, state: &ClusterState) -> Result<Option<TableName>> {
+        let name = object_name(&self.name)?;
+        Ok(match self.operation {
+            Operation::Edit(Edit::DropIndex(_)) => {
+                state.table_of_index(&name.schema, &name.table).map(|table| table.name.clone())
+            }
+            _ => Some(name),
+        })
+    }
+
+    /// The table that it changes; none if that is missing and may be.
+    fn table<'a>(&self, state: &'a ClusterState) -> Result<Option<&'a Arc<Table>>> {
+        let target = self.target(state)?;
+        match target.as_ref().and_then(|name| state.table(name)) {
+            None if !self.if_exists => {
+                let kind = if target.is_some() { "table" } else { "index" };
+                Err(Error::not_found(format!("{kind} {} does not exist", object_name(&self.name)?)))
+            }
+            table => Ok(table),
+        }
     }
 
     /// The new name, if it renames the table.
@@ -130,13 +186,14 @@ impl AlterTable {
             let command = Command::RenameTable { name, to, if_exists: self.if_exists };
             return engine.define(command, caller).await;
         }
+        if self.operation.has_steps() {
+            return Box::pin(self.run_steps(engine, caller)).await;
+        }
         engine
             .write_attempts(|state, attempt| async move {
-                let name = object_name(&self.name)?;
-                let command = match state.table(&name) {
+                let command = match self.table(&state)? {
                     Some(table) => self.command(attempt.session(), &state, table).await?,
-                    None if self.if_exists => None,
-                    None => return Err(Error::not_found(format!("table {name} does not exist")).into()),
+                    None => None,
                 };
                 match command {
                     Some(command) => Ok(engine.define(command, caller).await?),
@@ -146,12 +203,45 @@ impl AlterTable {
             .await
     }
 
+    /// Runs a change that concerns the stored rows. The request's ID is recorded after its last step.
+    async fn run_steps(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+        let state = engine.node().linearizable().await?;
+        let Some(table) = self.table(&state)? else { return Ok(0) };
+        check_stores_rows(table)?;
+        match &self.operation {
+            Operation::AddConstraint(constraint) => {
+                Box::pin(engine.add_constraint(table.id, constraint, false)).await?
+            }
+            Operation::AddUniqueIndex { constraint, if_not_exists } => {
+                let existing = constraint.name.as_ref().and_then(|name| state.table_of_index(&table.name.schema, name));
+                if existing.is_none() || !if_not_exists {
+                    Box::pin(engine.add_constraint(table.id, constraint, true)).await?;
+                }
+            }
+            Operation::AddColumn { column, if_not_exists } => {
+                if table.schema.0.column_with_name(&folded(&column.name)).is_none() || !if_not_exists {
+                    Box::pin(add_column(engine, &state, table, column.clone(), caller)).await?;
+                }
+            }
+            _ => return Err(Error::internal("this change of a table has one step")),
+        }
+        let state = engine.node().linearizable().await?;
+        match state.tables.get(&table.id) {
+            Some(table) => engine.writer().nothing(table, caller).await,
+            None => Ok(0),
+        }
+    }
+
     /// What to propose; nothing if everything is as it is wanted.
     async fn command(&self, session: &SessionState, state: &ClusterState, table: &Table) -> Result<Option<Command>> {
         check_stores_rows(table)?;
         let exists = |name: &str| table.schema.0.column_with_name(name).is_some();
         let change = match &self.operation {
             Operation::RenameTable(_) => return Err(Error::internal("a renaming of a table is no change of columns")),
+            Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => {
+                return Err(Error::internal("a new constraint takes several steps"));
+            }
+            Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
             Operation::SetOptions(options) => return set_options(table, options),
             Operation::AddIndex(columns) => return add_index(table, columns),
             Operation::AddColumn { column, if_not_exists } => {
@@ -175,12 +265,21 @@ impl AlterTable {
             }
         };
         check_change(state, table, &change)?;
-        let (schema_version, write_id) = (table.schema_version, WriteId::new());
-        Ok(Some(Command::AlterColumns { table: table.id, schema_version, change, write_id }))
+        column_command(state, table, change).map(Some)
     }
 }
 
 impl Operation {
+    fn has_steps(&self) -> bool {
+        match self {
+            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } => true,
+            Self::AddColumn { column, .. } => column.options.iter().any(|option| {
+                matches!(option.option, ColumnOption::Default(_) | ColumnOption::Check(_) | ColumnOption::Unique(_))
+            }),
+            _ => false,
+        }
+    }
+
     fn of(operation: AlterTableOperation) -> Option<Self> {
         Some(match operation {
             AlterTableOperation::RenameTable { table_name: RenameTableNameKind::To(to) } => Self::RenameTable(to),
@@ -198,11 +297,50 @@ impl Operation {
                 column_name,
                 op: AlterColumnOperation::SetDataType { data_type, using: None, .. },
             } => Self::ChangeType(ColumnDef { name: column_name, data_type, options: Vec::new() }),
+            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::SetDefault { value } } => {
+                Self::Edit(Edit::Default { column: folded(&column_name), value: Some(Box::new(value)) })
+            }
+            AlterTableOperation::AlterColumn { column_name, op: AlterColumnOperation::DropDefault } => {
+                Self::Edit(Edit::Default { column: folded(&column_name), value: None })
+            }
+            AlterTableOperation::DropConstraint { if_exists, name, .. } => {
+                Self::Edit(Edit::DropConstraint { name: folded(&name), if_exists })
+            }
             AlterTableOperation::SetOptionsParens { options } => Self::SetOptions(options),
             AlterTableOperation::SetTblProperties { table_properties } => Self::SetOptions(table_properties),
             _ => return None,
         })
     }
+}
+
+/// Adds a column that has a default or constraints.
+async fn add_column(
+    engine: &QueryEngine,
+    state: &Arc<ClusterState>,
+    table: &Table,
+    mut column: ColumnDef,
+    caller: &Caller,
+) -> Result<()> {
+    let mut declared = Declarations::default();
+    declared.take_from(&mut column)?;
+    let (name, default) = (folded(&column.name), declared.defaults.pop());
+    // Files that exist lack the column, so it must allow NULL; a constraint keeps NULL out instead.
+    if default.is_some()
+        && let Some(at) = column.options.iter().position(|option| option.option == ColumnOption::NotNull)
+    {
+        column.options.remove(at);
+        let condition = text::parse(&format!("{} IS NOT NULL", identifier(&name)))?;
+        declared.constraints.push(Declared { name: None, rule: Rule::Check(Box::new(condition)) });
+    }
+    check_options(&column)?;
+    let attempt = Box::new(engine.attempt(state, PlanOptions::default())?);
+    let field = Arc::new(planned(attempt.session(), &column).await?);
+    check_change(state, table, &ColumnChange::Add { column: field.as_ref().clone() })?;
+    let default = match &default {
+        Some((_, value)) => Some(default_sql(attempt.session(), &field, value).await?),
+        None => None,
+    };
+    engine.add_column(table.id, (&field, default.as_deref()), &declared.constraints, caller).await
 }
 
 fn check_options(column: &ColumnDef) -> Result<()> {
@@ -314,6 +452,14 @@ mod tests {
             "alter table t set (sort_columns = 'a', cayenne_compaction_max_levels = 2)",
             "create index on t (a)",
             "create index on t (a, \"B\")",
+            "create index if not exists i on t (a)",
+            "create unique index on t (a)",
+            "drop index if exists i",
+            "alter table t alter column a set default 1",
+            "alter table t alter a drop default",
+            "alter table t add constraint c check (a > 0)",
+            "alter table t add unique (a, b)",
+            "alter table t drop constraint if exists c",
         ] {
             assert!(matches!(Statement::parse(sql), Ok(Statement::AlterTable(_))), "{sql}");
         }
@@ -324,9 +470,10 @@ mod tests {
             "alter table t alter column a set not null",
             "alter table t add constraint k primary key (a)",
             "alter table t add column c int first",
-            "create index i on t (a)",
-            "create index if not exists i on t (a)",
-            "create unique index on t (a)",
+            "create index s.i on t (a)",
+            "drop index i, j",
+            "alter table t add unique nulls not distinct (a)",
+            "alter table t add check (a > 0) not valid",
             "create index on t (a desc)",
             "create index on t (a + 1)",
             "create index on t using hash (a)",

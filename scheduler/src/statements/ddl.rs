@@ -30,7 +30,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
-use super::arrow_types;
+use super::{arrow_types, constraints::declare::Declarations};
 
 /// A `CREATE TABLE` as the cluster understands it.
 #[derive(Debug)]
@@ -61,6 +61,7 @@ pub async fn create_request(
         return Err(Error::invalid(format!("table option {option}: {problem}")));
     }
     let has_query = create.query.is_some();
+    let declarations = Declarations::take(&mut create)?;
     let arrow_types = arrow_types::take(&mut create)?;
     let text_types: Vec<_> = create.columns.iter_mut().map(super::text_columns::take).collect();
     let mut statement = DfStatement::Statement(Box::new(Sql::CreateTable(create)));
@@ -69,9 +70,6 @@ pub async fn create_request(
     let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(create)) = plan else {
         return Err(Error::unsupported("this form of CREATE TABLE is not offered"));
     };
-    if let Some((column, _)) = create.column_defaults.first() {
-        return Err(Error::unsupported(format!("column {column}: DEFAULT is not offered; give the value in INSERT")));
-    }
     let input = bind(passes::run_on_plan(create.input.as_ref().clone())?, parameters)?;
     let text_types =
         if text_types.is_empty() { ancho_sql::logical::text_types::of_columns(&input) } else { text_types };
@@ -84,9 +82,10 @@ pub async fn create_request(
     }
     let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
     let schema = super::text_columns::all_marked(session, &schema, &text_types)?;
-    let primary_key = primary_key(&create.constraints, &schema)?;
+    let primary_key = primary_key(&create.constraints, &schema);
     let name = table_name(&create.name)?;
-    let table = new_table(name, schema, partition_by, primary_key, params)?;
+    let mut table = new_table(name, schema, partition_by, primary_key, params)?;
+    Box::pin(declarations.add_to(session, &mut table)).await?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };
     Ok(CreateRequest { table, query: has_query.then_some(input) })
@@ -188,17 +187,12 @@ fn sql_type_action(params: &BTreeMap<String, String>) -> Result<UnsupportedTypeA
     }
 }
 
-fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef) -> Result<Vec<String>> {
+fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef) -> Vec<String> {
     let mut key = Vec::new();
     for constraint in constraints.iter() {
-        match constraint {
-            Constraint::PrimaryKey(columns) => {
-                key = columns.iter().map(|i| schema.field(*i).name().clone()).collect();
-            }
-            Constraint::Unique(_) => {
-                return Err(Error::unsupported("UNIQUE is not offered; declare a PRIMARY KEY"));
-            }
+        if let Constraint::PrimaryKey(columns) = constraint {
+            key = columns.iter().map(|i| schema.field(*i).name().clone()).collect();
         }
     }
-    Ok(key)
+    key
 }

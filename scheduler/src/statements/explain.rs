@@ -10,10 +10,9 @@ use arrow::array::RecordBatch;
 use datafusion::logical_expr::LogicalPlan;
 
 use super::{
-    dml::{Planned, with_typed_parameters},
+    dml::{Planned, insert, with_typed_parameters},
     query::single,
     statement::Statement,
-    update::inserted,
 };
 use crate::{
     context::QueryEngine,
@@ -64,8 +63,8 @@ pub(super) async fn logical(
             attempt.logical(super::show_create::resolved(statement, state)?, parameters).await?
         }
         Statement::Insert(statement) => {
-            let (table, input, kind) = inserted(state, attempt.logical(statement.clone(), parameters).await?)?;
-            planned(state, &table, result_types::resolve(input, attempt.session())?, kind)?
+            let write = Box::pin(insert::plan(attempt, state, statement, parameters, false)).await?;
+            planned(state, &write.table, write.rows, write.kind)?
         }
         Statement::Change(change) => {
             let table = existing(state, &change.table()?)?;

@@ -13,6 +13,7 @@ use ancho_planner::catalog::{
     federation::writable,
 };
 
+use super::constraints::defaults;
 use crate::{
     context::QueryEngine,
     write::{WriteKind, load::Begun},
@@ -50,18 +51,19 @@ impl QueryEngine {
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
         // The rows are asked for when all owners are there to take them.
-        let ready = self.attempts(|state, _| async move {
+        let ready = self.attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
             self.writer().check_owners(&state, &table)?;
-            Ok((state, table))
+            Ok((state, table, Box::new(attempt)))
         });
-        let (state, table) = ready.await?;
+        let (state, table, attempt) = ready.await?;
         check_layout(&table, &layout)?;
+        let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
         let Some(transaction) = self.transaction() else {
-            return self.writer().ingest(&state, &table, ingest.rows, WriteKind::Append, caller).await;
+            return self.writer().ingest(&state, &table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write = self.writer().ingest_within((&state, &table), ingest.rows, caller, &staged).await?;
+        let write = self.writer().ingest_within((&state, &table), rows, caller, &staged).await?;
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 

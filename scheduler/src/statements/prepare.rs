@@ -21,11 +21,12 @@ use datafusion::logical_expr::LogicalPlan;
 
 use super::{
     caching::Parsed,
+    constraints::like,
     ddl,
-    dml::{self, with_typed_parameters},
+    dml::{self, run::Write, with_typed_parameters},
     statement::Statement,
 };
-use crate::{context::QueryEngine, plan_cache::Planned};
+use crate::{context::QueryEngine, plan_cache::Planned, write::WriteKind};
 
 impl QueryEngine {
     pub(crate) async fn plan_statement(
@@ -66,7 +67,8 @@ impl QueryEngine {
                 if self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, Some(Arc::clone(&wanted))).is_none()
                     && !ancho_planner::catalog::views::are_large(attempt.session())
                 {
-                    let planned = Planned { state: Arc::clone(&state), scope: self.scope(), plan, schema: Arc::clone(&schema) };
+                    let planned =
+                        Planned { state: Arc::clone(&state), scope: self.scope(), plan, schema: Arc::clone(&schema) };
                     self.recent.put(sql, parameters, planned);
                 }
                 (schema, wanted)
@@ -78,24 +80,26 @@ impl QueryEngine {
                 (explain::schema(), plan.as_ref().map(parameter_schema).transpose()?.unwrap_or(none))
             }
             Statement::Insert(statement) => {
-                let plan = attempt.logical(statement.clone(), None).await?;
-                (none, parameter_schema(&plan)?)
+                let write = Box::pin(dml::insert::plan(&attempt, &state, statement, None, false)).await?;
+                Box::pin(write.announce(&attempt)).await?
             }
             Statement::CreateTable(create) => {
-                let request = ddl::create_request(attempt.session(), create.as_ref().clone(), None).await?;
+                let create = like::expanded(create.as_ref().clone(), &state)?;
+                let request = ddl::create_request(attempt.session(), create, None).await?;
                 let wanted = request.query.as_ref().map(parameter_schema).transpose()?;
                 (Arc::clone(&none), wanted.unwrap_or(none))
             }
             Statement::Change(change) => {
                 let table = existing(&state, &change.table()?)?;
-                let parameters = match change.plan(&table)? {
-                    dml::Planned::Clear => Arc::clone(&none),
-                    dml::Planned::Changes(_, query) => {
-                        let plan = attempt.logical(of_query(query)?, None).await?;
-                        parameter_schema(&with_typed_parameters(plan, &table)?)?
+                match change.plan(&table)? {
+                    dml::Planned::Clear => (Arc::clone(&none), none),
+                    dml::Planned::Changes(form, query) => {
+                        let rows = with_typed_parameters(attempt.logical(of_query(query)?, None).await?, &table)?;
+                        let (kind, returning) = (WriteKind::Change(form), change.returning(&table)?);
+                        let write = Write { table, rows, kind, first_of: Vec::new(), returning };
+                        Box::pin(write.announce(&attempt)).await?
                     }
-                };
-                (none, parameters)
+                }
             }
             Statement::Copy(_)
             | Statement::Catalog(_)
@@ -111,7 +115,7 @@ impl QueryEngine {
     }
 }
 
-fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
+pub(super) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
     let mut types: Vec<(usize, String, Option<DataType>)> = plan
         .get_parameter_types()?
         .into_iter()

@@ -7,7 +7,9 @@ use ancho_common::{
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
     text_types::TextType,
 };
-use ancho_control::state::{ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing};
+use ancho_control::state::{
+    CONSTRAINTS, ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing,
+};
 use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, TimeUnit};
@@ -18,6 +20,8 @@ use datafusion::{
     },
     sql::parser::Statement as DfStatement,
 };
+
+use super::constraints::like;
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
 pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
@@ -30,7 +34,7 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
     } else {
         let table = existing(state, &name)?;
         let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
-        definition(&table, state.snapshots.location.is_some()) + &comments.unwrap_or_default()
+        definition(&table, state.snapshots.location.is_some())? + &comments.unwrap_or_default()
     };
     let text = literal(&text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
@@ -71,11 +75,8 @@ fn qualified(name: &TableName) -> String {
     }
 }
 
-fn definition(table: &Table, has_store: bool) -> String {
-    let mut lines: Vec<String> = table.schema.0.fields().iter().map(|field| column(field)).collect();
-    if !table.primary_key.is_empty() {
-        lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
-    }
+fn definition(table: &Table, has_store: bool) -> Result<String> {
+    let lines = like::elements(table, &like::ALL)?;
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
         options(table, has_store).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
@@ -89,20 +90,21 @@ fn definition(table: &Table, has_store: bool) -> String {
     if !cluster_by.is_empty() {
         text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
     }
-    match &table.dataset {
+    Ok(match &table.dataset {
         None => text,
         Some(dataset) => format!(
             "-- A dataset from {} with refresh_mode {}. This creates a table like it, without the source.\n{text}",
             ancho_common::redact::urls(&dataset.from).escape_debug(),
             dataset.refresh_mode
         ),
-    }
+    })
 }
 
 /// Credentials among them are references to the environment, since the cluster state holds no secret.
 fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
     let mut options = table.params.clone();
     options.remove(CLUSTER_BY);
+    options.remove(CONSTRAINTS);
     if table.dataset.is_some() {
         let of_datasets = |name: &str| {
             is_of_snapshots(name)
@@ -118,7 +120,7 @@ fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
     options
 }
 
-fn column(field: &Field) -> String {
+pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
     let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
     let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
@@ -168,17 +170,17 @@ fn sql_type(data_type: &DataType) -> Option<String> {
     Some(name.to_owned())
 }
 
-fn identifier(name: &str) -> String {
+pub(super) fn identifier(name: &str) -> String {
     let plain = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
         && !ALL_KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(name));
     if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-fn identifiers(names: &[String]) -> String {
+pub(super) fn identifiers(names: &[String]) -> String {
     names.iter().map(|name| identifier(name)).collect::<Vec<_>>().join(", ")
 }
 
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }

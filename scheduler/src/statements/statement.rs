@@ -9,15 +9,16 @@ use ancho_sql::{
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
     error::DataFusionError,
-    logical_expr::sqlparser::ast::{self, CreateTable, Insert, SetExpr, Statement as Sql, With},
+    logical_expr::sqlparser::ast::{self, CreateTable, SetExpr, Statement as Sql, With},
     sql::parser::Statement as DfStatement,
 };
 
 use super::{
     alter::AlterTable,
     catalog::CatalogStatement,
+    constraints::like,
     copy::{self, Copy},
-    dml::{Change, check_clauses},
+    dml::{self, Change},
     grants::{GrantStatement, show_grants},
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
@@ -105,7 +106,7 @@ impl Statement {
         if let Some(statement) = SettingStatement::parse(sql) {
             return statement.map(Self::Setting);
         }
-        let sql = as_of::rewritten(sql)?;
+        let sql = like::rewritten(as_of::rewritten(sql)?)?;
         if copy::is_copy(&sql) {
             return Ok(Self::Copy(Box::new(Copy::parse(&sql)?.qualified(names)?)));
         }
@@ -176,7 +177,7 @@ impl Statement {
                 Ok(Self::DropTable { names, if_exists })
             }
             Sql::Insert(mut insert) => {
-                check_insert(&insert)?;
+                dml::insert::check(&insert)?;
                 if let Some(mut query) = insert.source.take() {
                     if let Some(with) = with {
                         query = with_tables(with, query)?;
@@ -189,7 +190,9 @@ impl Statement {
             Sql::Query(query) => Self::classify_query(query),
             query @ (Sql::ShowTables { .. }
             | Sql::ShowColumns { .. }
-            | Sql::ShowCreate { obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View, .. }
+            | Sql::ShowCreate {
+                obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View, ..
+            }
             | Sql::ShowVariable { .. }
             | Sql::ShowFunctions { .. }
             | Sql::ExplainTable { .. }) => Ok(Self::Query(DfStatement::Statement(Box::new(query)))),
@@ -200,6 +203,9 @@ impl Statement {
             }
             Sql::AlterTable(alter) => Ok(Self::AlterTable(Box::new(AlterTable::parse(alter)?))),
             Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
+            Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
+                Ok(Self::AlterTable(Box::new(AlterTable::drop_index(names, if_exists)?)))
+            }
             Sql::OptimizeTable {
                 name,
                 on_cluster: None,
@@ -337,27 +343,6 @@ pub fn with_tables(with: With, mut query: Box<ast::Query>) -> Result<Box<ast::Qu
     Ok(outer)
 }
 
-fn check_insert(insert: &Insert) -> Result<()> {
-    if insert.on.is_some() {
-        return Err(Error::unsupported(
-            "INSERT … ON is not offered: with a PRIMARY KEY a row takes the place of the one of its key, and MERGE does what \
-             depends on the stored row",
-        ));
-    }
-    check_clauses(
-        "INSERT",
-        &[
-            (insert.returning.is_some() || insert.output.is_some(), "RETURNING"),
-            (insert.or.is_some(), "OR"),
-            (insert.ignore, "IGNORE"),
-            (insert.replace_into, "as REPLACE INTO; with a PRIMARY KEY, INSERT replaces; it"),
-            (insert.partitioned.is_some(), "PARTITION; rows find their partitions by their values; naming them"),
-            (!insert.assignments.is_empty(), "SET; write (columns) VALUES (values); this form"),
-            (insert.source.is_none(), "without rows"),
-        ],
-    )
-}
-
 const COPY: &str = "COPY t FROM 'location' loads files, and `ancho apply` keeps a table like them";
 const SETTINGS: &str = "send it as a statement of its own";
 const VIEWS: &str = "use CREATE OR REPLACE VIEW, or store the rows with CREATE TABLE … AS";
@@ -449,9 +434,8 @@ mod tests {
             ("create materialized view v as select 1", "TABLE … AS"),
             ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
             ("show create function f", "SHOW CREATE TABLE"),
-            ("create index i on t (a)", "no names"),
-            ("insert into t values (1) on conflict do nothing", "MERGE"),
-            ("insert into t values (1) returning a", "RETURNING"),
+            ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),
+            ("replace into t values (1)", "INSERT OR REPLACE"),
         ] {
             let error = Statement::parse(sql).unwrap_err();
             assert!(error.kind == ErrorKind::Unsupported && error.message.contains(advice), "{sql}: {error}");
@@ -486,7 +470,7 @@ mod tests {
             "rollback",
             "savepoint a",
             "rollback to savepoint a",
-            "update t set a = 1 returning a",
+            "insert overwrite t values (1) on conflict do nothing",
             "copy t to 'x'",
             "copy t from 'file:///x'",
             "set a = 1",

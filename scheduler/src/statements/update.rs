@@ -4,9 +4,10 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::changes::WriteForm,
+    release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Command, Table, lookup::still_loading};
-use ancho_frontend::caller::Caller;
+use ancho_control::state::{CONSTRAINTS, ClusterState, Command, Table, lookup::still_loading};
+use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
     catalog::{federation::writable, object_name, table_name},
     options::PlanOptions,
@@ -19,8 +20,9 @@ use datafusion::{
 };
 
 use super::{
+    constraints::like,
     ddl,
-    dml::{self, Change},
+    dml::{self, Change, run::Write},
     statement::Statement,
 };
 use crate::{
@@ -56,7 +58,7 @@ impl QueryEngine {
                 Box::pin(self.begin_journals(table)).await?;
             }
             self.node().confirm_repeated(written).await?;
-            return Ok(written.rows);
+            return if caller.returned().is_some() { Err(not_kept(written.rows)) } else { Ok(written.rows) };
         }
         match statement {
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
@@ -124,14 +126,18 @@ impl QueryEngine {
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
-            let (table, input, kind) = inserted(&state, attempt.logical(statement.clone(), parameters).await?)?;
-            let input = result_types::resolve(input, attempt.session())?;
-            self.write_rows(&attempt, (&state, &table), input, kind, caller).await
+            let write = Box::pin(dml::insert::plan(&attempt, &state, statement, parameters, true)).await?;
+            self.run_write(&attempt, &state, write, parameters, caller).await
         })
         .await
     }
 
-    async fn change(&self, change: &Change, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+    pub(super) async fn change(
+        &self,
+        change: &Change,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
@@ -145,8 +151,10 @@ impl QueryEngine {
                 dml::Planned::Clear => Ok(self.writer().clear(&state, &table, caller).await?),
                 dml::Planned::Changes(form, query) => {
                     let plan = attempt.logical(of_query(query)?, parameters).await?;
-                    let plan = result_types::resolve(plan, attempt.session())?;
-                    self.write_rows(&attempt, (&state, &table), plan, WriteKind::Change(form), caller).await
+                    let rows = result_types::resolve(plan, attempt.session())?;
+                    let returning = change.returning(&table)?;
+                    let write = Write { table, rows, kind: WriteKind::Change(form), first_of: Vec::new(), returning };
+                    self.run_write(&attempt, &state, write, parameters, caller).await
                 }
             }
         })
@@ -161,7 +169,11 @@ impl QueryEngine {
     ) -> Result<u64> {
         let state = self.node().linearizable().await?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
+        let create = &like::expanded(create.clone(), &state)?;
         let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        if request.table.params.contains_key(CONSTRAINTS) {
+            state.require(ClusterVersion::V2, "a DEFAULT, or a CHECK or UNIQUE constraint")?;
+        }
         Box::pin(self.provide_schema(&request.table.name)).await?;
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;

@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
+    error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     plan::{router::SentRows, write::WriteTarget},
 };
@@ -22,6 +22,7 @@ use super::{
     Commit, Staged, WriteKind, Writer,
     calls::{Calls, finish_all},
     transaction::{OwnWrite, OwnWrites},
+    unique::WrittenKeys,
 };
 
 /// How often a commit is tried on a newer version before the statement starts again.
@@ -38,7 +39,7 @@ impl Writer {
         target: &WriteTarget,
         sent: &BTreeMap<PartitionId, SentRows>,
         mut parts: Vec<StagedPart>,
-        commit: &Commit<'_>,
+        (commit, keys): (&Commit<'_>, Option<&WrittenKeys>),
         staged: &mut Staged,
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
@@ -95,6 +96,9 @@ impl Writer {
                 break;
             }
             self.rebase(target, sent, &mut parts, &outdated).await?;
+            if let Some(keys) = keys {
+                Box::pin(self.verify_rebased(target, sent, keys)).await?;
+            }
         }
         Err(Error::conflict(format!(
             "table {}: other writes came between; nothing was changed, run the statement again",
@@ -164,6 +168,19 @@ impl Writer {
                 outdated.iter().filter(|part| sent.contains_key(&part.partition)).copied().collect();
             if !mine.is_empty() {
                 self.rebase(target, sent, parts, &mine).await?;
+            }
+        }
+        for OwnWrite { target, sent, .. } in own.iter() {
+            let was_rebased = outdated.iter().any(|part| sent.contains_key(&part.partition));
+            if let Some(keys) = own.keys(target.table_id).filter(|_| was_rebased) {
+                // Its statements found no duplicate, so another write came first.
+                Box::pin(self.verify_rebased(target, sent, keys)).await.map_err(|error| match error.condition {
+                    Some(Condition::DuplicateKey) => Error::conflict(format!(
+                        "{}; another write came first, and the transaction changed nothing",
+                        error.message
+                    )),
+                    _ => error,
+                })?;
             }
         }
         Ok(())

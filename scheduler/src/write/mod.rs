@@ -7,55 +7,55 @@
 pub mod assigner;
 mod calls;
 mod commit;
+mod constraints;
+pub(crate) mod expressions;
 mod fitting;
+pub(crate) mod keys;
 mod literal;
 pub mod load;
 pub mod optimize;
 mod owners;
 pub(crate) mod progress;
 mod protect;
+mod send;
 mod staged;
 mod target;
 pub mod transaction;
+mod unique;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
-    error::{Condition, Error, ErrorKind, Result},
+    error::{Condition, Error, Result},
     ids::{PartitionId, TableId},
     plan::{
         changes::{KeyRule, WriteForm},
         channels::Channels,
-        router::{RowRouter, SentRows},
-        write::{WriteTarget, decode_sent},
+        router::SentRows,
+        write::WriteTarget,
     },
 };
 use ancho_control::{
     raft::RaftNode,
-    state::{ClusterState, Dataset, PositionUpdate, Table, WriteRequest, lookup::still_loading},
+    state::{ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading},
 };
-use ancho_frontend::caller::Caller;
-use ancho_planner::{
-    attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult, write::without_final_sort,
-};
+use ancho_frontend::{caller::Caller, returned::not_kept};
+use ancho_planner::{attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult, session::Sessions};
 use ancho_proto::v1::TransactionPart;
-use datafusion::{
-    execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
-};
-use futures::TryStreamExt;
+use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
 
 use self::{
-    assigner::RaftAssigner,
-    fitting::Fitting,
     progress::StreamProgress,
     protect::check_followers,
+    send::Sent,
     staged::Staged,
-    target::{based_on, staging, target, target_with},
+    target::{based_on, target, target_with},
     transaction::OwnWrite,
+    unique::WrittenKeys,
 };
 
 pub(super) use self::target::planned;
-pub(crate) use self::target::{check_not_streamed, routes};
+pub(crate) use self::target::{check_not_streamed, in_columns, routes};
 
 /// What kind of write it is.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -85,7 +85,7 @@ impl WriteKind<'_> {
         matches!(self, Self::Overwrite | Self::Refresh(_) | Self::Reload(..))
     }
 
-    fn form(self) -> WriteForm {
+    pub(crate) fn form(self) -> WriteForm {
         match self {
             Self::Change(form) => form,
             Self::Expire(_) => WriteForm::Deletes,
@@ -126,13 +126,24 @@ pub struct Writer {
     /// Source positions that commit with the rows.
     positions: Vec<PositionUpdate>,
     streams: Arc<StreamProgress>,
+    /// For the expressions and queries that enforce constraints.
+    sessions: Option<Arc<Sessions>>,
 }
 
 impl Writer {
     /// Through this node and these connections.
     #[must_use]
     pub fn new(node: RaftNode, channels: Channels) -> Self {
-        Self { node, channels, positions: Vec::new(), streams: Arc::default() }
+        Self { node, channels, positions: Vec::new(), streams: Arc::default(), sessions: None }
+    }
+
+    /// The same, able to write to tables with constraints.
+    pub(crate) fn with_sessions(self, sessions: Sessions) -> Self {
+        Self { sessions: Some(Arc::new(sessions)), ..self }
+    }
+
+    fn sessions(&self) -> Result<&Sessions> {
+        self.sessions.as_deref().ok_or_else(|| Error::unsupported("this writer cannot enforce constraints"))
     }
 
     /// The same, for one write that commits together with these positions, also if it has no rows. The write fails with
@@ -165,10 +176,10 @@ impl Writer {
         }
         let based_on = based_on(state, table, &input, kind)?;
         let new_target = || target(state, table, kind);
-        let (target, staged, sent) = self.stage(attempt, in_key_order(table, input)?, new_target, caller).await?;
+        let sent = self.stage(attempt, (table, kind), in_key_order(table, input)?, new_target, caller).await?;
         let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
-        let touched: Vec<PartitionId> = sent.keys().copied().collect();
-        match self.end(&target, sent, commit, caller, staged).await {
+        let touched: Vec<PartitionId> = sent.rows.keys().copied().collect();
+        match self.end(table, sent, commit, caller).await {
             // A key that it did not find may have been added since; run again, it finds it.
             Err(error)
                 if kind.form() == WriteForm::Changes
@@ -206,8 +217,8 @@ impl Writer {
         own: &StagedWrites,
     ) -> PlanResult<Option<OwnWrite>> {
         let new_target = || self.target_within(state, table, kind);
-        let (target, staged, sent) = self.stage(attempt, in_key_order(table, input)?, new_target, caller).await?;
-        Ok(self.end_within(target, sent, (table, own), caller, staged).await?)
+        let sent = self.stage(attempt, (table, kind), in_key_order(table, input)?, new_target, caller).await?;
+        Ok(self.end_within(sent, (table, own), caller).await?)
     }
 
     /// A new write of a table inside a transaction, as its snapshot has it.
@@ -230,46 +241,6 @@ impl Writer {
             "table {}: {since} after the transaction began; nothing of the transaction can be applied, begin a new one",
             table.name
         )))
-    }
-
-    /// Stages the rows of a plan as a new write. Their order only speeds up later scans, so rows that cannot be sorted
-    /// for lack of memory or disk are staged again without it.
-    async fn stage(
-        &self,
-        attempt: &Attempt,
-        mut input: LogicalPlan,
-        new_target: impl Fn() -> Result<Arc<WriteTarget>> + Send,
-        caller: &Caller,
-    ) -> PlanResult<(Arc<WriteTarget>, Staged, BTreeMap<PartitionId, SentRows>)> {
-        loop {
-            let target = new_target()?;
-            let staged = Staged::new(self, &target);
-            let unsorted = without_final_sort(&input).filter(|_| target.form == WriteForm::Rows);
-            let outcome = self.send(attempt, input, &target, caller).await;
-            match (outcome, unsorted) {
-                (Err(failure), Some(unsorted)) if failure.error.kind == ErrorKind::Exhausted => {
-                    tracing::info!(table = %target.table, error = %failure.error, "writing the rows unsorted");
-                    input = unsorted;
-                }
-                (outcome, _) => return Ok((target, staged, outcome?)),
-            }
-        }
-    }
-
-    /// Stages the rows of a plan; what was sent where.
-    async fn send(
-        &self,
-        attempt: &Attempt,
-        input: LogicalPlan,
-        target: &Arc<WriteTarget>,
-        caller: &Caller,
-    ) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
-        if let Some(rows) = literal::rows(attempt.session(), &input, target) {
-            let rows = RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)]));
-            return Ok(self.route(Box::pin(rows), target, caller).await?);
-        }
-        let plan = staging(input, target)?;
-        caller.unless_gone(Box::pin(run_staging(attempt, plan))).await
     }
 
     /// Whether every partition of a table has an owner that takes rows now.
@@ -296,11 +267,9 @@ impl Writer {
         if table.load.is_some() && !kind.fills() {
             return Err(still_loading(table));
         }
-        let target = target(state, table, kind)?;
-        let staged = Staged::new(self, &target);
-        let sent = self.route(rows, &target, caller).await?;
+        let sent = self.stage_stream((table, kind), target(state, table, kind)?, rows, caller).await?;
         let commit = |rows| Commit { kind, based_on: None, request: asked_by(caller, rows) };
-        self.end(&target, sent, commit, caller, staged).await
+        self.end(table, sent, commit, caller).await
     }
 
     /// As [`ingest`](Self::ingest), inside a transaction; see [`write_within`](Self::write_within).
@@ -315,68 +284,62 @@ impl Writer {
         own: &StagedWrites,
     ) -> Result<Option<OwnWrite>> {
         let target = self.target_within(state, table, WriteKind::Append)?;
-        let staged = Staged::new(self, &target);
-        let sent = self.route(rows, &target, caller).await?;
-        self.end_within(target, sent, (table, own), caller, staged).await
-    }
-
-    /// Stages rows that come to this scheduler; what was sent where.
-    async fn route(
-        &self,
-        mut rows: SendableRecordBatchStream,
-        target: &Arc<WriteTarget>,
-        caller: &Caller,
-    ) -> Result<BTreeMap<PartitionId, SentRows>> {
-        let fitting = Fitting::new(&target.table, &rows.schema(), &target.schema)?;
-        let assigner = Arc::new(RaftAssigner::new(self.node.clone()));
-        let router = RowRouter::try_new(Arc::clone(target), assigner, self.channels.clone())?;
-        let mut router = router.called_by(scheduler_name(&self.node));
-        let routed = async {
-            while let Some(batch) = rows.try_next().await? {
-                router.push(&fitting.fit(&batch)?).await?;
-            }
-            router.finish().await
-        };
-        let mut sent = BTreeMap::new();
-        add_report(&mut sent, caller.unless_gone(routed).await?)?;
-        Ok(sent)
+        let sent = self.stage_stream((table, WriteKind::Append), target, rows, caller).await?;
+        self.end_within(sent, (table, own), caller).await
     }
 
     /// From rows that were sent to a part of a transaction.
     async fn end_within(
         &self,
-        target: Arc<WriteTarget>,
-        sent: BTreeMap<PartitionId, SentRows>,
+        sent: Sent,
         (table, own): (&Table, &StagedWrites),
         caller: &Caller,
-        mut staged: Staged,
     ) -> Result<Option<OwnWrite>> {
+        let Sent { target, mut staged, rows: sent, keys } = sent;
         staged.touch(sent.values().map(|s| s.route.url.clone()));
         if sent.is_empty() {
             staged.settle();
             return Ok(None);
         }
+        let parts = caller.unless_gone(self.seal_within((table, own), &target, &sent, keys.as_ref())).await;
+        // Some owners may have sealed: what the transaction had staged there cannot be had back.
+        let parts = parts.map_err(self::transaction::given_up)?;
+        staged.settle();
+        Ok(Some(OwnWrite { target, sent, parts, keys }))
+    }
+
+    /// Seals a write so that queries can read it on top of the versions in `table`, and verifies its unique keys.
+    async fn seal_within(
+        &self,
+        (table, own): (&Table, &StagedWrites),
+        target: &WriteTarget,
+        sent: &BTreeMap<PartitionId, SentRows>,
+        keys: Option<&WrittenKeys>,
+    ) -> Result<Vec<StagedPart>> {
         let within = |partition: PartitionId| TransactionPart {
             // A partition that came after the snapshot was taken had no rows in it.
             snapshot: table.partitions.get(&partition).map_or(0, |p| p.version),
             over: own.get(&partition).map(ToString::to_string).unwrap_or_default(),
         };
-        let parts = caller.unless_gone(self.seal(&target, &sent, Some(&within))).await;
-        // Some owners may have sealed: what the transaction had staged there cannot be had back.
-        let parts = parts.map_err(self::transaction::given_up)?;
-        staged.settle();
-        Ok(Some(OwnWrite { target, sent, parts }))
+        let mut parts = self.seal(target, sent, Some(&within)).await?;
+        if let Some(keys) = keys {
+            Box::pin(self.verify_unique(table, target, &mut parts, keys)).await?;
+        }
+        Ok(parts)
     }
 
     /// From rows that were sent to the commit of the write.
     async fn end<'a>(
         &self,
-        target: &WriteTarget,
-        mut sent: BTreeMap<PartitionId, SentRows>,
+        table: &Table,
+        sent: Sent,
         commit: impl FnOnce(u64) -> Commit<'a>,
         caller: &Caller,
-        mut staged: Staged,
     ) -> Result<u64> {
+        let Sent { target, mut staged, rows: mut sent, keys } = sent;
+        let target = target.as_ref();
+        // Deleting rows makes no duplicate.
+        let keys = keys.filter(|_| target.form != WriteForm::Deletes);
         let rows = sent.values().map(|s| s.rows + s.removed).sum();
         let commit = commit(rows);
         if commit.kind.overwrites() {
@@ -409,8 +372,27 @@ impl Writer {
             staged.settle();
             return self.found_nothing(target, &commit, caller).await;
         }
-        let parts = caller.unless_gone(self.seal(target, &sent, None)).await?;
-        self.commit(target, &sent, parts, &commit, &mut staged).await
+        let parts = match &keys {
+            None => caller.unless_gone(self.seal(target, &sent, None)).await?,
+            Some(keys) => {
+                caller.unless_gone(self.seal_within((table, &StagedWrites::new()), target, &sent, Some(keys))).await?
+            }
+        };
+        let rows = self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged).await?;
+        if caller.may_repeat() && caller.returned().is_some() {
+            self.check_first(target, caller, rows).await?;
+        }
+        Ok(rows)
+    }
+
+    /// Fails if a concurrent request with the same ID was committed instead of this write, whose rows must not be returned.
+    async fn check_first(&self, target: &WriteTarget, caller: &Caller, rows: u64) -> Result<()> {
+        // The write is committed, so no error may invite a retry.
+        let state = self.node.linearizable().await.map_err(|error| Error::unknown(error.message))?;
+        match state.written.repeated(caller.request(), caller.statement())? {
+            Some(written) if written.write_id != Some(target.write_id) => Err(not_kept(rows)),
+            _ => Ok(()),
+        }
     }
 
     /// Empties a table, and says how many rows it had.
@@ -440,7 +422,7 @@ impl Writer {
         for part in &mut parts {
             part.base = full(part.partition).map(|p| p.version);
         }
-        self.commit(&target, &sent, parts, &commit, &mut staged).await
+        self.commit(&target, &sent, parts, (&commit, None), &mut staged).await
     }
 
     /// Brings the rows that a table had before it promised to keep them in an object store there, by a write without rows.
@@ -460,9 +442,10 @@ impl Writer {
         // It changes no row, so tables that are read-only take it, too.
         let target = target_with(table, kind, routes(state, table)?);
         let routes = target.routes.iter().filter(|route| lacks(&route.partition));
-        let sent = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
+        let rows = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
+        let sent = Sent { staged: Staged::new(self, &target), target: Arc::new(target), rows, keys: None };
         let commit = |rows| Commit { kind, based_on: None, request: asked_by(&caller, rows) };
-        self.end(&target, sent, commit, &caller, Staged::new(self, &target)).await.map(drop)
+        self.end(table, sent, commit, &caller).await.map(drop)
     }
 
     /// A statement that had nothing to do to a table.
@@ -483,7 +466,7 @@ impl Writer {
         }
         let mut nothing = Staged::new(self, target);
         nothing.settle();
-        self.commit(target, &BTreeMap::new(), Vec::new(), commit, &mut nothing).await
+        self.commit(target, &BTreeMap::new(), Vec::new(), (commit, None), &mut nothing).await
     }
 }
 
@@ -497,49 +480,7 @@ pub(crate) fn asked_by(caller: &Caller, rows: u64) -> WriteRequest {
     WriteRequest { id: caller.request().to_owned(), rows, statement: caller.statement() }
 }
 
-/// Runs the plan of a write, whose tasks report as they go.
-async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
-    let mut reports = attempt.stream(plan).await?;
-    let mut sent: BTreeMap<PartitionId, SentRows> = BTreeMap::new();
-    let mut rows = 0_u64;
-    while let Some(report) = reports.try_next().await? {
-        let report = decode_sent(&report)?;
-        rows += report.iter().map(|part| part.rows).sum::<u64>();
-        add_report(&mut sent, report)?;
-        if let Some(progress) = attempt.progress() {
-            progress.sent(rows);
-        }
-    }
-    if let Some(progress) = attempt.progress() {
-        progress.committing();
-    }
-    Ok(sent)
-}
-
-/// Adds a sender's report to what was sent to each partition.
-fn add_report(total: &mut BTreeMap<PartitionId, SentRows>, report: Vec<SentRows>) -> Result<()> {
-    for sent in report {
-        match total.get_mut(&sent.route.partition) {
-            None => {
-                total.insert(sent.route.partition, sent);
-            }
-            Some(known) if known.route.epoch == sent.route.epoch && known.route.executor == sent.route.executor => {
-                known.rows += sent.rows;
-                known.deletes += sent.deletes;
-                known.removed += sent.removed;
-            }
-            Some(known) => {
-                return Err(Error::stale_route(format!(
-                    "partition {} moved from executor {} to {} during a write",
-                    known.route.partition, known.route.executor, sent.route.executor
-                )));
-            }
-        }
-    }
-    Ok(())
-}
-
 /// The last row of a key wins, so the rows of a text file must keep their order.
-fn in_key_order(table: &Table, input: LogicalPlan) -> Result<LogicalPlan> {
+pub(crate) fn in_key_order(table: &Table, input: LogicalPlan) -> Result<LogicalPlan> {
     if table.primary_key.is_empty() { Ok(input) } else { ancho_connectors::file::in_file_order(input) }
 }

@@ -3,11 +3,14 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, Result},
+    functions::uuids::cast_to_uuid,
     ids::{TableId, WriteId},
     plan::{changes::WriteForm, router::Route, write::WriteTarget},
+    text_types::TextType,
 };
 use ancho_control::state::{ClusterState, Table, read_only};
 use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
+use arrow::datatypes::FieldRef;
 use datafusion::{
     common::{
         DFSchema,
@@ -147,13 +150,16 @@ pub(super) fn staging(input: LogicalPlan, target: &Arc<WriteTarget>) -> Result<L
 
 /// The input with exactly the column types of the write's form, in its order.
 pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<LogicalPlan> {
+    in_columns(input, &target.table, &target.form.input(&target.schema))
+}
+
+/// The input with exactly the types of `wanted`, for a write to `table`.
+pub(crate) fn in_columns(input: LogicalPlan, table: &str, wanted: &[FieldRef]) -> Result<LogicalPlan> {
     let input = with_nullable_values(input)?;
-    let wanted = target.form.input(&target.schema);
     let schema = Arc::clone(input.schema());
     if schema.fields().len() != wanted.len() {
         return Err(Error::invalid(format!(
-            "table {} has {} columns, but {} values are given",
-            target.table,
+            "table {table} has {} columns, but {} values are given",
             wanted.len(),
             schema.fields().len()
         )));
@@ -162,10 +168,12 @@ pub(super) fn fitted(input: LogicalPlan, target: &WriteTarget) -> Result<Logical
     let columns = schema
         .columns()
         .into_iter()
-        .zip(&wanted)
+        .zip(wanted)
         .map(|(column, field)| {
             let expr = Expr::Column(column);
             let cast = expr.clone().cast_to(field.data_type(), schema.as_ref())?;
+            // Constraints and upserts compare the values before the router has normalized them.
+            let cast = if TextType::of(field) == Some(TextType::Uuid) { cast_to_uuid(cast) } else { cast };
             changed |= cast != expr;
             Ok(cast.alias(field.name().clone()))
         })

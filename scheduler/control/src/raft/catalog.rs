@@ -93,6 +93,7 @@ impl Need {
             | Command::DropTable { .. }
             | Command::RenameTable { .. }
             | Command::AlterColumns { .. }
+            | Command::AlterConstraints(_)
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }

@@ -214,6 +214,7 @@ impl Writes {
 fn params_json(table: &Table) -> String {
     let mut params: serde_json::Map<String, serde_json::Value> =
         table.params.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
+    params.remove(crate::state::CONSTRAINTS);
     let defaults: &[(&str, &str)] = match Writes::of(table) {
         // Nothing piles up between two loads. An age that is asked for needs the interval, though.
         Writes::Replace if !params.contains_key(COMPACTION_AGE) => &[(COMPACTION_INTERVAL, "0")],

@@ -73,6 +73,7 @@ impl ClusterState {
             Command::SetParams { table, schema_version, params, definition } => {
                 self.set_params(table, schema_version, params, definition)
             }
+            Command::AlterConstraints(change) => self.alter_constraints(*change, now_ms),
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
             Command::Place { placements } => self.place(placements),
             Command::ChangeReplicas { changes } => self.change_replicas(changes),
@@ -171,6 +172,7 @@ impl ClusterState {
                 // It says that the table is gone.
                 None => return self.execute(command, now_ms),
             },
+            Command::AlterConstraints(change) => self.existing_table(change.table)?.name.clone(),
             _ => return Err(Error::internal("a request can name only writes and changes of tables")),
         };
         if let Some(record) = self.written.repeated(&request.id, request.statement)? {

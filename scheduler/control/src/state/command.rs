@@ -172,6 +172,8 @@ pub enum Command {
         /// The definition that they are from, of a dataset.
         definition: Option<String>,
     },
+    /// Changes the defaults, constraints or index names of a table.
+    AlterConstraints(Box<super::constraints::ConstraintChange>),
     /// Makes everything visible at once that a transaction has staged, in any number of tables.
     CommitTransaction {
         /// One per touched partition.

@@ -11,6 +11,7 @@ mod access;
 pub mod alter;
 mod apply;
 mod catalog;
+mod constraints;
 mod comments;
 mod datasets;
 mod executors;
@@ -60,6 +61,7 @@ pub use command::{
 };
 pub use comments::{CommentTarget, Comments};
 pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
+pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;

@@ -30,8 +30,10 @@ impl Command {
         match self {
             Self::Named { command, .. } => command.since(),
             Self::CreateTable(table) => {
-                definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition)).max(table.name.since())
+                let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
+                named.max(table.name.since()).max(super::constraints::since(&table.params))
             }
+            Self::AlterConstraints(_) => ClusterVersion::V2,
             Self::RenameTable { to, .. } => to.since(),
             Self::ChangeObjects(_) => ClusterVersion::V2,
             Self::CommitWrite { refreshed, .. } => {

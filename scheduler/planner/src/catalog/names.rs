@@ -129,6 +129,14 @@ impl Names<'_> {
         Ok(())
     }
 
+    fn index(&self, name: &mut ObjectName) -> Result<()> {
+        match (self, unqualified(name)) {
+            (Self::Session { state, scope, .. }, Some(index)) => prepend(name, scope.schema_of_index(state, &index)),
+            _ => self.qualified(name)?,
+        }
+        Ok(())
+    }
+
     /// The table that DML changes, which is never a common table expression.
     fn target(&self, relation: &mut TableFactor) -> Result<()> {
         match relation {
@@ -168,6 +176,9 @@ impl Names<'_> {
                     } => self.renamed(&alter.name, to),
                     _ => Ok(()),
                 })
+            }
+            Sql::Drop { object_type: ObjectType::Index, names, .. } => {
+                names.iter_mut().try_for_each(|name| self.index(name))
             }
             Sql::CreateIndex(index) => self.existing(&mut index.table_name),
             Sql::Analyze(analyze) => analyze.table_name.iter_mut().try_for_each(|name| self.existing(name)),

@@ -62,6 +62,12 @@ impl Scope {
         self.searched().find(|schema| contains(state, schema, table)).unwrap_or_else(|| self.schema_for_new(state))
     }
 
+    /// The schema of the index that an unqualified name means, or in which it is missing.
+    pub(super) fn schema_of_index(&self, state: &ClusterState, index: &str) -> &str {
+        let found = self.searched().find(|schema| state.table_of_index(schema, index).is_some());
+        found.or_else(|| self.path().next()).unwrap_or(DEFAULT_SCHEMA)
+    }
+
     /// The current schema, or a missing one for the error to name.
     pub(super) fn schema_for_new(&self, state: &ClusterState) -> &str {
         self.current_schema(state).or_else(|| self.path().next()).unwrap_or(DEFAULT_SCHEMA)

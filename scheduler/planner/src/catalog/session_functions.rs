@@ -59,7 +59,8 @@ impl SessionValues {
 }
 
 /// Whether a plan calls one, and so holds for its own session only.
-pub(crate) fn are_called(plan: &LogicalPlan) -> bool {
+#[must_use]
+pub fn are_called(plan: &LogicalPlan) -> bool {
     let is_call = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if NAMES.contains(&call.name())));
     let walk = plan.apply_with_subqueries(|node| {
         node.apply_expressions(|expr| {

@@ -69,6 +69,17 @@ fn stored_field(field: &FieldRef, zone: &str) -> FieldRef {
     Arc::new(field.as_ref().clone().with_data_type(data_type))
 }
 
+/// A table outside the catalog as the session sees it. `name` is that of its scan.
+///
+/// # Errors
+/// Only what building a plan can raise.
+pub fn in_session(table: Arc<dyn TableProvider>, name: &str, session: &SessionState) -> Result<Arc<dyn TableProvider>> {
+    match of(session) {
+        Some(zone) => Ok(localized(table, TableReference::bare(name), &zone)?),
+        None => Ok(table),
+    }
+}
+
 /// The table with `zone` in each column that has a zone. `name` is that of its scan.
 pub(super) fn localized(
     table: Arc<dyn TableProvider>,

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
+    ids::TableId,
     spec::source::SourceSpec,
 };
 use ancho_connectors::{Columns, connector_for};
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::writable, object_name};
-use arrow::datatypes::{FieldRef, SchemaRef};
+use arrow::datatypes::FieldRef;
 use datafusion::{
     catalog::TableProvider,
     datasource::provider_as_source,
@@ -22,7 +23,7 @@ use datafusion::{
 use parking_lot::Mutex;
 
 use super::{Copy, What};
-use crate::{context::QueryEngine, write::WriteKind};
+use crate::{context::QueryEngine, statements::constraints::defaults, write::WriteKind};
 
 impl QueryEngine {
     /// Adds the rows of the files to the table, and says how many they were.
@@ -32,18 +33,21 @@ impl QueryEngine {
         };
         let name = object_name(name)?;
         let columns: Vec<String> = columns.iter().map(folded).collect();
-        // A retry inspects the files again only if the table has other columns by then.
-        let planned: Mutex<Option<(SchemaRef, LogicalPlan)>> = Mutex::default();
+        // A retry inspects the files again only if the table was altered by then.
+        let planned: Mutex<Option<((TableId, u64), LogicalPlan)>> = Mutex::default();
         let (name, columns, planned) = (&name, &columns, &planned);
         self.write_attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
-            let known = planned.lock().clone().filter(|(schema, _)| *schema == table.schema.0);
+            let definition = (table.id, table.schema_version);
+            let known = planned.lock().clone().filter(|(planned_for, _)| *planned_for == definition);
             let plan = match known {
                 Some((_, plan)) => plan,
                 None => {
                     let files = open(attempt.session(), &copy.files, &table, columns).await?;
+                    let given: Vec<String> = files.schema().fields().iter().map(|field| field.name().clone()).collect();
                     let plan = rows(files, &copy.files, &table, columns)?;
-                    *planned.lock() = Some((Arc::clone(&table.schema.0), plan.clone()));
+                    let plan = Box::pin(defaults::complete(attempt.session(), &table, plan, &given)).await?;
+                    *planned.lock() = Some((definition, plan.clone()));
                     plan
                 }
             };
@@ -85,16 +89,19 @@ fn targets(table: &Table, columns: &[String]) -> Result<Vec<FieldRef>> {
     Ok(named)
 }
 
-/// The rows of the files in all columns of the table.
+/// The rows of the files in all columns of the table, with NULL in those that the files lack.
 fn rows(files: Arc<dyn TableProvider>, source: &SourceSpec, table: &Table, columns: &[String]) -> Result<LogicalPlan> {
     let given = files.schema();
     if let Some(missing) = columns.iter().find(|name| given.index_of(name).is_err()) {
         return Err(Error::invalid(format!("{} has no column {missing}", source.from)));
     }
+    let defaults = table.constraints()?.defaults;
     let value = |field: &FieldRef| -> Result<Expr> {
         match given.index_of(field.name()) {
             Ok(_) => Ok(ident(field.name())),
-            Err(_) if field.is_nullable() => Ok(lit(ScalarValue::try_from(field.data_type())?).alias(field.name())),
+            Err(_) if field.is_nullable() || defaults.contains_key(field.name()) => {
+                Ok(lit(ScalarValue::try_from(field.data_type())?).alias(field.name()))
+            }
             Err(_) => Err(Error::invalid(format!(
                 "column {} of table {} needs a value and is missing from {}",
                 field.name(),

@@ -12,6 +12,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 };
 
 use super::{assigned, check_clauses, column_index, quoted, target::Target};
+use crate::statements::constraints::{defaults, text::to_sql};
 
 /// Says which clause applies to a row of the join; 0 for none.
 const CLAUSE_COLUMN: &str = "__ancho_clause";
@@ -144,17 +145,25 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
             row.content.len()
         )));
     }
-    let mut new = vec![None; columns];
+    let mut new: Vec<Option<SqlExpr>> = vec![None; columns];
     for (index, value) in indices.into_iter().zip(&row.content) {
         if new[index].replace(value.clone()).is_some() {
             return Err(Error::invalid(format!("column {} is given twice", table.schema.0.field(index).name())));
+        }
+    }
+    let declared = table.constraints()?.defaults;
+    for (index, value) in new.iter_mut().enumerate() {
+        let is_declared = || declared.contains_key(table.schema.0.field(index).name());
+        if value.as_ref().map_or_else(is_declared, defaults::is_keyword) {
+            *value = Some(defaults::of_column(table, index)?);
         }
     }
     Ok(new)
 }
 
 /// A value in the column's type: all branches of a `CASE` must have one.
-fn typed(value: &SqlExpr, data_type: &DataType) -> String {
+pub(super) fn typed(value: &SqlExpr, data_type: &DataType) -> String {
+    let value = to_sql(value);
     if data_type.is_nested() || matches!(data_type, DataType::Dictionary(..)) {
         return format!("({value})");
     }

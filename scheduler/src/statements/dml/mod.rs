@@ -3,8 +3,12 @@
 //! Each becomes a query over the target and whatever else it reads, whose rows name the stored rows that go and hold the
 //! rows that take their place. So conditions, subqueries and joins mean what they mean in a query; and the write reads
 //! the same commits in all that it reads.
+pub mod insert;
 mod merge;
+mod returning;
+pub(crate) mod run;
 mod target;
+mod upsert;
 mod written;
 
 use std::sync::Arc;
@@ -33,7 +37,10 @@ use datafusion::{
 };
 
 use self::target::Target;
-use super::statement::with_tables;
+use super::{
+    constraints::defaults,
+    statement::{Statement, with_tables},
+};
 
 /// A statement that changes rows.
 #[derive(Debug, Clone)]
@@ -118,6 +125,30 @@ impl Change {
             (planned, _) => planned,
         })
     }
+
+    /// The query of its `RETURNING` clause, if it has one.
+    pub(crate) fn returning(&self, table: &Table) -> Result<Option<Box<Query>>> {
+        let (relation, items) = match &self.form {
+            Form::Delete(delete) => (&delete_target(delete)?.relation, &delete.returning),
+            Form::Update(update) => (&update.table.relation, &update.returning),
+            Form::Merge(_) | Form::Truncate(_) => return Ok(None),
+        };
+        let Some(items) = items else { return Ok(None) };
+        let query = returning::query(&Target::of(relation, table)?, items.clone())?;
+        match &self.with {
+            Some(with) => with_tables(with.clone(), query).map(Some),
+            None => Ok(Some(query)),
+        }
+    }
+}
+
+/// The update that gives a new column its default.
+pub(crate) fn backfill(table: &Table, column: &str) -> Result<Change> {
+    let (schema, name, column) = (quoted(&table.name.schema), quoted(&table.name.table), quoted(column));
+    match Statement::parse(&format!("UPDATE {schema}.{name} SET {column} = DEFAULT WHERE {column} IS NULL"))? {
+        Statement::Change(change) => Ok(change),
+        _ => Err(Error::internal("an UPDATE was parsed as something else")),
+    }
 }
 
 /// The names of all rows of a table as a query: what empties it row by row.
@@ -147,7 +178,7 @@ fn check_delete(delete: &Delete) -> Result<()> {
         "DELETE",
         &[
             (!delete.tables.is_empty(), "of several tables"),
-            (delete.returning.is_some() || delete.output.is_some(), "RETURNING"),
+            (delete.output.is_some(), "OUTPUT; write RETURNING; this form"),
             (!delete.order_by.is_empty(), "ORDER BY"),
             (delete.limit.is_some(), "LIMIT"),
         ],
@@ -159,7 +190,7 @@ fn check_update(update: &Update) -> Result<()> {
         "UPDATE",
         &[
             (update.or.is_some(), "OR"),
-            (update.returning.is_some() || update.output.is_some(), "RETURNING"),
+            (update.output.is_some(), "OUTPUT; write RETURNING; this form"),
             (!update.order_by.is_empty(), "ORDER BY"),
             (update.limit.is_some(), "LIMIT"),
             (!update.table.joins.is_empty(), "of a join"),
@@ -193,13 +224,18 @@ fn delete_target(delete: &Delete) -> Result<&TableWithJoins> {
 }
 
 fn planned_delete(delete: &Delete, table: &Table) -> Result<Planned> {
-    if delete.selection.is_none() && delete.using.is_none() {
+    if delete.selection.is_none() && delete.using.is_none() && delete.returning.is_none() {
         return Ok(Planned::Clear);
     }
     let target = Target::of(&delete_target(delete)?.relation, table)?;
     let mut query = target.query()?;
     let select = select_of(&mut query)?;
-    select.projection = target.row_names();
+    // The rows that are returned are read with their columns.
+    let (form, projection) = match delete.returning {
+        Some(_) => (WriteForm::Changes, changed_rows(&target, table, Vec::new(), false)),
+        None => (WriteForm::Deletes, target.row_names()),
+    };
+    select.projection = projection;
     select.selection = delete.selection.clone();
     if let Some(using) = &delete.using {
         // A row with several partners goes once.
@@ -207,28 +243,33 @@ fn planned_delete(delete: &Delete, table: &Table) -> Result<Planned> {
         select.from.extend(using.iter().cloned());
     }
     target.unqualify(&mut query);
-    Ok(Planned::Changes(WriteForm::Deletes, query))
+    Ok(Planned::Changes(form, query))
 }
 
 fn planned_update(update: &Update, table: &Table) -> Result<Planned> {
     let target = Target::of(&update.table.relation, table)?;
-    let mut values = assigned(&update.assignments, table)?;
+    let values = assigned(&update.assignments, table)?;
     let mut query = target.query()?;
     let select = select_of(&mut query)?;
-    select.projection = (0..table.schema.0.fields().len())
-        .map(|index| SelectItem::ExprWithAlias {
-            expr: values[index].take().unwrap_or_else(|| target.column(index)),
-            alias: quoted(table.schema.0.field(index).name()),
-        })
-        .chain(target.row_names())
-        .chain([SelectItem::ExprWithAlias { expr: SqlExpr::value(Value::Boolean(true)), alias: quoted(NEW_COLUMN) }])
-        .collect();
+    select.projection = changed_rows(&target, table, values, true);
     select.selection = update.selection.clone();
     if let Some(UpdateTableFromKind::BeforeSet(from) | UpdateTableFromKind::AfterSet(from)) = &update.from {
         select.from.extend(from.iter().cloned());
     }
     target.unqualify(&mut query);
     Ok(Planned::Changes(WriteForm::Changes, query))
+}
+
+/// The select list of a change of stored rows. Columns without a value stay as they are.
+fn changed_rows(target: &Target<'_>, table: &Table, mut values: Vec<Option<SqlExpr>>, adds: bool) -> Vec<SelectItem> {
+    (0..table.schema.0.fields().len())
+        .map(|index| SelectItem::ExprWithAlias {
+            expr: values.get_mut(index).and_then(Option::take).unwrap_or_else(|| target.column(index)),
+            alias: quoted(table.schema.0.field(index).name()),
+        })
+        .chain(target.row_names())
+        .chain([SelectItem::ExprWithAlias { expr: SqlExpr::value(Value::Boolean(adds)), alias: quoted(NEW_COLUMN) }])
+        .collect()
 }
 
 /// An identifier as the planner is to take it.
@@ -262,13 +303,7 @@ fn assigned(assignments: &[Assignment], table: &Table) -> Result<Vec<Option<SqlE
 
 fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, table: &Table) -> Result<()> {
     let index = column_index(name, table)?;
-    let value = match value {
-        // No column has a default of its own.
-        SqlExpr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default") => {
-            SqlExpr::value(Value::Null)
-        }
-        other => other.clone(),
-    };
+    let value = if defaults::is_keyword(value) { defaults::of_column(table, index)? } else { value.clone() };
     match values[index].replace(value) {
         None => Ok(()),
         Some(_) => {

@@ -45,6 +45,11 @@ impl<'a> Target<'a> {
         Ok(Self { table, alias })
     }
 
+    /// The table by another name.
+    pub(super) fn aliased(table: &'a Table, alias: &str) -> Self {
+        Self { table, alias: quoted(alias) }
+    }
+
     /// Its relation, rows named.
     pub(super) fn relation(&self) -> String {
         let schema = rows_schema(&self.table.name);

@@ -1,12 +1,17 @@
 //! What a transaction has staged so far.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+};
 
 use ancho_common::{
-    ids::PartitionId,
+    ids::{PartitionId, TableId},
     plan::{router::SentRows, write::WriteTarget},
 };
 use ancho_control::state::{StagedPart, TransactionPart};
 use ancho_planner::distribute::topology::StagedWrites;
+
+use crate::write::unique::WrittenKeys;
 
 /// The sealed parts of one statement.
 #[derive(Debug)]
@@ -17,17 +22,28 @@ pub(crate) struct OwnWrite {
     pub(crate) sent: BTreeMap<PartitionId, SentRows>,
     /// What they do, together with the parts of earlier statements in the same partitions.
     pub(crate) parts: Vec<StagedPart>,
+    /// What it wrote to unique columns, until it joins the transaction.
+    pub(crate) keys: Option<WrittenKeys>,
 }
 
 /// The writes of a transaction. Each partition is in one of them: the last that changed it.
 #[derive(Debug, Default)]
 pub(crate) struct OwnWrites {
     writes: Vec<OwnWrite>,
+    keys: BTreeMap<TableId, WrittenKeys>,
 }
 
 impl OwnWrites {
     /// Goes on with a statement, whose parts hold what was staged in their partitions before.
-    pub(crate) fn push(&mut self, new: OwnWrite) {
+    pub(crate) fn push(&mut self, mut new: OwnWrite) {
+        if let Some(keys) = new.keys.take() {
+            match self.keys.entry(new.target.table_id) {
+                Entry::Occupied(mut earlier) => earlier.get_mut().merge(keys),
+                Entry::Vacant(entry) => {
+                    entry.insert(keys);
+                }
+            }
+        }
         for write in &mut self.writes {
             write.sent.retain(|partition, _| !new.sent.contains_key(partition));
             write.parts.retain(|part| !new.sent.contains_key(&part.partition));
@@ -43,6 +59,11 @@ impl OwnWrites {
             write.sent.keys().map(move |partition| (*partition, id)).collect::<Vec<_>>()
         };
         self.writes.iter().flat_map(of).collect()
+    }
+
+    /// What all statements wrote to the unique columns of a table.
+    pub(crate) fn keys(&self, table: TableId) -> Option<&WrittenKeys> {
+        self.keys.get(&table)
     }
 
     /// Nothing was changed.
@@ -82,7 +103,7 @@ impl OwnWrites {
 #[cfg(test)]
 mod tests {
     use ancho_common::{
-        ids::{ExecutorId, TableId, WriteId},
+        ids::{ExecutorId, WriteId},
         partition::{PartitionKey, PartitionSpec},
         plan::{
             changes::{KeyRule, WriteForm},
@@ -129,6 +150,7 @@ mod tests {
             target: Arc::new(target),
             sent: partitions.iter().map(|id| (PartitionId(*id), SentRows::none(route(*id)))).collect(),
             parts: partitions.iter().map(|id| part(*id)).collect(),
+            keys: None,
         }
     }
 

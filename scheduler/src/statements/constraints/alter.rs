@@ -1,0 +1,174 @@
+//! Changes of a table's defaults, constraints and index names that are one entry of the log.
+use std::collections::BTreeMap;
+
+use ancho_common::{
+    alter::ColumnChange,
+    error::{Condition, Error, Result},
+    ids::WriteId,
+    release::ClusterVersion,
+    table_options::{INDEXES, TableOptions, check_table_option, index_list},
+};
+use ancho_control::state::{ClusterState, Command, ConstraintChange, Table, check_layout, lookup::still_loading};
+use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
+
+use super::{
+    declare::{Shape, check_name, default_sql},
+    text,
+};
+
+/// A change of this kind.
+#[derive(Debug, Clone)]
+pub(crate) enum Edit {
+    /// Sets a column's default, or drops it.
+    Default {
+        column: String,
+        value: Option<Box<SqlExpr>>,
+    },
+    DropConstraint {
+        name: String,
+        if_exists: bool,
+    },
+    AddIndex {
+        name: String,
+        columns: Vec<String>,
+        if_not_exists: bool,
+    },
+    DropIndex(String),
+}
+
+impl Edit {
+    /// What to propose; nothing if the table is as it is wanted.
+    pub(crate) async fn command(
+        &self,
+        session: &SessionState,
+        state: &ClusterState,
+        table: &Table,
+    ) -> Result<Option<Command>> {
+        let mut change = unchanged(state, table)?;
+        let before = change.constraints.clone();
+        match self {
+            Self::Default { column, value } => {
+                let field = Shape::of(table).column(column)?;
+                match value {
+                    Some(value) => {
+                        let sql = default_sql(session, field, value).await?;
+                        change.constraints.defaults.insert(column.clone(), sql)
+                    }
+                    None => change.constraints.defaults.remove(column),
+                };
+            }
+            Self::DropConstraint { name, if_exists } => {
+                if change.constraints.named.remove(name).is_none() && !if_exists {
+                    return Err(Error::not_found(format!("constraint {name} of table {} does not exist", table.name)));
+                }
+            }
+            Self::AddIndex { name, columns, if_not_exists } => {
+                if !(*if_not_exists && state.table_of_index(&table.name.schema, name).is_some()) {
+                    add_index(state, table, &mut change, name, columns)?;
+                }
+            }
+            Self::DropIndex(name) => drop_index(table, &mut change, name),
+        }
+        Ok((change.constraints != before).then(|| Command::AlterConstraints(Box::new(change))))
+    }
+}
+
+/// A change that leaves everything as it is, to be edited.
+pub(super) fn unchanged(state: &ClusterState, table: &Table) -> Result<ConstraintChange> {
+    state.require(ClusterVersion::V2, "a DEFAULT, a CHECK or UNIQUE constraint or a named index")?;
+    if table.dataset.is_some() {
+        return Err(Error::unsupported(format!(
+            "table {} is a dataset, which its spec defines: it has no defaults, constraints or named indexes",
+            table.name
+        )));
+    }
+    if table.load.is_some() {
+        return Err(still_loading(table));
+    }
+    Ok(ConstraintChange {
+        table: table.id,
+        schema_version: table.schema_version,
+        params_version: table.params_version,
+        constraints: table.constraints()?,
+        indexes: None,
+        column: None,
+    })
+}
+
+/// Names the index over these columns, which is created unless it exists.
+pub(super) fn add_index(
+    state: &ClusterState,
+    table: &Table,
+    change: &mut ConstraintChange,
+    name: &str,
+    columns: &[String],
+) -> Result<()> {
+    check_name(name)?;
+    if state.table_of_index(&table.name.schema, name).is_some() {
+        return Err(Error::already_exists(format!("index {name} already exists")));
+    }
+    let mut indexes = TableOptions::parse(&table.params).indexes;
+    if !indexes.iter().any(|known| known == columns) {
+        if let Some(column) = columns.iter().find(|column| column.contains([',', '(', ')'])) {
+            let text = format!("column {column} cannot be in an index: its name has a comma or parentheses");
+            return Err(Error::invalid(text).with(Condition::BadArgument));
+        }
+        indexes.push(columns.to_vec());
+        let list = index_list(&indexes);
+        check_table_option(INDEXES, &list).map_err(Error::invalid)?;
+        check_layout(&table.name, &table.schema.0, &BTreeMap::from([(INDEXES.to_owned(), list)]))?;
+        change.indexes = Some(indexes);
+    }
+    change.constraints.indexes.insert(name.to_owned(), columns.to_vec());
+    Ok(())
+}
+
+/// A unique index goes with its constraint. The index itself stays while it has another name.
+fn drop_index(table: &Table, change: &mut ConstraintChange, name: &str) {
+    let constraints = &mut change.constraints;
+    let Some(columns) = constraints.indexes.remove(name) else { return };
+    if constraints.named.get(name).is_some_and(|found| found.check.is_none() && found.columns == columns) {
+        constraints.named.remove(name);
+    }
+    if !constraints.indexes.values().any(|other| *other == columns) {
+        let mut indexes = TableOptions::parse(&table.params).indexes;
+        indexes.retain(|other| *other != columns);
+        change.indexes = Some(indexes);
+    }
+}
+
+/// The command for a change of a column. Defaults and constraints follow a column that is renamed, and go with one that is
+/// dropped.
+pub(crate) fn column_command(state: &ClusterState, table: &Table, column: ColumnChange) -> Result<Command> {
+    let mut constraints = table.constraints()?;
+    let before = constraints.clone();
+    match &column {
+        ColumnChange::Drop { name } => {
+            constraints.defaults.remove(name);
+            constraints.named.retain(|_, constraint| !constraint.columns.contains(name));
+        }
+        ColumnChange::Rename { name, to } => {
+            if let Some(default) = constraints.defaults.remove(name) {
+                constraints.defaults.insert(to.clone(), default);
+            }
+            for constraint in constraints.named.values_mut().filter(|constraint| constraint.columns.contains(name)) {
+                constraint.check = constraint.check.as_deref().map(|sql| text::renamed(sql, name, to)).transpose()?;
+            }
+            let lists = constraints.named.values_mut().map(|constraint| &mut constraint.columns);
+            let columns = lists.chain(constraints.indexes.values_mut()).flatten();
+            columns.filter(|column| column.as_str() == name).for_each(|column| column.clone_from(to));
+        }
+        ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
+    }
+    let write_id = WriteId::new();
+    if constraints == before {
+        return Ok(Command::AlterColumns {
+            table: table.id,
+            schema_version: table.schema_version,
+            change: column,
+            write_id,
+        });
+    }
+    let change = ConstraintChange { constraints, column: Some((column, write_id)), ..unchanged(state, table)? };
+    Ok(Command::AlterConstraints(Box::new(change)))
+}

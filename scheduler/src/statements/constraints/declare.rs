@@ -1,0 +1,314 @@
+//! Takes defaults and constraints out of a statement, and checks them against the table.
+use std::{mem, ops::ControlFlow, sync::Arc};
+
+use ancho_common::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+    partition::{PartitionSpec, Partitioner},
+    storable::is_key_type,
+    walk::{walk_expressions, walk_expressions_mut},
+};
+use ancho_control::state::{Constraint, Constraints, MAX_NAME_BYTES, NewTable, Table, TableName};
+use ancho_planner::catalog::session_functions;
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, FieldRef, SchemaRef},
+};
+use datafusion::{
+    execution::SessionState,
+    logical_expr::{
+        Expr, LogicalPlan,
+        sqlparser::ast::{
+            CheckConstraint, ColumnDef, ColumnOption, CreateTable, Expr as SqlExpr, Ident, IndexColumn,
+            NullsDistinctOption, OrderByOptions, TableConstraint, UniqueConstraint, Value,
+        },
+    },
+};
+
+use super::{
+    defaults,
+    text::{each_column, to_sql},
+};
+use crate::write::expressions::{Evaluator, nullable, of_one_row};
+
+/// Most `CHECK` and `UNIQUE` constraints of a table.
+const MAX_CONSTRAINTS: usize = 200;
+
+/// What a declaration is checked against.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Shape<'a> {
+    name: &'a TableName,
+    schema: &'a SchemaRef,
+    partition_spec: &'a PartitionSpec,
+}
+
+impl<'a> Shape<'a> {
+    pub(crate) fn of(table: &'a Table) -> Self {
+        Self { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec }
+    }
+
+    pub(crate) fn column(self, name: &str) -> Result<&'a FieldRef> {
+        self.schema.fields().find(name).map(|(_, field)| field).ok_or_else(|| {
+            Error::invalid(format!("table {} has no column {name}", self.name)).with(Condition::UnknownColumn)
+        })
+    }
+}
+
+/// A constraint as a statement has it.
+#[derive(Debug, Clone)]
+pub(crate) struct Declared {
+    pub(crate) name: Option<String>,
+    pub(crate) rule: Rule,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Rule {
+    Check(Box<SqlExpr>),
+    Unique(Vec<String>),
+}
+
+/// The defaults and constraints of a statement.
+#[derive(Debug, Default)]
+pub(crate) struct Declarations {
+    pub(crate) defaults: Vec<(String, SqlExpr)>,
+    pub(crate) constraints: Vec<Declared>,
+}
+
+impl Declarations {
+    /// Leaves a statement that DataFusion can plan.
+    pub(crate) fn take(create: &mut CreateTable) -> Result<Self> {
+        let mut all = Self::default();
+        create.columns.iter_mut().try_for_each(|column| all.take_from(column))?;
+        for constraint in mem::take(&mut create.constraints) {
+            match Declared::of(&constraint)? {
+                Some(declared) => all.constraints.push(declared),
+                None => create.constraints.push(constraint),
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn take_from(&mut self, column: &mut ColumnDef) -> Result<()> {
+        let name = folded(&column.name);
+        for option in mem::take(&mut column.options) {
+            let rule = match &option.option {
+                ColumnOption::Check(check) => Rule::of_check(check)?,
+                ColumnOption::Unique(unique) => Rule::of_unique(unique, vec![name.clone()])?,
+                ColumnOption::Default(_) if self.defaults.iter().any(|(known, _)| *known == name) => {
+                    return Err(Error::invalid(format!("column {name} has more than one DEFAULT")));
+                }
+                ColumnOption::Default(value) => {
+                    self.defaults.push((name.clone(), value.clone()));
+                    continue;
+                }
+                _ => {
+                    column.options.push(option);
+                    continue;
+                }
+            };
+            self.constraints.push(Declared { name: option.name.as_ref().map(folded), rule });
+        }
+        Ok(())
+    }
+
+    /// Stores them in a new table.
+    pub(crate) async fn add_to(mut self, session: &SessionState, table: &mut NewTable) -> Result<()> {
+        let shape = Shape { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec };
+        let mut all = Constraints::default();
+        for (column, value) in &self.defaults {
+            all.defaults.insert(column.clone(), default_sql(session, shape.column(column)?, value).await?);
+        }
+        // Generated names avoid the given ones.
+        self.constraints.sort_by_key(|declared| declared.name.is_none());
+        for declared in &self.constraints {
+            let (name, constraint) = declared.resolve(session, shape, &all).await?;
+            if all.named.insert(name.clone(), Constraint { validated: true, ..constraint }).is_some() {
+                return Err(name_taken(shape.name, &name));
+            }
+        }
+        all.store(&mut table.params)
+    }
+}
+
+impl Declared {
+    /// `None` for a constraint of another kind.
+    pub(crate) fn of(constraint: &TableConstraint) -> Result<Option<Self>> {
+        let (name, rule) = match constraint {
+            TableConstraint::Check(check) => (check.name.as_ref(), Rule::of_check(check)?),
+            TableConstraint::Unique(unique) => {
+                let columns = plain_columns(&unique.columns)
+                    .ok_or_else(|| Error::unsupported("UNIQUE takes the names of columns, without an order"))?;
+                (unique.name.as_ref().or(unique.index_name.as_ref()), Rule::of_unique(unique, columns)?)
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Self { name: name.map(folded), rule }))
+    }
+
+    /// Its name, given or generated, and its stored form, not yet validated.
+    pub(crate) async fn resolve(
+        &self,
+        session: &SessionState,
+        table: Shape<'_>,
+        existing: &Constraints,
+    ) -> Result<(String, Constraint)> {
+        if existing.named.len() >= MAX_CONSTRAINTS {
+            return Err(Error::invalid(format!("a table may have {MAX_CONSTRAINTS} constraints")));
+        }
+        let (constraint, suffix) = match &self.rule {
+            Rule::Check(condition) => {
+                let check = Box::pin(check(session, table, condition)).await;
+                (check.map_err(|error| error.context(&format!("CHECK ({condition})")))?, "check")
+            }
+            Rule::Unique(columns) => (unique(table, columns)?, "key"),
+        };
+        if let Some(name) = &self.name {
+            check_name(name)?;
+            return Ok((name.clone(), constraint));
+        }
+        // As PostgreSQL names them.
+        let mut parts = vec![table.name.table.as_str()];
+        if constraint.check.is_none() || constraint.columns.len() == 1 {
+            parts.extend(constraint.columns.iter().map(String::as_str));
+        }
+        let stem: String = parts.join("_").chars().take(MAX_NAME_BYTES / 5).collect();
+        let (mut name, mut number) = (format!("{stem}_{suffix}"), 0);
+        while existing.named.contains_key(&name) {
+            number += 1;
+            name = format!("{stem}_{suffix}{number}");
+        }
+        Ok((name, constraint))
+    }
+}
+
+impl Rule {
+    fn of_check(check: &CheckConstraint) -> Result<Self> {
+        match check.enforced {
+            Some(false) => Err(Error::unsupported("a CHECK that is NOT ENFORCED is not supported")),
+            _ => Ok(Self::Check(check.expr.clone())),
+        }
+    }
+
+    fn of_unique(unique: &UniqueConstraint, columns: Vec<String>) -> Result<Self> {
+        if unique.nulls_distinct == NullsDistinctOption::NotDistinct {
+            return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT is not supported"));
+        }
+        if unique.characteristics.is_some() || unique.index_type.is_some() || !unique.index_options.is_empty() {
+            return Err(Error::unsupported("options of UNIQUE, such as DEFERRABLE, are not supported"));
+        }
+        Ok(Self::Unique(columns))
+    }
+}
+
+/// The names, if each entry is nothing but a column.
+pub(crate) fn plain_columns(columns: &[IndexColumn]) -> Option<Vec<String>> {
+    let name = |column: &IndexColumn| match &column.column.expr {
+        SqlExpr::Identifier(name)
+            if column.operator_class.is_none()
+                && column.column.options == OrderByOptions::default()
+                && column.column.with_fill.is_none() =>
+        {
+            Some(folded(name))
+        }
+        _ => None,
+    };
+    columns.iter().map(name).collect()
+}
+
+/// Checks the name of a constraint or an index.
+pub(super) fn check_name(name: &str) -> Result<()> {
+    if name.is_empty() || name.len() > MAX_NAME_BYTES {
+        return Err(Error::invalid(format!("the name of a constraint or index needs 1 to {MAX_NAME_BYTES} bytes")));
+    }
+    Ok(())
+}
+
+pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
+    Error::already_exists(format!("constraint {name} of table {table} already exists"))
+}
+
+/// The stored form of a column's default.
+pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
+    let sql = to_sql(value);
+    let verified = match check_closed(value) {
+        Ok(()) => Box::pin(defaults::verify(session, column, &sql)).await,
+        refused => refused,
+    };
+    verified.map(|()| sql).map_err(|mut error| {
+        if error.condition == Some(Condition::UnknownColumn) {
+            "it cannot refer to a column; write a string in single quotes".clone_into(&mut error.message);
+        }
+        error.context(&format!("DEFAULT of column {}", column.name()))
+    })
+}
+
+/// A stored expression runs for every writer, so it reads no table and has no parameter.
+fn check_closed(expr: &SqlExpr) -> Result<()> {
+    let found = walk_expressions(expr, |part| match part {
+        SqlExpr::Subquery(_) | SqlExpr::InSubquery { .. } | SqlExpr::Exists { .. } => ControlFlow::Break("a subquery"),
+        SqlExpr::Value(value) if matches!(value.value, Value::Placeholder(_)) => ControlFlow::Break("a parameter"),
+        _ => ControlFlow::Continue(()),
+    });
+    found.break_value().map_or(Ok(()), |what| Err(Error::invalid(format!("{what} is not allowed here"))))
+}
+
+async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) -> Result<Constraint> {
+    check_closed(condition)?;
+    let is_column = |name: &Ident| table.column(&folded(name)).is_ok();
+    let mut condition = condition.clone();
+    // Without the table's name, which may change.
+    let _: ControlFlow<()> = walk_expressions_mut(&mut condition, |part| {
+        if let SqlExpr::CompoundIdentifier(names) = part
+            && let [qualifier, column] = names.as_slice()
+            && folded(qualifier) == table.name.table
+            && !is_column(qualifier)
+        {
+            *part = SqlExpr::Identifier(column.clone());
+        }
+        ControlFlow::Continue(())
+    });
+    let mut columns = Vec::new();
+    each_column(&mut condition, |name| {
+        if is_column(name) && !columns.contains(&folded(name)) {
+            columns.push(folded(name));
+        }
+    });
+    let sql = to_sql(&condition);
+    let planned = of_one_row(session, table.schema, &[sql.as_str()]).await?;
+    if planned.expr.iter().any(Expr::is_volatile) {
+        return Err(Error::invalid("a volatile function such as random() is not allowed here"));
+    }
+    if session_functions::are_called(&LogicalPlan::Projection(planned.clone())) {
+        return Err(Error::invalid("a function of the session such as current_user is not allowed here"));
+    }
+    let values =
+        Evaluator::new(session, planned)?.evaluate(&RecordBatch::new_empty(nullable(table.schema.fields())))?;
+    if let Some(other) = values.iter().map(|array| array.data_type()).find(|found| **found != DataType::Boolean) {
+        return Err(Error::invalid(format!("the condition must be Boolean, not {other}")).with(Condition::TypeMismatch));
+    }
+    Ok(Constraint { columns, check: Some(sql), validated: false })
+}
+
+fn unique(table: Shape<'_>, columns: &[String]) -> Result<Constraint> {
+    let what = format!("UNIQUE ({}) of table {}", columns.join(", "), table.name);
+    for (position, name) in columns.iter().enumerate() {
+        let data_type = table.column(name)?.data_type();
+        if columns[..position].contains(name) {
+            return Err(Error::invalid(format!("{what} names column {name} twice")).with(Condition::DuplicateColumn));
+        }
+        if !is_key_type(data_type) {
+            return Err(Error::unsupported(format!(
+                "{what}: column {name} has type {data_type}; a key may have booleans, integers, decimals, strings, \
+                 binaries, dates, times and timestamps"
+            )));
+        }
+    }
+    let partitioner = Partitioner::try_new(Arc::clone(table.schema), table.partition_spec)?;
+    if let Some(missing) = partitioner.source_columns().iter().find(|column| !columns.contains(column)) {
+        return Err(Error::unsupported(format!(
+            "{what} cannot be enforced across partitions: the table is partitioned by column {missing}, so equal values \
+             could be in different partitions; add {missing} to the constraint, or partition by its columns"
+        )));
+    }
+    Ok(Constraint { columns: columns.to_vec(), check: None, validated: false })
+}

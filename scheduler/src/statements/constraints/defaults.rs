@@ -1,0 +1,118 @@
+//! The default values of columns that a write leaves out.
+use std::sync::Arc;
+
+use ancho_common::{
+    convert::match_names,
+    error::{Error, Result},
+};
+use ancho_control::state::Table;
+use arrow::{
+    array::{ArrayRef, RecordBatch, new_null_array},
+    datatypes::{DataType, Field, FieldRef, Schema},
+};
+use datafusion::{
+    error::Result as DfResult,
+    execution::{SendableRecordBatchStream, SessionState},
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, Projection,
+        sqlparser::ast::{Expr as SqlExpr, Value},
+    },
+    physical_plan::stream::RecordBatchStreamAdapter,
+};
+use futures::StreamExt;
+
+use super::text;
+use crate::write::expressions::{Evaluator, nullable, of_one_row};
+
+/// Whether a value is the keyword `DEFAULT`.
+pub(crate) fn is_keyword(value: &SqlExpr) -> bool {
+    matches!(value, SqlExpr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
+}
+
+/// The default of a column, which is NULL unless it declares one.
+pub(crate) fn of_column(table: &Table, index: usize) -> Result<SqlExpr> {
+    match table.constraints()?.defaults.get(table.schema.0.field(index).name()) {
+        Some(sql) => Ok(SqlExpr::Nested(Box::new(text::parse(sql)?))),
+        None => Ok(SqlExpr::value(Value::Null)),
+    }
+}
+
+/// Rows without values, for which defaults are computed.
+fn blank(rows: usize) -> DfResult<RecordBatch> {
+    let schema = Schema::new(vec![Field::new("__ancho_none", DataType::Boolean, true)]);
+    Ok(RecordBatch::try_new(Arc::new(schema), vec![new_null_array(&DataType::Boolean, rows)])?)
+}
+
+/// Defaults in the types and with the names of their columns.
+async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Result<Projection> {
+    let sql: Vec<&str> = defaults.iter().map(|(_, sql)| sql.as_str()).collect();
+    let rows = blank(0)?;
+    let Projection { expr, input, .. } = Box::pin(of_one_row(session, rows.schema_ref(), &sql)).await?;
+    let mut values = Vec::new();
+    for (value, (field, _)) in expr.into_iter().zip(defaults) {
+        values.push(value.unalias().cast_to(field.data_type(), input.schema().as_ref())?.alias(field.name()));
+    }
+    Ok(Projection::try_new(values, input)?)
+}
+
+/// Computes a default once, so that one that cannot work is refused when it is declared.
+pub(super) async fn verify(session: &SessionState, column: &FieldRef, sql: &str) -> Result<()> {
+    let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
+    Evaluator::new(session, value)?.evaluate(&blank(1)?).map(drop)
+}
+
+/// The columns of a table that have a default and for which `is_given` is false.
+fn omitted(table: &Table, is_given: &dyn Fn(usize) -> bool) -> Result<Vec<(FieldRef, String)>> {
+    let mut defaults = table.constraints()?.defaults;
+    let fields = table.schema.0.fields().iter().enumerate().filter(|(index, _)| !is_given(*index));
+    Ok(fields.filter_map(|(_, field)| Some((Arc::clone(field), defaults.remove(field.name())?))).collect())
+}
+
+/// `rows`, which has the table's columns, with defaults in those that are not `given`.
+pub(crate) async fn complete(
+    session: &SessionState,
+    table: &Table,
+    rows: LogicalPlan,
+    given: &[String],
+) -> Result<LogicalPlan> {
+    let defaults = omitted(table, &|index| given.contains(table.schema.0.field(index).name()))?;
+    if defaults.is_empty() {
+        return Ok(rows);
+    }
+    let mut values: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
+    for (value, (field, _)) in planned(session, &defaults).await?.expr.into_iter().zip(&defaults) {
+        let place = table.schema.0.index_of(field.name()).ok().and_then(|index| values.get_mut(index));
+        *place.ok_or_else(|| Error::internal("the rows of a write lack a column"))? = value;
+    }
+    Ok(LogicalPlan::Projection(Projection::try_new(values, Arc::new(rows))?))
+}
+
+/// A client's rows with a further column for each default that they lack.
+pub(crate) async fn complete_stream(
+    session: &SessionState,
+    table: &Table,
+    rows: SendableRecordBatchStream,
+) -> Result<SendableRecordBatchStream> {
+    let sent = rows.schema();
+    let sources = match_names(&names(&sent), &names(&table.schema.0));
+    let defaults = omitted(table, &|index| sources.get(index).is_some_and(Option::is_some))?;
+    if defaults.is_empty() {
+        return Ok(rows);
+    }
+    let values = Evaluator::new(session, planned(session, &defaults).await?)?;
+    let added: Vec<FieldRef> = defaults.into_iter().map(|(field, _)| field).collect();
+    let fields: Vec<FieldRef> = sent.fields().iter().chain(nullable(&added).fields()).cloned().collect();
+    let schema = Arc::new(Schema::new_with_metadata(fields, sent.metadata().clone()));
+    let announced = Arc::clone(&schema);
+    let completed = rows.map(move |batch| -> DfResult<RecordBatch> {
+        let batch = batch?;
+        let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
+        columns.extend(values.evaluate(&blank(batch.num_rows())?)?);
+        Ok(RecordBatch::try_new(Arc::clone(&schema), columns)?)
+    });
+    Ok(Box::pin(RecordBatchStreamAdapter::new(announced, completed)))
+}
+
+fn names(schema: &Schema) -> Vec<&str> {
+    schema.fields().iter().map(|field| field.name().as_str()).collect()
+}

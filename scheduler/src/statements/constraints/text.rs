@@ -1,0 +1,85 @@
+//! Expressions as the SQL text that the cluster state keeps, and the columns that they name.
+use std::ops::ControlFlow;
+
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+    walk::walk_expressions_mut,
+};
+use ancho_sql::{parse::parse_query, passes::run_on_query};
+use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, Query, SetExpr, Value};
+
+/// Text that parses as the same expression.
+pub(crate) fn to_sql(expr: &Expr) -> String {
+    let mut expr = expr.clone();
+    let _: ControlFlow<()> = walk_expressions_mut(&mut expr, |part| {
+        // The printer takes two quotes in a row, and one after a backslash, for escaped already.
+        if let Expr::Value(literal) = part
+            && let Value::SingleQuotedString(text) = &mut literal.value
+        {
+            *text = text.replace('\'', "''");
+        }
+        ControlFlow::Continue(())
+    });
+    expr.to_string()
+}
+
+/// Reads what [`to_sql`] wrote.
+pub(crate) fn parse(sql: &str) -> Result<Expr> {
+    only_value(parse_query(&format!("VALUES ({sql})"))?)
+}
+
+/// The same for a list of values that has been through the rewrites of a query already.
+pub(crate) fn parse_rewritten(sql: &str) -> Result<Expr> {
+    let mut query = parse_query(&format!("VALUES ({sql})"))?;
+    run_on_query(&mut query)?;
+    only_value(query)
+}
+
+fn only_value(mut query: Box<Query>) -> Result<Expr> {
+    let value = match query.body.as_mut() {
+        SetExpr::Values(values) => values.rows.pop().and_then(|mut row| row.content.pop()),
+        _ => None,
+    };
+    value.ok_or_else(|| Error::internal("a stored expression cannot be read"))
+}
+
+/// Calls `each` with every identifier that may be a column: one that stands alone or before the field of a struct.
+pub(super) fn each_column(expr: &mut Expr, mut each: impl FnMut(&mut Ident)) {
+    let _: ControlFlow<()> = walk_expressions_mut(expr, |part| {
+        match part {
+            Expr::Identifier(name) => each(name),
+            Expr::CompoundIdentifier(names) => names.iter_mut().take(1).for_each(&mut each),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    });
+}
+
+/// The expression with another name for a column.
+pub(super) fn renamed(sql: &str, from: &str, to: &str) -> Result<String> {
+    let mut expr = parse(sql)?;
+    each_column(&mut expr, |name| {
+        if folded(name) == from {
+            *name = Ident::with_quote('"', to);
+        }
+    });
+    Ok(to_sql(&expr))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_keep_their_quotes() {
+        for sql in ["'it''s'", "a <> ''''''", r"'\'''"] {
+            assert_eq!(to_sql(&parse(sql).unwrap()), sql);
+        }
+    }
+
+    #[test]
+    fn only_the_column_is_renamed() {
+        assert_eq!(renamed("A.a > 0 AND b <> 'a'", "a", "New").unwrap(), "\"New\".a > 0 AND b <> 'a'");
+    }
+}

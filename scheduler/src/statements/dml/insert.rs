@@ -1,0 +1,141 @@
+//! `INSERT`: its rows with the defaults of the table, and what it does about conflicts.
+use ancho_common::{
+    dialect::folded,
+    error::{Error, Result},
+};
+use ancho_control::state::{ClusterState, Table};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{federation::writable, object_name},
+    refusal::PlanResult,
+};
+use ancho_sql::{logical::result_types, parse::parse_query};
+use arrow::array::RecordBatch;
+use datafusion::{
+    logical_expr::sqlparser::ast::{
+        Expr as SqlExpr, Insert, ObjectName, OnConflictAction, OnInsert, SetExpr, SqliteOnConflict, Statement as Sql,
+        TableObject, Value,
+    },
+    sql::parser::Statement as DfStatement,
+};
+
+use super::{check_clauses, quoted, returning, run::Write, target::Target, upsert::Upsert};
+use crate::statements::{
+    constraints::{defaults, text},
+    update::inserted,
+};
+
+/// Refuses the forms that are not supported.
+pub(crate) fn check(insert: &Insert) -> Result<()> {
+    let conflict_clauses =
+        usize::from(insert.on.is_some()) + usize::from(insert.or.is_some()) + usize::from(insert.ignore);
+    check_clauses(
+        "INSERT",
+        &[
+            (insert.output.is_some(), "OUTPUT; write RETURNING; this form"),
+            (
+                insert.on.as_ref().is_some_and(|on| !matches!(on, OnInsert::OnConflict(_))),
+                "ON DUPLICATE KEY; write ON CONFLICT; this form",
+            ),
+            (insert.replace_into, "as REPLACE INTO; write INSERT OR REPLACE; this form"),
+            (
+                !matches!(insert.or, None | Some(SqliteOnConflict::Ignore | SqliteOnConflict::Replace)),
+                "OR ABORT, FAIL or ROLLBACK",
+            ),
+            (
+                conflict_clauses + usize::from(insert.overwrite) > 1,
+                "with more than one of OVERWRITE, OR and ON CONFLICT",
+            ),
+            (insert.partitioned.is_some(), "PARTITION; rows find their partitions by their values; naming them"),
+            (!insert.assignments.is_empty(), "SET; write (columns) VALUES (values); this form"),
+        ],
+    )
+}
+
+/// Whether it says that stored rows are to be updated.
+#[must_use]
+pub fn updates_rows(insert: &Insert) -> bool {
+    insert.or == Some(SqliteOnConflict::Replace)
+        || matches!(&insert.on, Some(OnInsert::OnConflict(on)) if matches!(on.action, OnConflictAction::DoUpdate(_)))
+}
+
+/// What an `INSERT` writes. If it `runs`, planning may already compute its list of values.
+pub(crate) async fn plan(
+    attempt: &Attempt,
+    state: &ClusterState,
+    statement: &DfStatement,
+    parameters: Option<&RecordBatch>,
+    runs: bool,
+) -> PlanResult<Write> {
+    let mut statement = statement.clone();
+    let insert = match &mut statement {
+        DfStatement::Statement(sql) => match sql.as_mut() {
+            Sql::Insert(insert) => insert,
+            _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
+        },
+        _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
+    };
+    let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
+    resolve_defaults(insert, state)?;
+    let named: Vec<String> = insert.columns.iter().filter_map(column_name).collect();
+
+    let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
+    if !named.is_empty() {
+        rows = Box::pin(defaults::complete(attempt.session(), &table, rows, &named)).await?;
+    }
+    let rows = result_types::resolve(rows, attempt.session())?;
+    let alias = alias.map_or_else(|| table.name.table.clone(), |alias| folded(&alias.alias));
+    let returning = items.map(|items| returning::query(&Target::aliased(&table, &alias), items)).transpose()?;
+    let write = Write { table, rows, kind, first_of: Vec::new(), returning };
+    match upsert {
+        Some(upsert) => Box::pin(upsert.plan(attempt, write, (&alias, &named), parameters, runs)).await,
+        None => Ok(write),
+    }
+}
+
+fn column_name(name: &ObjectName) -> Option<String> {
+    name.0.last().and_then(|part| part.as_ident()).map(folded)
+}
+
+/// Replaces `DEFAULT VALUES` and the keyword `DEFAULT` in a list of values.
+fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
+    let TableObject::TableName(name) = &insert.table else { return Ok(()) };
+    if insert.source.is_none() {
+        // The other columns are left out, and so get their defaults too.
+        let table = writable(state, &object_name(name)?)?;
+        insert.columns = vec![ObjectName::from(vec![quoted(table.schema.0.field(0).name())])];
+        insert.source = Some(parse_query("VALUES (DEFAULT)")?);
+    }
+    let Some(mut body) = insert.source.as_mut().map(|source| source.body.as_mut()) else { return Ok(()) };
+    let values = loop {
+        match body {
+            SetExpr::Query(inner) => body = inner.body.as_mut(),
+            SetExpr::Values(values) => break values,
+            _ => return Ok(()),
+        }
+    };
+    if !values.rows.iter().flat_map(|row| &row.content).any(defaults::is_keyword) {
+        return Ok(());
+    }
+    let defaults = listed_defaults(&*writable(state, &object_name(name)?)?, &insert.columns)?;
+    for row in &mut values.rows {
+        for (position, value) in row.content.iter_mut().enumerate().filter(|(_, value)| defaults::is_keyword(value)) {
+            *value = defaults.get(position).cloned().unwrap_or_else(|| SqlExpr::value(Value::Null));
+        }
+    }
+    Ok(())
+}
+
+/// The default for each position of a row of values.
+fn listed_defaults(table: &Table, columns: &[ObjectName]) -> Result<Vec<SqlExpr>> {
+    let declared = table.constraints()?.defaults;
+    let names: Vec<Option<String>> = match columns {
+        [] => table.schema.0.fields().iter().map(|field| Some(field.name().clone())).collect(),
+        _ => columns.iter().map(column_name).collect(),
+    };
+    let default = |name: Option<String>| match name.and_then(|name| declared.get(&name)) {
+        Some(sql) => text::parse_rewritten(sql),
+        None => Ok(SqlExpr::value(Value::Null)),
+    };
+    names.into_iter().map(default).collect()
+}

@@ -1,0 +1,339 @@
+//! `INSERT … ON CONFLICT` and `INSERT OR IGNORE` or `REPLACE`: the join of the new rows with the stored ones, as a change.
+//!
+//! A change replaces no row by its key. So if another write adds a key that the join did not find, the commit fails on that
+//! key, and the statement runs again.
+use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::Arc};
+
+use ancho_common::{
+    dialect::folded,
+    error::{Condition, Error, Result},
+    plan::{
+        changes::{NEW_COLUMN, WriteForm},
+        row_ids,
+    },
+    spec::settings::keeps_repeats,
+    walk::walk_expressions_mut,
+};
+use ancho_control::state::Table;
+use ancho_planner::{attempt::Attempt, catalog::ROWS_SCHEMA, refusal::PlanResult};
+use ancho_sql::{logical::result_types, parse::parse_query};
+use arrow::array::RecordBatch;
+use datafusion::{
+    common::{
+        TableReference,
+        tree_node::{Transformed, TransformedResult, TreeNode},
+    },
+    logical_expr::{
+        Expr, LogicalPlan, LogicalPlanBuilder, lit,
+        sqlparser::ast::{
+            AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert,
+            SqliteOnConflict,
+        },
+    },
+};
+
+use super::{
+    assigned,
+    merge::typed,
+    quoted,
+    run::{Write, hold},
+    target::Target,
+};
+use crate::{
+    statements::constraints::text::to_sql,
+    write::{
+        WriteKind,
+        expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
+        in_columns,
+    },
+};
+
+/// The new rows in the query. Their columns have names of their own, so that a bare name means the stored row.
+const EXCLUDED: &str = "__ancho_excluded";
+/// The place of a new row among all, and among those of its key.
+const POSITION: &str = "__ancho_position";
+const COPY: &str = "__ancho_copy";
+
+/// What an `INSERT` does with a row whose key exists.
+#[derive(Debug)]
+pub(super) struct Upsert {
+    target: Option<ConflictTarget>,
+    action: Action,
+}
+
+#[derive(Debug)]
+enum Action {
+    Skip,
+    Update(Box<DoUpdate>),
+    /// Sets the columns that the statement gives.
+    Replace,
+}
+
+impl Upsert {
+    /// Takes the clause out of a statement.
+    pub(super) fn take(insert: &mut Insert) -> Option<Self> {
+        let (target, action) = match (insert.on.take(), insert.or.take(), mem::take(&mut insert.ignore)) {
+            (Some(OnInsert::OnConflict(on)), ..) => match on.action {
+                OnConflictAction::DoNothing => (on.conflict_target, Action::Skip),
+                OnConflictAction::DoUpdate(update) => (on.conflict_target, Action::Update(Box::new(update))),
+            },
+            (_, Some(SqliteOnConflict::Replace), _) => (None, Action::Replace),
+            (_, Some(_), _) | (_, _, true) => (None, Action::Skip),
+            _ => return None,
+        };
+        Some(Self { target, action })
+    }
+
+    /// The change that the plain `insert` becomes. `named` are the columns that the statement lists.
+    pub(super) async fn plan(
+        &self,
+        attempt: &Attempt,
+        insert: Write,
+        (alias, named): (&str, &[String]),
+        parameters: Option<&RecordBatch>,
+        runs: bool,
+    ) -> PlanResult<Write> {
+        let table = Arc::clone(&insert.table);
+        let fields = table.schema.0.fields();
+        let keys = self.keys(&table)?;
+        let replaces_by_key = matches!(self.action, Action::Replace)
+            && keys.first() == Some(&table.primary_key)
+            && !keeps_repeats(&table.params)
+            && (named.is_empty() || named.len() == fields.len());
+        if keys.is_empty() || replaces_by_key {
+            return Ok(insert);
+        }
+        let aliases: Vec<String> = match self.action {
+            Action::Skip => (0..keys.len()).map(|number| format!("__ancho_stored_{number}")).collect(),
+            _ => vec![alias.to_owned()],
+        };
+        let target = Target::aliased(&table, &aliases[0]);
+        let sql = match &self.action {
+            Action::Skip => skipping(&table, &keys, &aliases)?,
+            Action::Update(update) => {
+                let values = assigned(&update.assignments, &table)?;
+                let mut texts = Vec::new();
+                for (value, field) in values.into_iter().zip(fields) {
+                    let value = value.map(|value| with_excluded(value, &table)).transpose()?;
+                    texts.push(value.map(|value| typed(&value, field.data_type())));
+                }
+                let condition = update.selection.clone().map(|value| with_excluded(value, &table)).transpose()?;
+                updating(&table, &target, &keys[0], &texts, condition.as_ref())?
+            }
+            Action::Replace => {
+                let is_given = |name: &String| named.is_empty() || named.contains(name);
+                let values = fields.iter().enumerate().map(|(index, field)| is_given(field.name()).then(|| new(index)));
+                updating(&table, &target, &keys[0], &values.collect::<Vec<_>>(), None)?
+            }
+        };
+        let mut query = parse_query(&sql)?;
+        target.unqualify(&mut query);
+
+        let source = in_columns(insert.rows, &table.name.to_string(), fields)?;
+        let session = attempt.session();
+        let rows = if runs && is_list(&source) {
+            let (list, _memory) = hold(attempt, source, fields).await?;
+            let plan = plan_over(session, query, list.clone(), parameters).await?;
+            narrowed(plan, &aliases, &keys, list)?
+        } else {
+            let plan = plan_over(session, query, RecordBatch::new_empty(nullable(fields)), parameters).await?;
+            reading(plan, &source, &table)?
+        };
+        Ok(Write {
+            table: insert.table,
+            rows: result_types::resolve(rows, session)?,
+            kind: WriteKind::Change(WriteForm::Changes),
+            // With several keys, whether a row is skipped depends on which earlier ones were.
+            first_of: if keys.len() > 1 { keys } else { Vec::new() },
+            returning: insert.returning,
+        })
+    }
+
+    /// The keys whose conflicts it handles. Only [`Action::Skip`] may have none or several.
+    fn keys(&self, table: &Table) -> Result<Vec<Vec<String>>> {
+        let has_primary_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
+        let mut keys =
+            Vec::from_iter(has_primary_key.then(|| (format!("{}_pkey", table.name.table), table.primary_key.clone())));
+        let constraints = table.constraints()?;
+        let unique = constraints.unique().filter(|(_, constraint)| constraint.validated);
+        keys.extend(unique.map(|(name, constraint)| (name.clone(), constraint.columns.clone())));
+        match &self.target {
+            Some(ConflictTarget::Columns(columns)) => {
+                let wanted: BTreeSet<String> = columns.iter().map(folded).collect();
+                keys.retain(|(_, key)| key.len() == wanted.len() && key.iter().all(|column| wanted.contains(column)));
+            }
+            Some(ConflictTarget::OnConstraint(name)) => {
+                let wanted = name.0.last().and_then(|part| part.as_ident()).map(folded);
+                keys.retain(|(name, _)| Some(name) == wanted.as_ref());
+            }
+            None if has_primary_key && matches!(self.action, Action::Replace) => keys.truncate(1),
+            None => {}
+        }
+        let mut distinct = BTreeSet::new();
+        keys.retain(|(_, key)| distinct.insert(key.iter().cloned().collect::<BTreeSet<String>>()));
+        let skips_any = self.target.is_none() && matches!(self.action, Action::Skip);
+        let problem = match keys.len() {
+            0 if !skips_any => "no primary key or UNIQUE constraint that matches",
+            2.. if !skips_any => "several keys; name one with ON CONFLICT (columns)",
+            _ => return Ok(keys.into_iter().map(|(_, key)| key).collect()),
+        };
+        Err(Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name)).with(Condition::BadPosition))
+    }
+}
+
+/// A column of the new row.
+fn new(index: usize) -> String {
+    format!("__ancho_new_{index}")
+}
+
+fn index_of(table: &Table, column: &str) -> Result<usize> {
+    table.schema.0.index_of(column).map_err(|_| {
+        Error::invalid(format!("table {} has no column {column}", table.name)).with(Condition::UnknownColumn)
+    })
+}
+
+/// The expression with the columns of the new row in the place of `excluded.column`.
+fn with_excluded(mut expr: SqlExpr, table: &Table) -> Result<SqlExpr> {
+    let failed = walk_expressions_mut(&mut expr, |part| {
+        let (qualifier, column): (&mut Ident, &mut Ident) = match part {
+            SqlExpr::CompoundIdentifier(names) => match names.as_mut_slice() {
+                [qualifier, column, ..] => (qualifier, column),
+                _ => return ControlFlow::Continue(()),
+            },
+            SqlExpr::CompoundFieldAccess { root, access_chain } => match (root.as_mut(), access_chain.first_mut()) {
+                (SqlExpr::Identifier(qualifier), Some(AccessExpr::Dot(SqlExpr::Identifier(column)))) => {
+                    (qualifier, column)
+                }
+                _ => return ControlFlow::Continue(()),
+            },
+            _ => return ControlFlow::Continue(()),
+        };
+        if folded(qualifier) == "excluded" {
+            match index_of(table, &folded(column)) {
+                Ok(index) => (*qualifier, *column) = (Ident::new(EXCLUDED), Ident::new(new(index))),
+                Err(error) => return ControlFlow::Break(error),
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    failed.break_value().map_or(Ok(expr), Err)
+}
+
+/// The select list that names the columns of the new rows.
+fn new_columns(table: &Table) -> String {
+    let fields = table.schema.0.fields().iter().enumerate();
+    fields.map(|(index, field)| format!("{} AS {}", quoted(field.name()), new(index))).collect::<Vec<_>>().join(", ")
+}
+
+fn join(table: &Table, target: &Target<'_>, key: &[String]) -> Result<String> {
+    let equal = |column: &String| Ok(format!("{} = {}", target.named(column), new(index_of(table, column)?)));
+    let conditions = key.iter().map(equal).collect::<Result<Vec<String>>>()?;
+    Ok(format!("LEFT JOIN {} ON {}", target.relation(), conditions.join(" AND ")))
+}
+
+/// The select list of a change whose new rows have these values.
+fn changes(table: &Table, target: &Target<'_>, values: Vec<String>) -> String {
+    let fields = values.into_iter().zip(table.schema.0.fields());
+    let mut items: Vec<String> = fields.map(|(value, field)| format!("{value} AS {}", quoted(field.name()))).collect();
+    items.extend(target.row_names().iter().map(ToString::to_string));
+    format!("{}, TRUE AS {NEW_COLUMN}", items.join(", "))
+}
+
+/// The new rows that conflict with no stored row. With one key, only the first of each value; with several, all in order.
+fn skipping(table: &Table, keys: &[Vec<String>], aliases: &[String]) -> Result<String> {
+    let mut source = format!("SELECT {}, row_number() OVER () AS {POSITION} FROM {INPUT}", new_columns(table));
+    let (mut joins, mut conditions) = (Vec::new(), Vec::new());
+    for (key, alias) in keys.iter().zip(aliases) {
+        let target = Target::aliased(table, alias);
+        joins.push(join(table, &target, key)?);
+        conditions.push(format!("{} IS NULL", target.named(row_ids::ROW_COLUMN)));
+    }
+    let mut order = format!("ORDER BY {POSITION}");
+    if let [key] = keys {
+        let columns = key.iter().map(|column| index_of(table, column).map(new)).collect::<Result<Vec<_>>>()?;
+        let window = format!("PARTITION BY {} {}", columns.join(", "), mem::take(&mut order));
+        source = format!("SELECT *, row_number() OVER ({window}) AS {COPY} FROM ({source}) AS __ancho_numbered");
+        conditions.push(format!("({COPY} = 1 OR {} IS NULL)", columns.join(" IS NULL OR ")));
+    }
+    let values = (0..table.schema.0.fields().len()).map(new).collect();
+    Ok(format!(
+        "SELECT {} FROM ({source}) AS {EXCLUDED} {} WHERE {} {order}",
+        changes(table, &Target::aliased(table, &aliases[0]), values),
+        joins.join(" "),
+        conditions.join(" AND ")
+    ))
+}
+
+/// Each new row, or the stored row of its key with the columns that are `set`.
+fn updating(
+    table: &Table,
+    target: &Target<'_>,
+    key: &[String],
+    set: &[Option<String>],
+    condition: Option<&SqlExpr>,
+) -> Result<String> {
+    let is_new = format!("{} IS NULL", target.named(row_ids::ROW_COLUMN));
+    let value = |(index, set): (usize, &Option<String>)| {
+        let updated = set.clone().unwrap_or_else(|| target.column(index).to_string());
+        format!("CASE WHEN {is_new} THEN {} ELSE {updated} END", new(index))
+    };
+    let filter =
+        condition.map(|condition| format!("WHERE CASE WHEN {is_new} THEN TRUE ELSE ({}) END", to_sql(condition)));
+    Ok(format!(
+        "SELECT {} FROM (SELECT {} FROM {INPUT}) AS {EXCLUDED} {} {}",
+        changes(table, target, set.iter().enumerate().map(value).collect()),
+        new_columns(table),
+        join(table, target, key)?,
+        filter.unwrap_or_default()
+    ))
+}
+
+/// Whether the rows are a short list of values.
+fn is_list(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Projection(projection) => is_list(&projection.input),
+        LogicalPlan::Values(list) => list.values.len() <= MAX_LISTED_ROWS,
+        LogicalPlan::EmptyRelation(_) => true,
+        _ => false,
+    }
+}
+
+/// The plan with `source` in the place of the empty input.
+fn reading(plan: LogicalPlan, source: &LogicalPlan, table: &Table) -> Result<LogicalPlan> {
+    let replaced = plan.transform_up(|node| {
+        if !matches!(&node, LogicalPlan::TableScan(scan) if scan.table_name.table() == INPUT) {
+            return Ok(Transformed::no(node));
+        }
+        let columns = source.schema().columns().into_iter().zip(table.schema.0.fields());
+        let columns: Vec<Expr> = columns.map(|(column, field)| Expr::Column(column).alias(field.name())).collect();
+        let rows = LogicalPlanBuilder::from(source.clone()).project(columns)?.alias(TableReference::bare(INPUT))?;
+        rows.build().map(Transformed::yes)
+    });
+    Ok(replaced.data()?)
+}
+
+/// Whether a plan is the scan of the target, which a session with a time zone puts below a projection.
+fn is_stored(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::TableScan(scan) => scan.table_name.schema().is_some_and(|schema| schema.starts_with(ROWS_SCHEMA)),
+        LogicalPlan::SubqueryAlias(alias) => is_stored(&alias.input),
+        LogicalPlan::Projection(projection) => {
+            matches!(*projection.input, LogicalPlan::TableScan(_)) && is_stored(&projection.input)
+        }
+        _ => false,
+    }
+}
+
+/// The plan reading only the stored rows that may have a key of `list`.
+fn narrowed(plan: LogicalPlan, aliases: &[String], keys: &[Vec<String>], list: RecordBatch) -> Result<LogicalPlan> {
+    let list = [list];
+    let narrowed = plan.transform_up(|node| {
+        let LogicalPlan::SubqueryAlias(named) = &node else { return Ok(Transformed::no(node)) };
+        let found =
+            aliases.iter().zip(keys).find(|(alias, _)| *alias == named.alias.table() && is_stored(&named.input));
+        let Some((_, key)) = found else { return Ok(Transformed::no(node)) };
+        let filter = matching(key, &list)?.unwrap_or_else(|| lit(false));
+        LogicalPlanBuilder::from(node).filter(filter)?.build().map(Transformed::yes)
+    });
+    Ok(narrowed.data()?)
+}

@@ -1,0 +1,191 @@
+//! Enforces `CHECK` and `UNIQUE` on the rows of a write, which pass through the scheduler for that.
+use std::sync::Arc;
+
+use ancho_common::error::{Condition, Error, Result};
+use ancho_control::state::{Constraint, Table};
+use ancho_planner::{
+    attempt::Attempt, catalog::table::AnchoTable, distribute::topology::StagedWrites, options::PlanOptions,
+    refusal::PlanResult,
+};
+use arrow::{
+    array::{AsArray, RecordBatch},
+    util::display::array_value_to_string,
+};
+use datafusion::{
+    common::TableReference,
+    datasource::provider_as_source,
+    execution::SessionState,
+    functions_aggregate::expr_fn::count,
+    logical_expr::{Expr, LogicalPlanBuilder, lit},
+    prelude::ident,
+};
+
+use super::{
+    WriteKind, Writer,
+    expressions::{Evaluator, INPUT, of_one_row},
+    keys::SeenKeys,
+    unique::{WrittenKeys, enforced},
+};
+
+/// Most characters of a value in an error.
+const SHOWN_CHARS: usize = 100;
+
+const COPIES: &str = "__ancho_copies";
+
+/// The `CHECK` constraints of a table, ready to run.
+#[derive(Debug)]
+struct Checks {
+    /// The error for each.
+    violations: Vec<Error>,
+    conditions: Evaluator,
+}
+
+impl Checks {
+    /// `None` if none of the constraints is a `CHECK`.
+    async fn new(session: &SessionState, table: &Table, constraints: &[(String, Constraint)]) -> Result<Option<Self>> {
+        let (mut violations, mut conditions) = (Vec::new(), Vec::new());
+        for (name, constraint) in constraints {
+            if let Some(condition) = &constraint.check {
+                violations.push(check_violation(table, name, condition));
+                conditions.push(condition.as_str());
+            }
+        }
+        if conditions.is_empty() {
+            return Ok(None);
+        }
+        let conditions = Evaluator::new(session, of_one_row(session, &table.schema.0, &conditions).await?)?;
+        Ok(Some(Self { violations, conditions }))
+    }
+
+    /// Fails if a condition is false for a row. NULL passes.
+    fn verify(&self, rows: &RecordBatch) -> Result<()> {
+        for (holds, violation) in self.conditions.evaluate(rows)?.iter().zip(&self.violations) {
+            let holds = holds.as_boolean_opt().ok_or_else(|| Error::internal("a CHECK condition is not Boolean"))?;
+            if holds.false_count() > 0 {
+                return Err(violation.clone());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sees every row that a write adds.
+#[derive(Debug)]
+pub(super) struct Guard {
+    table: String,
+    checks: Option<Checks>,
+    /// Of a write that replaces all rows: these only have to differ from each other.
+    seen: Vec<(String, Vec<String>, SeenKeys)>,
+    /// Of any other write: they are compared with the stored rows once they are staged.
+    pub(super) keys: Option<WrittenKeys>,
+}
+
+impl Writer {
+    /// The guard of a write; `None` if the table has nothing to enforce.
+    pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>) -> Result<Option<Guard>> {
+        let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
+        if constraints.is_empty() {
+            return Ok(None);
+        }
+        // Not the statement's session, whose settings must not change what a constraint means.
+        let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
+        let checks = Box::pin(Checks::new(&session, table, &constraints)).await?;
+        let unique = enforced(table, &constraints);
+        let mut guard = Guard { table: table.name.to_string(), checks, seen: Vec::new(), keys: None };
+        if kind.overwrites() || kind.fills() {
+            for (name, columns) in unique {
+                let pool = &session.runtime_env().memory_pool;
+                let seen = SeenKeys::new(&table.schema.0, std::slice::from_ref(&columns), pool)?;
+                guard.seen.push((name, columns, seen));
+            }
+        } else if !unique.is_empty() {
+            guard.keys = Some(WrittenKeys::new(unique));
+        }
+        Ok((guard.checks.is_some() || !guard.seen.is_empty() || guard.keys.is_some()).then_some(guard))
+    }
+
+    /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.
+    pub(crate) async fn verify(
+        &self,
+        table: &Arc<Table>,
+        staged: &Arc<StagedWrites>,
+        name: &str,
+        constraint: &Constraint,
+        filter: Option<Expr>,
+    ) -> Result<()> {
+        let mut options = PlanOptions::default();
+        loop {
+            let (session, running) = self.sessions()?.open_within(&self.node.state(), options, Arc::clone(staged))?;
+            let attempt = Box::new(Attempt::new(session, running));
+            let verified = Box::pin(find_violation(&attempt, table, name, constraint, filter.clone())).await;
+            let Err(failure) = verified else { return Ok(()) };
+            options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?;
+        }
+    }
+}
+
+async fn find_violation(
+    attempt: &Attempt,
+    table: &Arc<Table>,
+    name: &str,
+    constraint: &Constraint,
+    filter: Option<Expr>,
+) -> PlanResult<()> {
+    let Constraint { columns, check, .. } = constraint;
+    let stored = provider_as_source(Arc::new(AnchoTable::new(Arc::clone(table))));
+    let rows = LogicalPlanBuilder::scan(TableReference::bare(INPUT), stored, None)?;
+    let violations = match check {
+        Some(condition) => {
+            let mut planned = of_one_row(attempt.session(), &table.schema.0, &[condition.as_str()]).await?;
+            let holds = planned.expr.pop().ok_or_else(|| Error::internal("a CHECK has no condition"))?;
+            rows.filter(holds.unalias().is_false())?.project([lit(1_i64)])?
+        }
+        None => {
+            let complete = columns.iter().map(|column| ident(column).is_not_null()).reduce(Expr::and);
+            rows.filter(filter.or(complete).unwrap_or_else(|| lit(true)))?
+                .aggregate(columns.iter().map(ident), [count(lit(1_i64)).alias(COPIES)])?
+                .filter(ident(COPIES).gt(lit(1_i64)))?
+        }
+    };
+    let found = attempt.collect(violations.limit(0, Some(1))?.build()?).await?;
+    match (found.iter().find(|rows| rows.num_rows() > 0), check) {
+        (None, _) => Ok(()),
+        (Some(_), Some(condition)) => Err(check_violation(table, name, condition).into()),
+        (Some(rows), None) => Err(unique_violation(&table.name.to_string(), name, columns, rows).into()),
+    }
+}
+
+impl Guard {
+    /// Takes rows in the table's columns.
+    pub(super) fn admit(&mut self, rows: &RecordBatch) -> Result<()> {
+        if let Some(checks) = &self.checks {
+            checks.verify(rows)?;
+        }
+        for (name, columns, seen) in &mut self.seen {
+            if let Some(row) = seen.insert(rows)?.iter().position(|is_new| is_new == Some(false)) {
+                return Err(unique_violation(&self.table, name, columns, &rows.slice(row, 1)));
+            }
+        }
+        self.keys.as_mut().map_or(Ok(()), |keys| keys.add(rows))
+    }
+}
+
+fn check_violation(table: &Table, name: &str, condition: &str) -> Error {
+    Error::invalid(format!("a row of table {} violates constraint {name}: CHECK ({condition})", table.name))
+        .with(Condition::CheckViolation)
+}
+
+/// The first of `rows` has the value that is repeated.
+fn unique_violation(table: &str, name: &str, columns: &[String], rows: &RecordBatch) -> Error {
+    let shown = |column: &String| {
+        let value = rows.column_by_name(column).and_then(|array| array_value_to_string(array, 0).ok());
+        value.unwrap_or_default().chars().take(SHOWN_CHARS).collect::<String>()
+    };
+    let values: Vec<String> = columns.iter().map(shown).collect();
+    Error::invalid(format!(
+        "duplicate value ({}) = ({}) violates unique constraint {name} of table {table}",
+        columns.join(", "),
+        values.join(", ")
+    ))
+    .with(Condition::DuplicateKey)
+}

@@ -1,0 +1,141 @@
+//! SQL over rows that are not in a table: the expressions of defaults and checks, and the queries of upserts and `RETURNING`.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    workarounds::logical::simplify_expressions,
+};
+use ancho_planner::catalog::{files, time_zone};
+use ancho_sql::{
+    ast::parameters_in_values,
+    logical::parameters::bind,
+    parse::parse_query,
+    passes::{self, of_query},
+};
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::{Field, Schema, SchemaRef},
+};
+use datafusion::{
+    catalog::{TableFunctionArgs, TableFunctionImpl},
+    datasource::{MemTable, TableProvider},
+    error::Result as DfResult,
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, Projection, lit, sqlparser::ast::Query},
+    optimizer::Optimizer,
+    physical_plan::PhysicalExpr,
+    prelude::ident,
+    scalar::ScalarValue,
+};
+
+/// The relation that such SQL reads, and the name of its scan in the plan.
+pub(crate) const INPUT: &str = "__ancho_input()";
+
+/// Most rows whose values are listed in a filter.
+pub(crate) const MAX_LISTED_ROWS: usize = 1000;
+
+#[derive(Debug)]
+struct Input(Arc<dyn TableProvider>);
+
+impl TableFunctionImpl for Input {
+    fn call_with_args(&self, _: TableFunctionArgs<'_, '_>) -> DfResult<Arc<dyn TableProvider>> {
+        Ok(Arc::clone(&self.0))
+    }
+}
+
+/// The plan of a query in which [`INPUT`] has these rows.
+pub(crate) async fn plan_over(
+    session: &SessionState,
+    query: Box<Query>,
+    rows: RecordBatch,
+    parameters: Option<&RecordBatch>,
+) -> Result<LogicalPlan> {
+    let rows = time_zone::in_session(table_of(rows)?, INPUT, session)?;
+    Box::pin(plan_reading(session, query, rows, parameters)).await
+}
+
+async fn plan_reading(
+    session: &SessionState,
+    query: Box<Query>,
+    rows: Arc<dyn TableProvider>,
+    parameters: Option<&RecordBatch>,
+) -> Result<LogicalPlan> {
+    let mut session = Box::new(session.clone());
+    session.register_udtf(INPUT.trim_end_matches("()"), Arc::new(Input(rows)));
+    let mut statement = of_query(query)?;
+    parameters_in_values::rewrite(&mut statement, parameters);
+    let plan = Box::pin(files::plan(&session, statement)).await.map_err(|mut error| {
+        // Errors list columns with their relation, whose name means nothing to users.
+        error.message = error.message.replace(&format!("\"{INPUT}\"."), "");
+        error
+    })?;
+    bind(passes::run_on_plan(plan)?, parameters)
+}
+
+/// The rows as a table.
+pub(crate) fn table_of(rows: RecordBatch) -> Result<Arc<dyn TableProvider>> {
+    Ok(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?))
+}
+
+/// A schema of these fields in which every one allows NULL.
+pub(crate) fn nullable(fields: &[Arc<Field>]) -> SchemaRef {
+    Arc::new(Schema::new(fields.iter().map(|field| Field::clone(field).with_nullable(true)).collect::<Vec<_>>()))
+}
+
+/// Plans expressions that depend on nothing but one row with these columns.
+pub(crate) async fn of_one_row(session: &SessionState, columns: &Schema, sql: &[&str]) -> Result<Projection> {
+    let items: Vec<String> = sql.iter().enumerate().map(|(n, sql)| format!("({sql}) AS __ancho_value_{n}")).collect();
+    let query = parse_query(&format!("SELECT {} FROM {INPUT}", items.join(", ")))?;
+    let rows = table_of(RecordBatch::new_empty(nullable(columns.fields())))?;
+    over_input(Box::pin(plan_reading(session, query, rows, None)).await?)
+}
+
+fn over_input(plan: LogicalPlan) -> Result<Projection> {
+    match plan {
+        LogicalPlan::Projection(projection) if matches!(*projection.input, LogicalPlan::TableScan(_)) => Ok(projection),
+        _ => Err(Error::invalid("subqueries, aggregates, window functions and unnest are not allowed here")),
+    }
+}
+
+/// Computes expressions for batches, with the meaning that they have in a query.
+#[derive(Debug)]
+pub(crate) struct Evaluator(Vec<Arc<dyn PhysicalExpr>>);
+
+impl Evaluator {
+    /// For expressions that [`of_one_row`] planned.
+    pub(crate) fn new(session: &SessionState, expressions: Projection) -> Result<Self> {
+        let plan = LogicalPlan::Projection(expressions);
+        let plan = session.analyzer().execute_and_check(plan, session.config_options(), |_, _| {})?;
+        // Some functions, such as `now()`, exist only to be simplified.
+        let plan = Optimizer::with_rules(vec![simplify_expressions()]).optimize(plan, session, |_, _| {})?;
+        let Projection { expr, input, .. } = over_input(plan)?;
+        let physical = expr.into_iter().map(|expr| session.create_physical_expr(expr, input.schema()));
+        Ok(Self(physical.collect::<DfResult<_>>()?))
+    }
+
+    /// One array for each expression.
+    pub(crate) fn evaluate(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        let arrays = self.0.iter().map(|expr| expr.evaluate(rows)?.into_array(rows.num_rows()));
+        Ok(arrays.collect::<DfResult<_>>()?)
+    }
+}
+
+/// A filter that passes at least the rows that equal one of `rows` in all of `columns`. Scans use it to skip partitions and
+/// to look keys up. `None` if each of the rows has a NULL there, so that nothing equals it.
+pub(crate) fn matching(columns: &[String], rows: &[RecordBatch]) -> Result<Option<Expr>> {
+    let mut conditions = Vec::new();
+    for name in columns {
+        let mut values = Vec::new();
+        for array in rows.iter().filter_map(|batch| batch.column_by_name(name)) {
+            for row in 0..array.len() {
+                let value = ScalarValue::try_from_array(array, row)?;
+                values.extend((!value.is_null()).then(|| lit(value)));
+            }
+        }
+        if values.is_empty() {
+            return Ok(None);
+        }
+        conditions.push(ident(name).in_list(values, false));
+    }
+    Ok(conditions.into_iter().reduce(Expr::and))
+}
