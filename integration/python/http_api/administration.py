@@ -6,6 +6,8 @@ from http_api.api import Api, equal, wait_until
 def executors(api: Api) -> None:
     """Gives up the executor that is down, with its partitions."""
     equal(api.call("getHealth").body, b"ok")
+    equal(api.call("getConsole").headers.get_content_type(), "text/html")
+    equal(api.call("getConsoleFile", file="app.js").headers.get_content_type(), "text/javascript")
     equal(api.call("getReadiness", expect=503).json["ready"], False)
     cluster = api.call("getCluster").json
     [down] = [{"executor": executor["id"]} for executor in cluster["executors"] if executor["state"] != "up"]

@@ -13,6 +13,7 @@
 //! * [`flight`] – Flight SQL over gRPC
 //! * [`ingest_options`] – Ancho's own options of bulk ingestion
 //! * [`http`] – health, readiness and SQL over HTTP
+//! * `console` – the files of the web console
 //! * [`metrics`] – the Prometheus recorder and what is counted
 //! * [`connection`] – the peer of a request, and whether it uses TLS
 //! * [`auth`] – credentials, logins, and the rule of each route
@@ -22,6 +23,7 @@ pub mod binding;
 mod boxed;
 pub mod caller;
 pub mod connection;
+mod console;
 pub mod edge;
 pub mod flight;
 pub mod handle;

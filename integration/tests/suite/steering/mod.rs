@@ -1,2 +1,3 @@
 //! Watching and stopping queries, admission control, telemetry and the console.
+mod console;
 mod queries;

@@ -26,6 +26,9 @@ pub const HTTP_ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/logout", Rule::Public),
     ("GET", "/v1/whoami", Rule::Authenticated),
     ("GET", "/v1/openapi.json", Rule::Public),
+    // The console's files hold no data, and include its login form.
+    ("GET", "/", Rule::Public),
+    ("GET", "/console/{file}", Rule::Public),
     ("POST", "/v1/sql", Rule::Authenticated),
     ("POST", "/v1/queries", Rule::Authenticated),
     ("GET", "/v1/queries", Rule::Authenticated),

@@ -1,14 +1,18 @@
 //! The handler of each route. Only the rows of [`HTTP_ROUTES`] are served, so no route exists without a rule.
+use ancho_core::error::Error;
 use axum::{
     Router,
+    response::Response,
     routing::{MethodFilter, MethodRouter, delete, get, patch, post, put},
 };
 
 use super::{
     actions::{self, act, of_statement, show},
+    error::HttpError,
+    extract::Name,
     openapi, queries, sql,
 };
-use crate::auth::rules::HTTP_ROUTES;
+use crate::{auth::rules::HTTP_ROUTES, console};
 
 pub(super) fn all() -> Router {
     let handlers = HTTP_ROUTES.iter().filter_map(|&(method, path, _)| Some((path, handler(method, path)?)));
@@ -20,6 +24,8 @@ fn handler(method: &str, path: &str) -> Option<MethodRouter> {
         ("GET", "/health") => get(async || "ok"),
         ("GET", "/v1/ready") => get(actions::ready),
         ("GET", "/v1/openapi.json") => get(openapi::serve),
+        ("GET", "/") => get(async || console::page()),
+        ("GET", "/console/{file}") => get(console_file),
         ("POST", "/v1/sql") => post(sql::sql),
         ("POST", "/v1/queries") => post(queries::submit),
         ("GET", "/v1/queries") => get(queries::list),
@@ -51,4 +57,8 @@ fn handler(method: &str, path: &str) -> Option<MethodRouter> {
         // `auth::protect_http` adds the routes for logging in.
         _ => return None,
     })
+}
+
+async fn console_file(Name(name): Name) -> Result<Response, HttpError> {
+    console::asset(&name).ok_or_else(|| Error::not_found(format!("the console has no file {name}; open /")).into())
 }

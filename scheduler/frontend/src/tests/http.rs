@@ -84,7 +84,8 @@ async fn refused_requests_have_the_form_of_other_errors() {
     let large = "x".repeat(17 << 20);
     for (request, status, code, hint) in [
         (Request::get("/nothing"), StatusCode::NOT_FOUND, "not_found", "/v1/sql"),
-        (Request::post("/"), StatusCode::NOT_FOUND, "not_found", "/v1/sql"),
+        (Request::post("/"), StatusCode::METHOD_NOT_ALLOWED, "unsupported", "/v1/sql"),
+        (Request::get("/console/none.js"), StatusCode::NOT_FOUND, "not_found", "none.js"),
         (Request::get("/v1/sql"), StatusCode::METHOD_NOT_ALLOWED, "unsupported", "POST"),
         (Request::put("/health"), StatusCode::METHOD_NOT_ALLOWED, "unsupported", "PUT"),
         (Request::post("/v1/sql"), StatusCode::PAYLOAD_TOO_LARGE, "invalid", "16 MiB"),

@@ -19,6 +19,8 @@ const ROUTES: &[(&str, &str, &str, Level, Allowed)] = &[
     ("GET", "/health", "", Public, Succeeds),
     ("GET", "/v1/ready", "", Public, Succeeds),
     ("GET", "/v1/openapi.json", "", Public, Succeeds),
+    ("GET", "/", "", Public, Succeeds),
+    ("GET", "/console/{file}", "", Public, IsAnswered),
     ("POST", "/v1/login", LOGIN, Public, Succeeds),
     ("POST", "/v1/login", "", User, Succeeds),
     ("POST", "/v1/logout", "", Public, Succeeds),

@@ -1,0 +1,110 @@
+// The entry point: who is logged in, the navigation, and the page that the URL's fragment names.
+import * as api from "./api.js";
+import { datasetsPage } from "./datasets.js";
+import { fill, h } from "./dom.js";
+import { createEditor } from "./editor.js";
+import * as history from "./history.js";
+import { loginForm } from "./login.js";
+import { nodesPage } from "./nodes.js";
+import { queriesPage } from "./queries.js";
+import { queryPage } from "./query.js";
+import { snapshotsPage } from "./snapshots.js";
+import { failure } from "./widgets.js";
+
+/** Each page gets the `user`, the `editor`, the `argument` in its URL, and a `signal` that aborts when it is left. */
+const PAGES = [
+  { path: "sql", title: "SQL", open: ({ editor }) => editor.open() },
+  { path: "queries", title: "Queries", open: (context) => (context.argument ? queryPage : queriesPage)(context) },
+  { path: "nodes", title: "Nodes", open: nodesPage },
+  { path: "datasets", title: "Datasets", open: datasetsPage },
+  { path: "snapshots", title: "Snapshots", open: snapshotsPage },
+];
+
+let user = null;
+/** Outlives its page and an expired login, so that neither loses a statement. */
+let editor = null;
+let visit = new AbortController();
+
+async function start() {
+  try {
+    user = await api.whoami();
+  } catch (error) {
+    if (error.code === "unauthenticated") return askForLogin();
+    const retry = h("button", { type: "button", onclick: start }, "Try again");
+    return fill(document.body, h("main", { class: "login" }, failure(error), retry));
+  }
+  if (history.claim(user.user) || !editor) {
+    editor?.close();
+    editor = createEditor();
+  }
+  route();
+}
+
+function askForLogin(message) {
+  user = null;
+  visit.abort();
+  document.title = "Log in · Ancho";
+  fill(document.body, loginForm(message, start));
+  document.querySelector("input").focus();
+}
+
+async function logOut() {
+  try {
+    await api.logOut();
+  } catch (error) {
+    return document.querySelector("main").prepend(failure(error));
+  }
+  editor.close();
+  editor = null;
+  history.clear();
+  askForLogin("You have logged out.");
+}
+
+function route() {
+  if (!user) return;
+  visit.abort();
+  visit = new AbortController();
+  const [, path, encoded = ""] = location.hash.split("/");
+  const page = PAGES.find((candidate) => candidate.path === path) ?? PAGES[0];
+  const main = h(
+    "main",
+    { tabindex: -1 },
+    page.open({ user, editor, argument: decode(encoded), signal: visit.signal }),
+  );
+  document.title = `${page.title} · Ancho`;
+  fill(document.body, header(page), main);
+  (main.querySelector("textarea") ?? main).focus({ preventScroll: true });
+}
+
+function decode(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+function header(current) {
+  const link = (page) => h("a", { href: `#/${page.path}`, "aria-current": page === current && "page" }, page.title);
+  const account = user.authenticated
+    ? [
+        h("span", { class: "user" }, user.user),
+        h("span", { class: "badge plain" }, user.role ?? "no role"),
+        h("button", { type: "button", onclick: logOut }, "Log out"),
+      ]
+    : h("span", { class: "badge warn" }, "Authentication is off");
+  return h(
+    "header",
+    { class: "top" },
+    h("span", { class: "brand" }, h("img", { src: "console/icon.svg", alt: "" }), "Ancho"),
+    h("nav", { "aria-label": "Pages" }, PAGES.map(link)),
+    h("div", { class: "account" }, account),
+  );
+}
+
+api.events.addEventListener(
+  "unauthenticated",
+  () => user && askForLogin("Your session has ended. Log in again to continue."),
+);
+addEventListener("hashchange", route);
+start();

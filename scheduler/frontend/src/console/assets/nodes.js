@@ -1,0 +1,143 @@
+// Schedulers and executors, the partitions that they hold, and moves between them.
+import * as api from "./api.js";
+import { h } from "./dom.js";
+import { bytes, count, time } from "./format.js";
+import { live } from "./live.js";
+import { badge, card, facts, notice, page, progress, table } from "./widgets.js";
+
+const MAX_PARTITIONS = 500;
+
+const partitions = (
+  condition,
+) => `SELECT table_name, partition_id, partition_key, owners, state, version, rows, bytes, hindrance
+FROM system.partitions ${condition} ORDER BY state = 'served', table_name, partition_id LIMIT ${MAX_PARTITIONS + 1}`;
+
+const shortId = (id) => (id ? h("span", { class: "mono id", title: id }, id.slice(0, 8)) : "–");
+const address = (node) => node.url.replace(/^\w+:\/\//, "");
+const sum = (items, field) => items.reduce((total, item) => total + item[field], 0);
+
+export function nodesPage({ signal }) {
+  const status = live(signal, api.cluster, renderCluster);
+  const filter = h("input", {
+    type: "search",
+    placeholder: "Table or executor",
+    "aria-label": "Filter partitions",
+    oninput: () => held.reload(),
+  });
+  const load = () =>
+    filter.value
+      ? api.records(partitions("WHERE strpos(lower(table_name || ' ' || owners), CAST($1 AS VARCHAR)) > 0"), [
+          filter.value.toLowerCase(),
+        ])
+      : api.records(partitions(""));
+  const held = live(signal, load, renderPartitions, () => 15_000);
+  return page(
+    "Nodes",
+    "Schedulers plan queries and keep the catalog. Executors store and scan partitions.",
+    status.element,
+    card("Partitions", h("div", { class: "controls" }, filter), held.element),
+  );
+}
+
+function renderCluster({ schedulers, executors, moves, tables, unserved, problem }) {
+  const fullest = Math.max(1, ...executors.map((executor) => executor.bytes));
+  const summary = facts({
+    Schedulers: `${schedulers.filter((node) => node.reachable).length} of ${schedulers.length} reachable`,
+    Executors: `${executors.filter((node) => node.state !== "down").length} of ${executors.length} up`,
+    Tables: count(tables.length),
+    Partitions: count(sum(tables, "partitions")),
+    Rows: count(sum(tables, "rows")),
+    Size: bytes(sum(tables, "bytes")),
+  });
+  return [
+    problem && notice(problem, "bad"),
+    unserved.length > 0 &&
+      notice(`Partitions that no executor serves: ${count(unserved.length)}. They are listed first below.`, "bad"),
+    h("section", { class: "card", "aria-label": "Summary" }, summary),
+    card(
+      "Schedulers",
+      table(
+        [
+          ["Role", (node) => badge(node.reachable ? node.role : "unreachable")],
+          ["ID", (node) => node.node_id],
+          ["Address", address, "mono"],
+          ["Term", (node) => count(node.term), "number"],
+          ["Applied log index", (node) => count(node.applied_index), "number"],
+        ],
+        schedulers,
+        "No schedulers are known.",
+      ),
+    ),
+    card(
+      "Executors",
+      table(
+        [
+          [
+            "State",
+            (node) => [
+              badge(node.state === "up" && node.draining ? "draining" : node.state),
+              explanation(node.problem),
+            ],
+          ],
+          ["ID", (node) => shortId(node.id)],
+          ["Address", address, "mono"],
+          ["Version", (node) => node.version],
+          ["Streams", (node) => count(node.streams), "number"],
+          ["Partitions", (node) => count(node.partitions), "number"],
+          [
+            "Size",
+            (node) => [bytes(node.bytes), progress(node.bytes / fullest, "Size relative to the fullest executor")],
+            "number",
+          ],
+        ],
+        executors,
+        "No executor has joined.",
+      ),
+    ),
+    card(
+      "Moves",
+      table(
+        [
+          ["Phase", (move) => badge(move.phase)],
+          ["Table", (move) => move.table],
+          ["Partition", (move) => move.partition, "number"],
+          ["From", (move) => shortId(move.from)],
+          ["To", (move) => shortId(move.to)],
+          ["Since", (move) => time(move.since_ms), "time"],
+          [
+            "Copied",
+            (move) => [
+              `${bytes(move.copied_bytes)} of ${bytes(move.bytes)}`,
+              progress(move.copied_bytes / (move.bytes || 1), "Copied"),
+            ],
+            "number",
+          ],
+        ],
+        moves,
+        "No partition is moving.",
+      ),
+    ),
+  ];
+}
+
+const explanation = (text) => text && h("small", { class: "explanation" }, text);
+
+function renderPartitions(rows) {
+  return [
+    table(
+      [
+        ["State", (row) => [badge(row.state), explanation(row.hindrance)]],
+        ["Table", (row) => row.table_name],
+        ["Key", (row) => row.partition_key, "mono"],
+        ["Executors", (row) => row.owners.split(",").map(shortId)],
+        ["ID", (row) => row.partition_id, "number"],
+        ["Version", (row) => row.version, "number"],
+        ["Rows", (row) => count(row.rows), "number"],
+        ["Size", (row) => bytes(row.bytes), "number"],
+      ],
+      rows.slice(0, MAX_PARTITIONS),
+      "No partitions.",
+    ),
+    rows.length > MAX_PARTITIONS && notice(`These are the first ${MAX_PARTITIONS}. Use the filter for the others.`),
+  ];
+}

@@ -1,0 +1,62 @@
+// Running and recent statements of all schedulers.
+import * as api from "./api.js";
+import { h } from "./dom.js";
+import { count, duration, oneLine, time } from "./format.js";
+import { live } from "./live.js";
+import { isActive, killButton, queryLink } from "./query.js";
+import { badge, card, page, progress, table } from "./widgets.js";
+
+const MAX_QUERIES = 500;
+// Any client can choose its query IDs, so a statement that takes long is listed whatever its ID.
+const NOT_OF_PAGES = `WHERE query_id NOT LIKE '${api.PAGE_QUERY_PREFIX}%' OR elapsed_ms > 5000`;
+
+const listing = (
+  condition,
+) => `SELECT query_id, scheduler, user_name, sql, state, started_at, elapsed_ms, rows, progress
+FROM system.queries ${condition}
+ORDER BY state IN ('queued', 'running') DESC, started_at DESC LIMIT ${MAX_QUERIES}`;
+
+export function queriesPage({ user, signal }) {
+  const outcome = h("div", {});
+  const showAll = h("input", { type: "checkbox", onchange: () => view.reload() });
+  const load = () => api.records(listing(showAll.checked ? "" : NOT_OF_PAGES));
+  const view = live(signal, load, render, (queries) => (queries.some(isActive) ? 2000 : 5000));
+
+  function render(queries) {
+    const shared = [
+      ["State", (query) => badge(query.state)],
+      ["Statement", (query) => queryLink(query.query_id, oneLine(query.sql)), "statement mono"],
+      ["User", (query) => query.user_name],
+      ["Scheduler", (query) => query.scheduler, "number"],
+      ["Started", (query) => time(query.started_at), "time"],
+      ["Time", (query) => duration(query.elapsed_ms), "number"],
+      ["Rows", (query) => count(query.rows), "number"],
+    ];
+    const active = [
+      ...shared,
+      ["Progress", (query) => progress(query.progress, "Progress")],
+      ["Action", (query) => killButton(query.query_id, outcome, view), "action"],
+    ];
+    return [
+      card("Running", table(active, queries.filter(isActive), "Nothing is running.")),
+      card(
+        "Recent",
+        table(
+          shared,
+          queries.filter((query) => !isActive(query)),
+          "No statements yet.",
+        ),
+      ),
+    ];
+  }
+
+  const whose = user.role === "admin" ? "The statements of all users" : "Your statements";
+  const option = h("label", { class: "option" }, showAll, "Include the queries that fill the console's pages");
+  return page(
+    "Queries",
+    `${whose}, on all schedulers. At most ${MAX_QUERIES} are listed.`,
+    option,
+    outcome,
+    view.element,
+  );
+}
