@@ -10,10 +10,13 @@ ENV CARGO_TARGET_DIR=/target
 RUN cargo build --locked --workspace --bin ancho --release
 
 FROM debian:bookworm-slim
-# Certificates for S3; the time zone database for columns with named zones.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates tzdata && rm -rf /var/lib/apt/lists/* \
+# Certificates for S3; curl for health checks; the time zone database for columns with named zones.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl tzdata && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 5005 --create-home --home-dir /var/lib/ancho ancho
+# A new volume takes its owner from the directory that it is mounted on.
+RUN install -d -o ancho -g ancho /etc/ancho/ca /etc/ancho/tls /etc/ancho/auth
 COPY --from=build /target/release/ancho /usr/local/bin/ancho
+COPY deploy/init-secrets.sh /usr/local/bin/ancho-init-secrets
 USER ancho
 VOLUME /var/lib/ancho
 # Inside a container every address must be listened on; --advertise-url then says how the others reach this one.

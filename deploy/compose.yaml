@@ -1,10 +1,19 @@
 # Three schedulers and three executors on one machine: docker compose -f deploy/compose.yaml up --wait
 # Build the image first: docker build -f deploy/Dockerfile -t ancho .
+#
+# The first start creates a CA, a certificate and admin's password in volumes. ANCHO_SECURITY=insecure turns TLS and
+# authentication off. See README.md.
 name: ancho
 
-x-node: &node
+x-image: &image
   image: ${ANCHO_IMAGE:-ancho}
   pull_policy: ${ANCHO_PULL_POLICY:-never}
+
+x-node: &node
+  <<: *image
+  env_file: compose/${ANCHO_SECURITY:-require}.env
+  depends_on:
+    init: {condition: service_completed_successfully}
   restart: unless-stopped
   # Docker's default of 10 s would kill a node while it hands over its work.
   stop_grace_period: 60s
@@ -19,7 +28,7 @@ x-scheduler: &scheduler
     ANCHO_PEERS: 1=http://scheduler-1:50052,2=http://scheduler-2:50052,3=http://scheduler-3:50052
   healthcheck:
     # Succeeds once this scheduler has caught up with a leader.
-    test: [CMD, ancho, sql, --url, "grpc://127.0.0.1:50051", -c, SELECT 1]
+    test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:9090/v1/quorum"]
     interval: 5s
     timeout: 5s
     start_period: 60s
@@ -30,37 +39,60 @@ x-executor: &executor
   environment:
     ANCHO_SCHEDULER_ADDRESS: http://scheduler-1:50052,http://scheduler-2:50052,http://scheduler-3:50052
 
-# There is no authentication, so ports are published on the loopback address only.
 services:
+  # The only container with the CA's key.
+  init:
+    <<: *image
+    network_mode: none
+    environment:
+      ANCHO_SECURITY: ${ANCHO_SECURITY:-}
+      ANCHO_HOSTS: scheduler-1,scheduler-2,scheduler-3${ANCHO_HOSTS:+,${ANCHO_HOSTS}}
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        last=/etc/ancho/ca/security-mode
+        if [ -e $$last ]; then was=$$(cat $$last); elif [ -n "$$(ls /var/lib/ancho)" ]; then was=insecure; else was=require; fi
+        if [ -z "$$ANCHO_SECURITY" ] && [ "$$was" != require ]; then
+          echo "This cluster has run without authentication, and the default would lock out its clients." >&2
+          echo "Keep it as it is with ANCHO_SECURITY=$$was, or secure it with ANCHO_SECURITY=require; see deploy/README.md." >&2
+          exit 1
+        fi
+        ancho-init-secrets /etc/ancho "$$ANCHO_HOSTS"
+        echo "$${ANCHO_SECURITY:-require}" >$$last
+    volumes: ["ca:/etc/ancho/ca", "tls:/etc/ancho/tls", "auth:/etc/ancho/auth", "scheduler-1:/var/lib/ancho:ro"]
   scheduler-1:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-1:50052"]
     ports: ["127.0.0.1:50051:50051", "127.0.0.1:8090:8090"]
-    volumes: ["scheduler-1:/var/lib/ancho"]
+    volumes: ["scheduler-1:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   scheduler-2:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-2:50052"]
     ports: ["127.0.0.1:50061:50051", "127.0.0.1:8091:8090"]
-    volumes: ["scheduler-2:/var/lib/ancho"]
+    volumes: ["scheduler-2:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   scheduler-3:
     <<: *scheduler
     command: [scheduler, "--advertise-url=http://scheduler-3:50052"]
     ports: ["127.0.0.1:50071:50051", "127.0.0.1:8092:8090"]
-    volumes: ["scheduler-3:/var/lib/ancho"]
+    volumes: ["scheduler-3:/var/lib/ancho", "tls:/etc/ancho/tls:ro", "auth:/etc/ancho/auth:ro"]
   executor-1:
     <<: *executor
     command: [executor, "--advertise-url=http://executor-1:50053", --metrics-port=9090]
-    volumes: ["executor-1:/var/lib/ancho"]
+    volumes: ["executor-1:/var/lib/ancho", "tls:/etc/ancho/tls:ro"]
   executor-2:
     <<: *executor
     command: [executor, "--advertise-url=http://executor-2:50053", --metrics-port=9090]
-    volumes: ["executor-2:/var/lib/ancho"]
+    volumes: ["executor-2:/var/lib/ancho", "tls:/etc/ancho/tls:ro"]
   executor-3:
     <<: *executor
     command: [executor, "--advertise-url=http://executor-3:50053", --metrics-port=9090]
-    volumes: ["executor-3:/var/lib/ancho"]
+    volumes: ["executor-3:/var/lib/ancho", "tls:/etc/ancho/tls:ro"]
 
 volumes:
+  ca:
+  tls:
+  auth:
   scheduler-1:
   scheduler-2:
   scheduler-3:

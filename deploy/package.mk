@@ -1,6 +1,6 @@
 # Installing and packaging; the Makefile includes this file.
 #
-#   make install  the binary, systemd units and shell completions below PREFIX; DESTDIR stages them elsewhere
+#   make install  the binary, systemd units, monitoring files and shell completions below PREFIX; DESTDIR stages them elsewhere
 #   make dist     the same files as an archive in DIST_DIR
 #
 # Both build the release binary first, unless BINARY names one that is built already.
@@ -14,8 +14,11 @@ PACKAGED = $(abspath $(or $(BINARY),$(CARGO_TARGET_DIR)/release/ancho))
 define install_files
 set -e; umask 022; to="$(1)"; \
 mkdir -p "$$to/bin" "$$to/lib/systemd/system" "$$to/share/doc/ancho" "$$to/share/bash-completion/completions" \
-  "$$to/share/zsh/site-functions" "$$to/share/fish/vendor_completions.d"; \
+  "$$to/share/zsh/site-functions" "$$to/share/fish/vendor_completions.d" "$$to/share/ancho/systemd" "$$to/share/ancho/monitoring"; \
 install -m 755 "$(PACKAGED)" "$$to/bin/ancho"; \
+install -m 755 deploy/init-secrets.sh "$$to/bin/ancho-init-secrets"; \
+install -m 644 deploy/systemd/*.conf "$$to/share/ancho/systemd/"; \
+install -m 644 deploy/monitoring/alerts.yml deploy/monitoring/dashboard.json deploy/monitoring/README.md "$$to/share/ancho/monitoring/"; \
 for unit in ancho-scheduler.service ancho-executor.service; do \
   sed 's|=/usr/local/bin/|=$(2)/bin/|' "deploy/systemd/$$unit" >"$$to/lib/systemd/system/$$unit"; \
 done; \

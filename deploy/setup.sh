@@ -4,7 +4,7 @@
 #
 # Needed: cargo, a C compiler, libclang (a build dependency binds C headers with it), and for the tests and the DuckDB
 # comparison Python 3 with its venv module. `setup.sh tests` adds what only the tests need: cargo-nextest, the
-# PostgreSQL and MariaDB servers, and where possible libfaketime and iproute2, without which some tests are skipped.
+# PostgreSQL and MariaDB servers, Prometheus, and where possible libfaketime, iproute2 and Chromium, without which some tests are skipped.
 set -eu
 
 NEXTEST_VERSION=0.9.143    # as in .config/nextest.toml
@@ -103,6 +103,25 @@ if [ "${1:-}" = postgres ]; then    # for `make bench-refresh`
     exists /usr/lib/postgresql/*/bin/initdb || need postgresql "the source that the benchmark copies and follows"
 fi
 
+# Debian's package would start a server that listens on all addresses, so it is unpacked and not installed.
+unpack_prometheus() (
+    to="${XDG_CACHE_HOME:-$HOME/.cache}/ancho/prometheus"
+    [ -x "$to/prometheus" ] && [ -x "$to/promtool" ] && return 0
+    have apt-get || { echo "setup: put the programs prometheus and promtool into $to" >&2; return 1; }
+    mkdir -p "$to" && stage="$(mktemp -d "$to/stage.XXXXXX")" && trap 'rm -rf "$stage"' EXIT && cd "$stage" || return 1
+    for program in prometheus promtool; do    # one package up to Debian 12, then two
+        [ -x "usr/bin/$program" ] && continue
+        apt-get -qq download "$program" >&2 && dpkg-deb -x "$program"_*.deb . ||
+            { echo "setup: cannot download $program: run  apt-get update  as root, and try again" >&2; return 1; }
+    done
+    mv usr/bin/prometheus usr/bin/promtool "$to/"
+)
+
+if [ "${1:-}" = prometheus ]; then
+    unpack_prometheus
+    exit
+fi
+
 install_missing
 [ "${1:-}" = tests ] || exit 0
 
@@ -115,11 +134,13 @@ exists /usr/sbin/mariadbd || need mariadb-server-core "the source of the tests o
 have my_print_defaults || need mariadb-client-core "sets up that server's data directory"
 have openssl || need openssl "makes the certificates of the tests with TLS"
 install_missing || echo "setup: going on without them; the tests that need them will fail" >&2
+unpack_prometheus || echo "setup: going on without Prometheus; the tests of the alerts will fail" >&2
 
 missing=""
 reasons=""
 exists /usr/lib/*/faketime/libfaketimeMT.so.1 /usr/lib*/faketime/libfaketimeMT.so.1 /usr/local/lib/faketime/libfaketimeMT.so.1 ||
     need libfaketime "lets the clocks of single processes jump in the tests"
+have chromium || need chromium "the browser of the test of the web console"
 have curl || need curl "runs the examples of the manual"
 have tc || exists /usr/sbin/tc /sbin/tc || need iproute2 "cuts and slows down links between nodes in the tests"
 install_missing || echo "setup: going on without them; the tests that need them are skipped" >&2

@@ -14,7 +14,30 @@ serviceAccountName: ""
 # A busy node needs up to 30 s to hand over its work, and a scheduler waits 5 s before it begins.
 terminationGracePeriodSeconds: 60
 
-# The Service for clients. There is no authentication: keep it inside the cluster.
+security:
+  # require: TLS for clients, mutual TLS between nodes, authentication and --restrict-local-files.
+  # insecure: none of these. A running release changes by one step per upgrade: insecure, allow, prefer, require.
+  mode: require
+  # Further names and addresses at which clients connect, besides the Service's names and localhost.
+  hosts: []
+  # Raise this to renew a generated certificate, which is valid for 825 days.
+  certificateRevision: 1
+  # The chart generates a CA, a certificate and admin's password once, unless these name others. `helm template` and Argo CD
+  # cannot read what was generated before: there, set adminSecret and one of the other two.
+  # A Secret with the key `password`.
+  adminSecret: ""
+  # A Secret with ca.crt, tls.crt and tls.key; deploy/README.md says what the certificate needs.
+  tlsSecret: ""
+  # A cert-manager issuer whose CA serves only this cluster, such as {name: ancho-ca, kind: Issuer}.
+  issuerRef: {}
+
+# A ServiceMonitor and a PrometheusRule for the Prometheus Operator.
+monitoring:
+  enabled: false
+  # The labels by which your Prometheus selects them.
+  labels: {}
+
+# The Service for clients.
 service:
   type: ClusterIP
 

@@ -473,6 +473,13 @@ impl Processes {
         (self.schedulers[scheduler].node.address, self.schedulers[scheduler].ports.http)
     }
 
+    /// `host:port` of the metrics of each node, the schedulers' first.
+    #[must_use]
+    pub fn metrics_addresses(&self) -> Vec<String> {
+        let nodes = self.schedulers.iter().map(|s| &s.node).chain(&self.executors);
+        nodes.map(|node| format!("{}:{}", node.address, node.metrics_port)).collect()
+    }
+
     /// The ids of the running processes, the schedulers' first.
     #[must_use]
     pub fn pids(&self) -> Vec<u32> {

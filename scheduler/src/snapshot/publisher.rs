@@ -143,6 +143,8 @@ impl Publisher {
         match &made {
             Ok(made) if made.new => metrics::published(name, made.snapshot.published_ms),
             Ok(_) => {}
+            // A mistyped name must neither raise an alert nor add a series.
+            Err(_) if self.node.state().table(name).is_none() => {}
             Err(_) => metrics::failed(name),
         }
         made

@@ -1,7 +1,9 @@
+{{- $mode := include "ancho.mode" . }}
 {{- range $role := list "scheduler" "executor" }}
 {{- $values := get $.Values $role }}
 {{- $name := printf "%s-%s" (include "ancho.name" $) $role }}
 {{- $selector := include "ancho.selector" (list $ $role) }}
+{{- $hasPassword := and (eq $mode "require") (eq $role "scheduler") }}
 {{- $domain := include "ancho.domain" (list $ $role) }}
 ---
 apiVersion: v1
@@ -33,6 +35,8 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- $selector | nindent 4 }}
+  annotations:
+    ancho/security-mode: {{ $mode }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ $values.replicas }}
@@ -55,6 +59,8 @@ spec:
       enableServiceLinks: false
       {{- with $.Values.serviceAccountName }}
       serviceAccountName: {{ . }}
+      {{- else }}
+      automountServiceAccountToken: false
       {{- end }}
       imagePullSecrets: {{ toJson $.Values.image.pullSecrets }}
       nodeSelector: {{ toJson $values.nodeSelector }}
@@ -105,52 +111,51 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: "metadata.annotations['ancho/join']"}
             {{- end }}
+            {{- if ne $mode "insecure" }}
+            - {name: ANCHO_TLS_DIR, value: /etc/ancho/tls}
+            - {name: ANCHO_TLS_MODE, value: {{ $mode }}}
+            {{- end }}
+            {{- if $hasPassword }}
+            - {name: ANCHO_ADMIN_PASSWORD_FILE, value: /etc/ancho/auth/admin-password}
+            - {name: ANCHO_RESTRICT_LOCAL_FILES, value: "true"}
+            # For client commands under `kubectl exec`.
+            - {name: ANCHO_URL, value: "grpc+tls://127.0.0.1:50051"}
+            - {name: ANCHO_TLS_CA, value: /etc/ancho/tls/ca.crt}
+            - {name: ANCHO_USER, value: admin}
+            {{- end }}
             {{- range $.Values.env }}
             - {{ toJson . }}
             {{- end }}
           envFrom: {{ toJson $.Values.envFrom }}
-          {{- if eq $role "scheduler" }}
           ports:
+            {{- if eq $role "scheduler" }}
             - {name: flight, containerPort: 50051}
             - {name: internal, containerPort: 50052}
             - {name: http, containerPort: 8090}
+            {{- else }}
+            - {name: internal, containerPort: 50053}
+            {{- end }}
             - {name: metrics, containerPort: 9090}
+          # The metrics port needs no credentials.
+          {{- $scheme := has "--tls-metrics" ($values.args | default list) | ternary "HTTPS" "HTTP" }}
           startupProbe:
-            httpGet: {path: /health, port: 8090}
+            httpGet: {path: /health, port: 9090, scheme: {{ $scheme }}}
             periodSeconds: 5
             failureThreshold: 120
           livenessProbe:
-            httpGet: {path: /health, port: 8090}
+            httpGet: {path: /health, port: 9090, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
-          # Succeeds once this scheduler has caught up with a leader. /v1/ready also fails while any partition is
-          # unavailable, which would take all schedulers out of the Service at once.
           readinessProbe:
-            exec:
-              command: [ancho, sql, --url, "grpc://127.0.0.1:50051", -c, SELECT 1]
+            httpGet: {path: {{ eq $role "scheduler" | ternary "/v1/quorum" "/v1/ready" }}, port: 9090, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- if eq $role "scheduler" }}
           # The Service needs a moment to stop sending new connections here.
           lifecycle:
             preStop:
               exec:
                 command: [sleep, "5"]
-          {{- else }}
-          ports:
-            - {name: internal, containerPort: 50053}
-            - {name: metrics, containerPort: 9090}
-          startupProbe:
-            httpGet: {path: /health, port: 9090}
-            periodSeconds: 5
-            failureThreshold: 120
-          livenessProbe:
-            httpGet: {path: /health, port: 9090}
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: {path: /v1/ready, port: 9090}
-            periodSeconds: 5
-            timeoutSeconds: 5
           {{- end }}
           resources: {{ toJson $values.resources }}
           securityContext:
@@ -160,8 +165,28 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/ancho}
             - {name: tmp, mountPath: /tmp}
+            {{- if ne $mode "insecure" }}
+            - {name: tls, mountPath: /etc/ancho/tls, readOnly: true}
+            {{- end }}
+            {{- if $hasPassword }}
+            - {name: auth, mountPath: /etc/ancho/auth, readOnly: true}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- if ne $mode "insecure" }}
+        - name: tls
+          secret:
+            secretName: {{ include "ancho.tlsSecret" $ }}
+            defaultMode: 0440
+            items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: node.crt}, {key: tls.key, path: node.key}]
+        {{- end }}
+        {{- if $hasPassword }}
+        - name: auth
+          secret:
+            secretName: {{ include "ancho.adminSecret" $ }}
+            defaultMode: 0440
+            items: [{key: password, path: admin-password}]
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,20 +1,23 @@
-//! The Compose file and the Helm chart pass their tools' checks, and the commands that they render form a cluster.
+//! The Compose file and the Helm chart pass their tools' checks, and the commands that they render form a secure cluster.
 //!
-//! No container runs, and neither tool talks to a daemon or a cluster.
+//! No container runs. Compose talks to no daemon, and Helm only to a mock.
 use std::{
     fs::{self, File},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
+use ancho_common::tls::NODE_NAME;
 use ancho_integration::{run, turns};
 use anyhow::{Context, bail, ensure};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
 use super::{
-    loopback::{self, Container, Probe},
+    kubernetes::ApiServer,
+    loopback::{Container, Deployment, Probe, image_env},
     output, root,
 };
 
@@ -58,33 +61,91 @@ fn words(value: &Value) -> anyhow::Result<Vec<String>> {
     Ok(serde_json::from_value(value.clone())?)
 }
 
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// The services of the Compose file with `ANCHO_SECURITY` set to `mode`. The first is `init`.
+async fn services(deployment: &Deployment, mode: &str) -> anyhow::Result<Vec<Container>> {
+    let mut compose = tool(COMPOSE, "docker-compose").await?;
+    compose.env("ANCHO_SECURITY", mode).env("ANCHO_HOSTS", deployment.hosts()).args(["config", "--format", "json"]);
+    let config: Value = serde_json::from_str(&output(&mut compose).await?)?;
+    let mut containers = Vec::new();
+    for (name, service) in config["services"].as_object().context("services")? {
+        let (mut env, mut mounts, mut probes) = (image_env()?, Vec::new(), Vec::new());
+        for (variable, value) in service["environment"].as_object().context("environment")? {
+            env.push((variable.clone(), text(value)?.to_owned()));
+        }
+        for volume in items(&service["volumes"]) {
+            mounts.push((text(&volume["source"])?.to_owned(), text(&volume["target"])?.to_owned()));
+        }
+        if let Some(check) = service.get("healthcheck") {
+            probes.push(Probe::Exec(words(&check["test"])?.split_off(1)));
+        }
+        let (args, grace) = if name == "init" {
+            (words(&service["entrypoint"])?.iter().map(|word| word.replace("$$", "$")).collect(), Duration::ZERO)
+        } else {
+            ensure!(service["depends_on"]["init"]["condition"] == "service_completed_successfully", "{name}");
+            ensure!(mounts[0].0 == *name && mounts[0].1 == "/var/lib/ancho", "{name}: {mounts:?}");
+            (words(&service["command"])?, humantime::parse_duration(text(&service["stop_grace_period"])?)?)
+        };
+        containers.push(Container { host: name.clone(), args, env, mounts, probes, grace });
+    }
+    containers.sort_by_key(|container| container.host != "init");
+    Ok(containers)
+}
+
+/// Runs the service `init`, and leaves the others in the deployment.
+async fn compose_init(deployment: &mut Deployment, mode: &str) -> anyhow::Result<()> {
+    deployment.containers = services(deployment, mode).await?;
+    let args = &deployment.containers[0].args;
+    let mut init = deployment.command(0, &args[0], &args[1..])?;
+    deployment.containers.remove(0);
+    output(&mut init).await.map(drop)
+}
+
+fn fails_with<T>(result: anyhow::Result<T>, expected: &str) -> anyhow::Result<()> {
+    let error = result.err().with_context(|| format!("no error where {expected:?} was expected"))?.to_string();
+    // The first line repeats the command.
+    ensure!(error.lines().skip(1).any(|line| line.contains(expected)), "{error}");
+    Ok(())
+}
+
 #[test]
 fn the_compose_file_forms_a_cluster() {
     run(async {
         let _turn = turns::shared().await?;
-        let mut compose = tool(COMPOSE, "docker-compose").await?;
-        let config: Value = serde_json::from_str(&output(compose.args(["config", "--format", "json"])).await?)?;
-        let mut containers = Vec::new();
-        for (name, service) in config["services"].as_object().context("services")? {
-            let volume = &service["volumes"][0];
-            ensure!(volume["source"] == *name && volume["target"] == "/var/lib/ancho", "{name}: {volume}");
-            let mut probes = Vec::new();
-            if let Some(check) = service.get("healthcheck") {
-                probes.push(Probe::Exec(words(&check["test"])?.split_off(1)));
-            }
-            let mut env = Vec::new();
-            for (variable, value) in service["environment"].as_object().context("environment")? {
-                env.push((variable.clone(), text(value)?.to_owned()));
-            }
-            let grace = humantime::parse_duration(text(&service["stop_grace_period"])?)?;
-            containers.push(Container { host: name.clone(), args: words(&service["command"])?, env, probes, grace });
-        }
-        loopback::check(containers).await
+        let mut deployment = Deployment::new()?;
+        compose_init(&mut deployment, "").await?;
+        deployment.check().await
+    });
+}
+
+#[test]
+fn compose_keeps_its_secrets_and_secures_an_old_cluster_only_when_told() {
+    run(async {
+        let mut deployment = Deployment::new()?;
+        fs::create_dir(deployment.volume("scheduler-1")?.join("raft"))?;
+        fails_with(compose_init(&mut deployment, "").await, "ANCHO_SECURITY=insecure")?;
+        compose_init(&mut deployment, "insecure").await?;
+        let variables = deployment.containers.iter().flat_map(|container| &container.env);
+        ensure!(variables.filter(|(name, _)| name.contains("TLS") || name.contains("PASSWORD")).count() == 0);
+
+        let volumes = deployment.volume("")?;
+        let files = ["ca/ca.key", "tls/ca.crt", "tls/node.crt", "tls/node.key", "auth/admin-password"];
+        let secrets = || files.iter().map(|file| fs::read(volumes.join(file))).collect::<Result<Vec<_>, _>>();
+        let first = secrets()?;
+        compose_init(&mut deployment, "prefer").await?;
+        fails_with(compose_init(&mut deployment, "").await, "ANCHO_SECURITY=prefer")?;
+        compose_init(&mut deployment, "require").await?;
+        compose_init(&mut deployment, "").await?;
+        ensure!(secrets()? == first, "a secret has changed");
+        Ok(())
     });
 }
 
 /// The containers of a StatefulSet in the namespace `db`.
-fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
+fn pods(set: &Value, objects: &[Value], deployment: &Deployment) -> anyhow::Result<Vec<Container>> {
     let pod = &set["spec"]["template"]["spec"];
     let container = &pod["containers"][0];
     let (name, service) = (text(&set["metadata"]["name"])?, text(&set["spec"]["serviceName"])?);
@@ -93,15 +154,24 @@ fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
     let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
     for ordinal in first..first + set["spec"]["replicas"].as_u64().context("replicas")? {
         let pod_name = format!("{name}-{ordinal}");
-        let mut env = Vec::new();
+        let mut env = image_env()?;
         for variable in container["env"].as_array().context("env")? {
-            let value = match text(&variable["valueFrom"]["fieldRef"]["fieldPath"])? {
+            let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str().unwrap_or_default() {
+                "" => text(&variable["value"])?.to_owned(),
                 "metadata.name" => pod_name.clone(),
                 "metadata.labels['apps.kubernetes.io/pod-index']" => ordinal.to_string(),
                 "metadata.annotations['ancho/join']" => String::new(),
                 other => bail!("the test does not know the field {other}"),
             };
             env.push((text(&variable["name"])?.to_owned(), value));
+        }
+        let mut mounts = Vec::new();
+        for mount in items(&container["volumeMounts"]) {
+            let volume = format!("{}-{pod_name}", text(&mount["name"])?);
+            if let Some(source) = items(&pod["volumes"]).iter().find(|source| source["name"] == mount["name"]) {
+                project_secret(&source["secret"], objects, &deployment.volume(&volume)?)?;
+            }
+            mounts.push((volume, text(&mount["mountPath"])?.to_owned()));
         }
         let mut probes = Vec::new();
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"].map(|kind| &container[kind]) {
@@ -116,6 +186,7 @@ fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
             host: format!("{pod_name}.{service}.db.svc"),
             args: words(&container["args"])?.iter().map(|arg| arg.replace("$(POD_NAME)", &pod_name)).collect(),
             env,
+            mounts,
             probes,
             grace: Duration::from_secs(pod["terminationGracePeriodSeconds"].as_u64().context("grace period")?),
         });
@@ -123,31 +194,118 @@ fn pods(set: &Value) -> anyhow::Result<Vec<Container>> {
     Ok(pods)
 }
 
+fn find<'a>(objects: &'a [Value], kind: &str, name: &str) -> anyhow::Result<&'a Value> {
+    let found = objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name);
+    found.with_context(|| format!("no {kind} {name}"))
+}
+
+/// Writes the files of a Secret's volume.
+fn project_secret(source: &Value, objects: &[Value], dir: &Path) -> anyhow::Result<()> {
+    for item in items(&source["items"]) {
+        let data = &find(objects, "Secret", text(&source["secretName"])?)?["data"];
+        fs::write(dir.join(text(&item["path"])?), STANDARD.decode(text(&data[text(&item["key"])?])?)?)?;
+    }
+    Ok(())
+}
+
+/// The objects of the release `test` in the namespace `db`, with the values of one `--set`.
+async fn render(server: &ApiServer, values: &str) -> anyhow::Result<Vec<Value>> {
+    let mut helm = tool(HELM, "helm").await?;
+    helm.args([
+        "template",
+        "test",
+        "helm/ancho",
+        "--namespace",
+        "db",
+        "--dry-run=server",
+        "--disable-openapi-validation",
+    ]);
+    let rendered = output(helm.args(["--is-upgrade", "--kube-apiserver", server.url(), "--set", values])).await?;
+    Ok(serde_norway::Deserializer::from_str(&rendered).map(Value::deserialize).collect::<Result<_, _>>()?)
+}
+
 #[test]
 fn the_helm_chart_forms_a_cluster() {
     run(async {
         let _turn = turns::shared().await?;
         output(tool(HELM, "helm").await?.args(["lint", "--strict", "helm/ancho"])).await?;
-        let template = ["template", "test", "helm/ancho", "--namespace", "db"];
-        let even = output(tool(HELM, "helm").await?.args(template).args(["--set", "scheduler.replicas=2"])).await;
-        ensure!(even.is_err_and(|error| error.to_string().contains("1, 3 or 5")));
-
-        let rendered = output(tool(HELM, "helm").await?.args(template)).await?;
-        let objects: Vec<Value> =
-            serde_norway::Deserializer::from_str(&rendered).map(Value::deserialize).collect::<Result<_, _>>()?;
-        let find = |kind: &str, name: &Value| {
-            let found = objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == *name);
-            found.map(|object| object["spec"].clone()).with_context(|| format!("no {kind} {name}"))
-        };
-        let mut containers = Vec::new();
+        let (server, mut deployment) = (ApiServer::start().await?, Deployment::new()?);
+        fails_with(render(&server, "scheduler.replicas=2").await, "1, 3 or 5")?;
+        let objects = render(&server, &format!("security.hosts={{{}}}", deployment.hosts())).await?;
         for set in objects.iter().filter(|object| object["kind"] == "StatefulSet") {
             let labels = &set["spec"]["template"]["metadata"]["labels"];
-            let service = find("Service", &set["spec"]["serviceName"])?;
+            let service = &find(&objects, "Service", text(&set["spec"]["serviceName"])?)?["spec"];
             ensure!(service["selector"] == *labels && service["publishNotReadyAddresses"] == true, "{service}");
-            let budget = find("PodDisruptionBudget", &set["metadata"]["name"])?;
+            let budget = &find(&objects, "PodDisruptionBudget", text(&set["metadata"]["name"])?)?["spec"];
             ensure!(budget["selector"]["matchLabels"] == *labels && budget["maxUnavailable"] == 1, "{budget}");
-            containers.extend(pods(set)?);
+            ensure!(!set.to_string().contains("test-ancho-ca"), "a pod has the CA's key: {set}");
+            let pods = pods(set, &objects, &deployment)?;
+            deployment.containers.extend(pods);
         }
-        loopback::check(containers).await
+        deployment.check().await
+    });
+}
+
+/// The data of the Secrets of the CA, of the nodes' certificate and of admin's password.
+fn secrets(objects: &[Value]) -> [Option<Value>; 3] {
+    let data = |name| find(objects, "Secret", name).ok().map(|secret| secret["data"].clone());
+    ["test-ancho-ca", "test-ancho-tls", "test-ancho-admin"].map(data)
+}
+
+#[test]
+fn helm_keeps_its_secrets_and_secures_an_old_release_step_by_step() {
+    run(async {
+        let server = ApiServer::start().await?;
+        let mut old = render(&server, "security.mode=insecure").await?;
+        ensure!(secrets(&old) == [None, None, None] && !serde_json::to_string(&old)?.contains("/etc/ancho"));
+        // The first chart wrote no annotations.
+        for object in &mut old {
+            object["metadata"]["annotations"] = serde_json::json!({});
+        }
+        server.apply(&old);
+        // `--reuse-values` from that chart leaves no `security` at all.
+        fails_with(render(&server, "security=null").await, "--set security.mode=allow")?;
+        fails_with(render(&server, "security.mode=off").await, "must be require")?;
+
+        let allow = render(&server, "security.mode=allow").await?;
+        server.apply(&allow);
+        let first = secrets(&allow);
+        ensure!(first.iter().all(Option::is_some));
+        fails_with(render(&server, "security.mode=require").await, "--set security.mode=prefer")?;
+        for values in ["security.mode=prefer", "security.mode=require", "image.tag=next"] {
+            let objects = render(&server, values).await?;
+            ensure!(secrets(&objects) == first, "{values} changes a secret");
+            server.apply(&objects);
+        }
+        for values in ["security.certificateRevision=2", "security.hosts={db.example.com}"] {
+            let [ca, node, admin] = secrets(&render(&server, values).await?);
+            ensure!(ca == first[0] && node != first[1] && admin == first[2], "{values} renews only the certificate");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_helm_chart_takes_other_secrets_and_sets_up_monitoring() {
+    run(async {
+        let server = ApiServer::start().await?;
+        let own = render(&server, "security.tlsSecret=own-tls,security.adminSecret=own-admin").await?;
+        ensure!(own.iter().all(|object| object["kind"] != "Secret"));
+        let volumes = &find(&own, "StatefulSet", "test-ancho-scheduler")?["spec"]["template"]["spec"]["volumes"];
+        ensure!(volumes[1]["secret"]["secretName"] == "own-tls" && volumes[2]["secret"]["secretName"] == "own-admin");
+
+        let objects = render(&server, "security.issuerRef.name=own,monitoring.enabled=true").await?;
+        ensure!(matches!(secrets(&objects), [None, None, Some(_)]));
+        let certificate = &find(&objects, "Certificate", "test-ancho-tls")?["spec"];
+        ensure!(
+            certificate["secretName"] == "test-ancho-tls" && certificate["dnsNames"][0] == NODE_NAME,
+            "{certificate}"
+        );
+        let monitor = &find(&objects, "ServiceMonitor", "test-ancho")?["spec"];
+        ensure!(monitor["endpoints"][0]["relabelings"][0]["replacement"] == "ancho/db/test", "{monitor}");
+        let rules = fs::read_to_string(root().join("deploy/monitoring/alerts.yml"))?;
+        let rules: Value = serde_norway::from_str(&rules.replace(r#"job=~"ancho.*""#, r#"job="ancho/db/test""#))?;
+        ensure!(find(&objects, "PrometheusRule", "test-ancho")?["spec"] == rules);
+        Ok(())
     });
 }

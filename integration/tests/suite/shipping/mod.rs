@@ -1,7 +1,11 @@
-//! What `deploy/` ships works: the archive, the installed files, the Compose file and the Helm chart.
+//! What `deploy/` ships works: the archive, the installed files, the Compose file, the Helm chart, the units, the alerts.
 mod containers;
+mod kubernetes;
 mod loopback;
+mod monitoring;
 mod packages;
+mod prometheus;
+mod units;
 
 use std::path::{Path, PathBuf};
 

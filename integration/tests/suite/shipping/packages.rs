@@ -36,6 +36,9 @@ fn check_files(dir: &Path, prefix: &str) -> anyhow::Result<()> {
         ("share/bash-completion/completions/ancho", "--scheduler-address".to_owned()),
         ("share/zsh/site-functions/_ancho", "#compdef ancho".to_owned()),
         ("share/fish/vendor_completions.d/ancho.fish", "complete -c ancho".to_owned()),
+        ("bin/ancho-init-secrets", "admin-password".to_owned()),
+        ("share/ancho/systemd/insecure.conf", "UnsetEnvironment=".to_owned()),
+        ("share/ancho/monitoring/alerts.yml", "AnchoNoQuorum".to_owned()),
         ("share/doc/ancho/LICENSE", "Apache License".to_owned()),
     ] {
         ensure!(fs::read_to_string(dir.join(path)).context(path)?.contains(&text), "{path} lacks {text}");
