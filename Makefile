@@ -15,6 +15,7 @@
 #   make bench-events  event analytics, the same way                                (SCALE=1 EXECUTORS=2)
 #   make bench-scale-out  CPU time of TPC-H on 1, 2, 4 and 8 executors              (SCALE=1)
 #   make bench-clients    TPC-H from concurrent clients, against the peers          (CLIENTS=8 PEERS=duckdb)
+#   make bench-secure     TPC-H with TLS and authentication against without        (SCALE=1 EXECUTORS=2)
 #   make bench-refresh    the copy of a PostgreSQL table, and the lag of its changes (SCALE=1 RATE=5000 DURATION=2m)
 #   make docs     rewrite the generated parts of the manual
 #   make check    what a change must pass: format and lints of Rust and Python
@@ -53,7 +54,7 @@ DURATION ?= 2m
 BENCH_ARGS ?= --verify --peers duckdb,datafusion
 
 .DEFAULT_GOAL := demo
-.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-refresh check fmt lint lint-rust lint-python setup setup-tests
+.PHONY: demo build build-tests test test-crate test-full test-ignored nightly docs release bench bench-tpcds bench-events bench-scale-out bench-clients bench-secure bench-refresh check fmt lint lint-rust lint-python setup setup-tests
 
 setup:
 	@sh deploy/setup.sh
@@ -138,6 +139,9 @@ bench-scale-out: release
 
 bench-clients: release
 	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) --peers $(PEERS) --clients $(CLIENTS)
+
+bench-secure: release
+	@"$(CARGO_TARGET_DIR)/release/ancho" bench tpch --scale $(SCALE) --executors $(EXECUTORS) --secure-cost --verify --repeat 5
 
 bench-refresh: release
 	@sh deploy/setup.sh postgres

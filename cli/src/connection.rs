@@ -1,60 +1,63 @@
 //! The Flight SQL connection of the client commands.
-use std::{sync::Arc, time::Duration};
+mod access;
+mod link;
+mod recovery;
+mod session;
+
+use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result, is_not_grpc},
-    rpc,
+    error::{Error, ErrorKind, Result},
     sql_text::{Kind, Scanner, Token},
 };
+use ancho_scheduler::frontend::request::QUERY_ID_HEADER;
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
-    Action, Empty, FlightInfo,
+    Action, FlightInfo,
     decode::FlightRecordBatchStream,
     error::FlightError,
-    flight_service_client::FlightServiceClient,
-    sql::{EndTransaction, client::FlightSqlServiceClient},
+    sql::{
+        EndTransaction,
+        client::{FlightSqlServiceClient, PreparedStatement},
+    },
 };
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
-use tonic::{Code, Status, transport::Channel};
+use tonic::transport::Channel;
 
+pub(crate) use self::access::{Access, Credentials};
+pub use self::link::channel;
+use self::{
+    link::{Client, Link},
+    session::Session,
+};
 use crate::cluster_status::ClusterStatus;
 
 /// Where clients look for a scheduler when nothing else is said.
 pub const DEFAULT_URL: &str = "grpc://127.0.0.1:50051";
 
-/// Largest message taken, which the server is told: it stays below 4 MiB unless one row is larger.
-const MAX_MESSAGE: usize = 1024 * 1024 * 1024;
-
-/// Call header that tells it.
-const MESSAGE_BYTES_HEADER: &str = "x-ancho-max-message-bytes";
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long a scheduler may take to say what it offers, which it does without asking anybody.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A scheduler that runs a statement is asked for a sign of life this often: statements may take any time, silence not.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-
-/// How long that sign may take.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// How a client command finds the cluster.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Target {
-    /// Flight SQL address of any scheduler
+    /// Flight SQL address of any scheduler, as grpc://host:port or grpc+tls://host:port; several, with commas, for failover
     #[arg(long, value_name = "URL", env = "ANCHO_URL", default_value = DEFAULT_URL)]
     pub url: String,
 }
 
-/// A connection to one scheduler.
+/// A connection to one scheduler at a time. If it breaks, the next statement goes to any that answers.
 #[derive(Clone)]
 pub struct Connection {
-    url: String,
-    client: FlightSqlServiceClient<Channel>,
+    access: Arc<Access>,
+    link: Link,
+    session: Session,
     /// The open transaction.
     transaction: Option<Bytes>,
+}
+
+/// A statement that the cluster has accepted.
+enum Started {
+    Rows(Box<FlightInfo>),
+    Changed(i64),
 }
 
 /// What a statement gave.
@@ -74,28 +77,35 @@ pub struct Rows {
 }
 
 impl Connection {
-    /// Connects to `grpc://host:port` (also written `grpc+tcp://` or `http://`).
+    /// Connects without credentials to `grpc://host:port` (also written `grpc+tcp://` or `http://`) or `grpc+tls://host:port`.
     ///
     /// # Errors
-    /// The URL is none, or nobody answers.
+    /// The URL is none, nobody answers, or the scheduler requires a login.
     pub async fn open(url: &str) -> Result<Self> {
-        let channel = channel(url).await?;
-        let mut inner = FlightServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
-        answers(url, &mut inner).await?;
-        let mut client = FlightSqlServiceClient::new_from_inner(inner);
-        client.set_header(MESSAGE_BYTES_HEADER, MAX_MESSAGE.to_string());
-        Ok(Self { url: url.to_owned(), client, transaction: None })
+        Self::open_with(Access::at(url)).await
     }
 
-    /// The URL it was opened with.
+    /// Connects to the first scheduler that answers, and logs in.
+    pub(crate) async fn open_with(access: Access) -> Result<Self> {
+        let link = Box::pin(Link::open_any(&access, 0)).await?;
+        Ok(Self { access: Arc::new(access), link, session: Session::default(), transaction: None })
+    }
+
+    /// The URL of its scheduler.
     #[must_use]
     pub fn url(&self) -> &str {
-        &self.url
+        &self.link.url
     }
 
     /// The protocol's own client, for requests that have no method here.
     pub fn client(&mut self) -> &mut FlightSqlServiceClient<Channel> {
-        &mut self.client
+        &mut self.link.client
+    }
+
+    /// Its channel and its token, for another client.
+    pub(crate) fn channel_and_token(&self) -> (Channel, Option<&str>) {
+        let token = self.link.authorization.as_ref().and_then(|header| header.expose().strip_prefix("Bearer "));
+        (self.link.channel.clone(), token)
     }
 
     /// Runs one statement: preparing it tells whether it gives rows.
@@ -103,22 +113,40 @@ impl Connection {
     /// # Errors
     /// What the cluster answers.
     pub async fn run(&mut self, sql: &str) -> Result<Outcome> {
+        self.run_as(sql, None).await
+    }
+
+    /// As [`Connection::run`], with the statement's ID in `system.queries`.
+    pub(crate) async fn run_as(&mut self, sql: &str, id: Option<&str>) -> Result<Outcome> {
         if let Some(word) = TransactionWord::of(sql) {
             self.transaction(word).await?;
             return Ok(Outcome::Changed(0));
         }
-        let transaction = self.transaction.clone();
-        let mut prepared = self.client.prepare(sql.to_owned(), transaction).await.map_err(error)?;
-        let gives_rows = !prepared.dataset_schema().map_err(error)?.fields().is_empty();
-        let outcome = if gives_rows {
-            let info = prepared.execute().await.map_err(error)?;
-            Outcome::Rows(self.fetch(info).await?)
-        } else {
-            Outcome::Changed(prepared.execute_update().await.map_err(error)?)
+        let prepared = Box::pin(self.prepare(sql, id)).await?;
+        let started = match Box::pin(start(prepared)).await {
+            Ok(started) => started,
+            Err(failure) => {
+                self.log_in_after(failure).await?;
+                // A prepared statement keeps the token that it was made with.
+                let prepared = Box::pin(self.prepare(sql, id)).await?;
+                Box::pin(start(prepared)).await?
+            }
         };
-        // The server keeps nothing for a handle, so a close that fails costs nobody anything.
-        let _ = prepared.close().await;
-        Ok(outcome)
+        self.session.record(sql);
+        self.link.pin(!self.session.is_empty());
+        match started {
+            Started::Rows(info) => Ok(Outcome::Rows(Box::pin(self.fetch_as(*info, id)).await?)),
+            Started::Changed(rows) => Ok(Outcome::Changed(rows)),
+        }
+    }
+
+    pub(crate) async fn prepare(&mut self, sql: &str, id: Option<&str>) -> Result<PreparedStatement<Channel>> {
+        let transaction = self.transaction.clone();
+        self.read(|client| {
+            let (mut client, sql, transaction) = (with_query_id(client, id), sql.to_owned(), transaction.clone());
+            async move { client.prepare(sql, transaction).await }
+        })
+        .await
     }
 
     /// Whether a transaction is open.
@@ -135,7 +163,7 @@ impl Connection {
         let open = self.transaction.take();
         match (word, open) {
             (TransactionWord::Begin, None) => {
-                self.transaction = Some(self.client.begin_transaction().await.map_err(error)?);
+                self.transaction = Some(self.read(|mut client| async move { client.begin_transaction().await }).await?);
                 Ok(())
             }
             (TransactionWord::Begin, open) => {
@@ -143,13 +171,17 @@ impl Connection {
                 Err(Error::invalid("a transaction is open already; end it by COMMIT or ROLLBACK"))
             }
             (_, None) => Err(Error::invalid("no transaction is open; BEGIN begins one")),
-            (TransactionWord::Commit, Some(id)) => {
-                self.client.end_transaction(id, EndTransaction::Commit).await.map_err(error)
-            }
-            (TransactionWord::RollBack, Some(id)) => {
-                self.client.end_transaction(id, EndTransaction::Rollback).await.map_err(error)
-            }
+            (TransactionWord::Commit, Some(id)) => self.end_transaction(id, EndTransaction::Commit).await,
+            (TransactionWord::RollBack, Some(id)) => self.end_transaction(id, EndTransaction::Rollback).await,
         }
+    }
+
+    async fn end_transaction(&mut self, id: Bytes, how: EndTransaction) -> Result<()> {
+        self.call(|mut client| {
+            let id = id.clone();
+            async move { client.end_transaction(id, how).await }
+        })
+        .await
     }
 
     /// Reads what a server has ready.
@@ -157,13 +189,21 @@ impl Connection {
     /// # Errors
     /// The answer is not a result, or cannot be read.
     pub async fn fetch(&mut self, info: FlightInfo) -> Result<Rows> {
+        self.fetch_as(info, None).await
+    }
+
+    async fn fetch_as(&mut self, info: FlightInfo, id: Option<&str>) -> Result<Rows> {
         let announced =
             info.clone().try_decode_schema().map_err(|e| Error::internal(format!("the announced schema: {e}")))?;
         let mut streams: Vec<FlightRecordBatchStream> = Vec::with_capacity(info.endpoint.len());
         for endpoint in info.endpoint {
             let ticket =
                 endpoint.ticket.ok_or_else(|| Error::internal("the server gave an endpoint without a ticket"))?;
-            streams.push(self.client.do_get(ticket).await.map_err(error)?);
+            let fetched = self.call(|client| {
+                let (mut client, ticket) = (with_query_id(client, id), ticket.clone());
+                async move { client.do_get(ticket).await }
+            });
+            streams.push(fetched.await?);
         }
         let batches = futures::stream::iter(streams).flatten().map_err(error).boxed();
         Ok(Rows { schema: Arc::new(announced), batches })
@@ -175,7 +215,11 @@ impl Connection {
     /// What the cluster answers.
     pub async fn act(&mut self, name: &str, body: impl Into<Vec<u8>>) -> Result<Vec<u8>> {
         let action = Action { r#type: name.to_owned(), body: body.into().into() };
-        let mut replies = self.client.do_action(action).await.map_err(error)?;
+        let asked = self.call(|mut client| {
+            let action = action.clone();
+            async move { client.do_action(action).await }
+        });
+        let mut replies = asked.await?;
         let mut answer = Vec::new();
         while let Some(part) = replies.message().await? {
             answer.extend_from_slice(&part.body);
@@ -202,8 +246,26 @@ impl Connection {
     pub async fn cluster_status_as_known(&mut self) -> Result<ClusterStatus> {
         let reply = self.act("ancho.cluster_status", Vec::new()).await?;
         serde_json::from_slice(&reply)
-            .map_err(|e| Error::internal(format!("{} answers the cluster's status in another form: {e}", self.url)))
+            .map_err(|e| Error::internal(format!("{} answers the cluster's status in another form: {e}", self.url())))
     }
+}
+
+async fn start(mut prepared: PreparedStatement<Channel>) -> Result<Started> {
+    let started = if prepared.dataset_schema().map_err(error)?.fields().is_empty() {
+        Started::Changed(prepared.execute_update().await.map_err(error)?)
+    } else {
+        Started::Rows(Box::new(prepared.execute().await.map_err(error)?))
+    };
+    // The server keeps nothing for a handle, so a close that fails costs nobody anything.
+    let _ = prepared.close().await;
+    Ok(started)
+}
+
+fn with_query_id(mut client: Client, id: Option<&str>) -> Client {
+    if let Some(id) = id {
+        client.set_header(QUERY_ID_HEADER, id);
+    }
+    client
 }
 
 /// A statement that begins or ends a transaction: the connection's business, and not sent as a statement.
@@ -231,11 +293,13 @@ impl TransactionWord {
     }
 }
 
-/// Whether the statement is DDL or transaction control, for which a count of no rows says nothing.
+/// Whether the statement is DDL, a setting or transaction control, for which a count of no rows says nothing.
 pub(crate) fn is_command(sql: &str) -> bool {
     let first = without_comments(sql).split_whitespace().next().unwrap_or_default();
     TransactionWord::of(sql).is_some()
-        || ["CREATE", "ALTER", "DROP"].iter().any(|word| first.eq_ignore_ascii_case(word))
+        || ["CREATE", "ALTER", "DROP", "COMMENT", "GRANT", "REVOKE", "SET", "RESET", "USE"]
+            .iter()
+            .any(|word| first.eq_ignore_ascii_case(word))
 }
 
 /// The text behind the comments at its start.
@@ -252,68 +316,6 @@ impl Rows {
     /// The query fails.
     pub async fn collect(self) -> Result<Vec<RecordBatch>> {
         self.batches.try_collect().await
-    }
-}
-
-/// Opens the channel below a connection.
-///
-/// # Errors
-/// The URL is none, or nobody answers.
-pub async fn channel(url: &str) -> Result<Channel> {
-    let endpoint = rpc::plain_endpoint(&http_form(url)?)
-        .map_err(|e| Error::invalid(format!("`{url}` is not an address: {e}")))?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-        .keep_alive_while_idle(true);
-    endpoint.connect().await.map_err(|e| {
-        let reason = Error::from(e).message;
-        Error::unavailable(format!(
-            "no scheduler answers at {url} ({reason}): is the cluster up, and is this its address?"
-        ))
-    })
-}
-
-/// Checks that somebody serves the connection: the system accepts one for a process that is stopped, too.
-async fn answers(url: &str, client: &mut FlightServiceClient<Channel>) -> Result<()> {
-    let silent = |reason: &str| {
-        Error::unavailable(format!(
-            "the process at {url} accepts connections and does not answer ({reason}): is it a scheduler, and is it stopped or \
-             overloaded?"
-        ))
-    };
-    // A server of another kind shows itself with the first message, not with the start of its answer.
-    let first = async { client.list_actions(Empty {}).await?.into_inner().message().await };
-    match tokio::time::timeout(ANSWER_TIMEOUT, first).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(status)) if is_no_flight(&status) => Err(Error::invalid(format!(
-            "{url} is not a scheduler's Flight SQL address: another service listens on this port. Use the `grpc://` address that \
-             `ancho up` prints, or the scheduler's `--flight-port` (50051 unless told otherwise)"
-        ))),
-        Ok(Err(status)) => match Error::from(status) {
-            error if error.kind == ErrorKind::Unavailable => Err(silent(&error.message)),
-            // Any answer is one, also that of a server that offers no such list.
-            _ => Ok(()),
-        },
-        Err(_) => Err(silent(&format!("nothing in {} s", ANSWER_TIMEOUT.as_secs()))),
-    }
-}
-
-/// Whether an answer comes from something else than Flight: from a server that speaks HTTP only, or one of other gRPC services, which
-/// gives no reason. A Flight server without the list of actions gives one.
-fn is_no_flight(status: &Status) -> bool {
-    (status.code() == Code::Unimplemented && status.message().is_empty()) || is_not_grpc(status)
-}
-
-fn http_form(url: &str) -> Result<String> {
-    let (scheme, address) = url.split_once("://").unwrap_or(("grpc", url));
-    match scheme {
-        "grpc" | "grpc+tcp" | "http" if !address.is_empty() => Ok(format!("http://{address}")),
-        "grpc+tls" | "https" => Err(Error::unsupported(format!(
-            "{url}: encrypted connections are not offered by this version: write grpc://host:port"
-        ))),
-        _ => Err(Error::invalid(format!("`{url}` is not the address of a scheduler: write grpc://host:port"))),
     }
 }
 
@@ -344,15 +346,6 @@ mod tests {
         ] {
             assert_eq!(TransactionWord::of(sql), word, "{sql}");
         }
-    }
-
-    #[test]
-    fn addresses_are_read_or_refused() {
-        for url in ["grpc://h:1", "grpc+tcp://h:1", "http://h:1", "h:1"] {
-            assert_eq!(http_form(url).expect(url), "http://h:1");
-        }
-        assert_eq!(http_form("grpc+tls://h:1").expect_err("TLS").kind, ErrorKind::Unsupported);
-        assert_eq!(http_form("ftp://h:1").expect_err("FTP").kind, ErrorKind::Invalid);
     }
 
     #[tokio::test]

@@ -9,7 +9,7 @@
 //! * [`values`] – texts of options: sizes, durations, lists of peers
 //! * `names` – which table a name on the command line means
 //! * `version` – what a binary works with
-//! * `progress` – progress bars of loads
+//! * `progress` – progress bars of loads and statements
 //! * [`output`] – tables, numbers and errors for people
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage.

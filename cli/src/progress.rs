@@ -1,5 +1,9 @@
-//! Progress bars of loads. They are drawn on standard error, and only if that is a terminal.
-use std::{convert::Infallible, time::Duration};
+//! Progress bars of loads and statements. They are drawn on standard error, and only if that is a terminal.
+use std::{
+    convert::Infallible,
+    io::{self, IsTerminal},
+    time::Duration,
+};
 
 use ancho_common::error::Result;
 use arrow::{
@@ -7,6 +11,7 @@ use arrow::{
     datatypes::UInt64Type,
 };
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
+use serde::Deserialize;
 
 use crate::{
     connection::{Connection, Outcome},
@@ -14,6 +19,10 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A statement that ends sooner shows no progress.
+const STATEMENT_DELAY: Duration = Duration::from_millis(500);
+/// The length of the bar of a statement.
+const STEPS: u64 = 1000;
 const LOADS: &str = "SELECT table_name, phase, \"rows\", total_rows FROM system.loads";
 
 /// The progress of one load. It is erased when the last clone is dropped.
@@ -93,6 +102,39 @@ async fn loads(connection: &mut Connection) -> Result<Vec<RecordBatch>> {
     match connection.run(LOADS).await? {
         Outcome::Rows(rows) => rows.collect().await,
         Outcome::Changed(_) => Ok(Vec::new()),
+    }
+}
+
+/// Shows the state and progress of the statement with this ID while `work` runs.
+pub(crate) async fn of_statement<T>(connection: Connection, id: &str, work: impl Future<Output = T>) -> T {
+    if !io::stderr().is_terminal() {
+        return work.await;
+    }
+    tokio::select! {
+        done = work => done,
+        never = watch_statement(connection, id) => match never {},
+    }
+}
+
+/// The part of the reply to `ancho.query_status` that is shown.
+#[derive(Deserialize)]
+struct StatementStatus {
+    state: String,
+    progress: Option<f64>,
+}
+
+async fn watch_statement(mut connection: Connection, id: &str) -> Infallible {
+    tokio::time::sleep(STATEMENT_DELAY).await;
+    let progress = Progress(Progress::new().0.with_elapsed(STATEMENT_DELAY));
+    let request = serde_json::json!({ "id": id }).to_string();
+    loop {
+        // A statement is unknown while it is prepared, and to an older scheduler; it reports its own errors.
+        let reply = connection.act("ancho.query_status", request.clone()).await.unwrap_or_default();
+        if let Ok(status) = serde_json::from_slice::<StatementStatus>(&reply) {
+            progress.phase(&status.state, id, status.progress.map(|_| STEPS));
+            progress.advance((status.progress.unwrap_or(0.0) * STEPS as f64) as u64, 0);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

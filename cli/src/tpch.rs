@@ -65,17 +65,16 @@ pub fn total_rows(data: &GeneratedData) -> u64 {
 /// # Errors
 /// The cluster cannot load them, or a table has another number of rows than the files.
 pub async fn load(url: &str, data: &GeneratedData, buckets: u32) -> anyhow::Result<()> {
-    load_dataset(url, &data.dataset(), buckets).await
+    load_through(&mut Connection::open(url).await?, &data.dataset(), buckets).await
 }
 
 /// As [`load`] for the tables of any benchmark.
-pub(crate) async fn load_dataset(url: &str, data: &Dataset, buckets: u32) -> anyhow::Result<()> {
-    let mut connection = Connection::open(url).await?;
+pub(crate) async fn load_through(connection: &mut Connection, data: &Dataset, buckets: u32) -> anyhow::Result<()> {
     let yaml = data.yaml(buckets);
     let progress = bar(data.total_rows(), "loading the cluster");
     let watching = connection.clone();
     let applied = tokio::select! {
-        applied = apply::send(&mut connection, &yaml) => applied,
+        applied = apply::send(connection, &yaml) => applied,
         never = watch_rows(watching, data, &progress) => match never {},
     };
     progress.finish_and_clear();
@@ -84,7 +83,7 @@ pub(crate) async fn load_dataset(url: &str, data: &Dataset, buckets: u32) -> any
     if let Some(failure) = applied.failures().next() {
         return Err(failure).with_context(loading);
     }
-    check_rows(&mut connection, data).await
+    check_rows(connection, data).await
 }
 
 /// Moves the bar to the rows that are committed. The bar is only to look at: the load itself reports what goes wrong.

@@ -1,4 +1,5 @@
 //! The binary from the outside: exit codes, what it prints, and clusters of real processes.
+mod security;
 mod terminal;
 
 use std::{
@@ -12,6 +13,9 @@ fn ancho(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     // The surroundings of a developer must not decide what a test sees.
     command.args(arguments).env_remove("ANCHO_URL").env_remove("RUST_LOG").env_remove("ANCHO_DATA_DIR");
+    for name in ["ANCHO_TLS_CA", "ANCHO_USER", "ANCHO_PASSWORD", "ANCHO_TOKEN"] {
+        command.env_remove(name);
+    }
     command
 }
 

@@ -10,7 +10,7 @@ use anyhow::Context;
 
 pub use crate::apply::{ApplyReply, Change, send};
 use crate::{
-    connection::{Connection, Target},
+    commands::connect_args::ConnectArgs,
     output::{Reported, counted, one_line},
     progress,
 };
@@ -22,7 +22,7 @@ pub struct Args {
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Checks the spec here, sends it, and tells what changed and which datasets failed.
@@ -32,7 +32,7 @@ pub struct Args {
 pub async fn run(args: Args) -> anyhow::Result<()> {
     let text = read(&args.file)?;
     let names: Vec<String> = check(&text, &args.file)?.datasets.into_iter().map(|dataset| dataset.name).collect();
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let reply = progress::of_datasets(connection.clone(), &names, send(&mut connection, &text)).await?;
     for warning in &reply.warnings {
         eprintln!("warning: {warning}");

@@ -5,10 +5,7 @@ mod upgrade;
 
 mod restore;
 
-use std::{
-    io::{self, Write},
-    path::PathBuf,
-};
+use std::io::{self, Write};
 
 use anyhow::Context;
 use clap::Subcommand;
@@ -16,8 +13,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
     cluster_status::{ClusterStatus, ExecutorProblems},
-    connection::{Connection, Target},
-    local::ClusterFile,
+    commands::connect_args::ConnectArgs,
     output::{align_right, escaped, grouped, size, table},
 };
 
@@ -51,23 +47,16 @@ pub struct ExecutorArgs {
     /// Its id, the beginning of its id, or its URL; with --data-dir also its name, such as executor-2
     #[arg(value_name = "EXECUTOR")]
     executor: String,
-    /// Directory of a cluster that `ancho up` started; it is used instead of --url
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 impl ExecutorArgs {
-    /// The scheduler's URL, and the executor as the cluster knows it: only `cluster.json` has the names.
-    fn resolve(&self) -> anyhow::Result<(String, String)> {
-        let Some(dir) = &self.data_dir else { return Ok((self.target.url.clone(), self.executor.clone())) };
-        let file = ClusterFile::read(dir)?.with_context(|| format!("{} holds no cluster", dir.display()))?;
-        let running = file.schedulers.iter().find(|scheduler| scheduler.process.is_alive());
-        let scheduler = running.with_context(|| format!("no scheduler of {} is running", dir.display()))?;
-        let named = file.executors.iter().find(|executor| executor.name == self.executor);
-        let executor = named.map_or_else(|| self.executor.clone(), |executor| format!("http://{}", executor.address));
-        Ok((format!("grpc://{}", scheduler.flight), executor))
+    /// The executor as the cluster knows it: only `cluster.json` has the names.
+    fn resolve(&self) -> anyhow::Result<String> {
+        let executors = self.target.local_cluster()?.map(|file| file.executors).unwrap_or_default();
+        let named = executors.iter().find(|executor| executor.name == self.executor);
+        Ok(named.map_or_else(|| self.executor.clone(), |executor| format!("http://{}", executor.address)))
     }
 }
 
@@ -78,7 +67,7 @@ pub struct RebalanceArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// How to show it.
@@ -88,7 +77,7 @@ pub struct StatusArgs {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Does it.
@@ -150,8 +139,8 @@ struct PlannedMove {
 }
 
 async fn act<T: DeserializeOwned>(args: &ExecutorArgs, action: &str) -> anyhow::Result<T> {
-    let (url, executor) = args.resolve()?;
-    let mut connection = Connection::open(&url).await?;
+    let executor = args.resolve()?;
+    let mut connection = args.target.connect().await?;
     let body = serde_json::json!({ "executor": executor }).to_string();
     let reply = connection.act(action, body.into_bytes()).await?;
     serde_json::from_slice(&reply).context("read the cluster's answer")
@@ -162,7 +151,7 @@ fn say(text: &str) -> anyhow::Result<()> {
 }
 
 async fn rebalance(args: RebalanceArgs) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let body = serde_json::json!({ "dry_run": args.dry_run }).to_string();
     let reply = connection.act("ancho.rebalance", body.into_bytes()).await?;
     let plan: Rebalanced = serde_json::from_slice(&reply).context("read the cluster's answer")?;
@@ -185,7 +174,7 @@ async fn rebalance(args: RebalanceArgs) -> anyhow::Result<()> {
 }
 
 async fn status(args: StatusArgs) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let mut out = io::stdout().lock();
     let reply = connection.act("ancho.cluster_status", Vec::new()).await?;
     if args.json {

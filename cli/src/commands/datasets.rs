@@ -7,10 +7,7 @@ use std::{
 use anyhow::Context;
 use serde_json::Value;
 
-use crate::{
-    connection::{Connection, Target},
-    output,
-};
+use crate::{commands::connect_args::ConnectArgs, output};
 
 /// How to show them.
 #[derive(Debug, clap::Args)]
@@ -19,7 +16,7 @@ pub struct Args {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Prints one line per dataset, and below them the cause of each failure.
@@ -27,7 +24,7 @@ pub struct Args {
 /// # Errors
 /// The cluster does not answer.
 pub async fn run(args: Args) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let reply = connection.act("ancho.datasets", Vec::new()).await?;
     let mut datasets: Vec<Value> = serde_json::from_slice(&reply).context("read the cluster's list of datasets")?;
     datasets.retain(|table| table["from"].is_string());

@@ -5,6 +5,7 @@ mod auth_args;
 pub mod bench;
 pub mod cluster;
 pub mod completions;
+mod connect_args;
 pub mod datasets;
 pub mod demo;
 pub mod down;

@@ -10,7 +10,7 @@ use clap::Subcommand;
 use serde::Deserialize;
 
 use crate::{
-    connection::{Connection, Target},
+    commands::connect_args::ConnectArgs,
     names,
     output::{align_right, escaped, grouped, size, table},
 };
@@ -34,7 +34,7 @@ pub struct VerifyArgs {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Which, and at what price.
@@ -50,7 +50,7 @@ pub struct RecoverArgs {
     #[arg(long)]
     empty: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// What a scheduler answers to that.
@@ -116,7 +116,7 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
             Answer { partitions, unreached: Vec::new() }
         }
         None => {
-            let mut connection = Connection::open(&args.target.url).await?;
+            let mut connection = args.target.connect().await?;
             let name = match &args.table {
                 Some(name) => Some(names::table(&mut connection, name).await?.to_quoted_string()),
                 None => None,
@@ -130,7 +130,7 @@ pub async fn run(command: PartitionCommand) -> anyhow::Result<()> {
 }
 
 async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let body = serde_json::json!({ "partition": args.partition, "accept_loss": args.accept_loss, "empty": args.empty })
         .to_string();
     let reply = connection.act("ancho.recover", body.into_bytes()).await?;

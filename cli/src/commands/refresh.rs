@@ -4,12 +4,7 @@ use std::io::{self, Write};
 use anyhow::Context;
 
 use super::apply::Change;
-use crate::{
-    connection::{Connection, Target},
-    names,
-    output::counted,
-    progress,
-};
+use crate::{commands::connect_args::ConnectArgs, names, output::counted, progress};
 
 /// Which.
 #[derive(Debug, clap::Args)]
@@ -21,7 +16,7 @@ pub struct Args {
     #[arg(long)]
     cancel: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Waits until it is done, and says what was.
@@ -29,7 +24,7 @@ pub struct Args {
 /// # Errors
 /// There is no such dataset, or its source cannot be read; it keeps its rows.
 pub async fn run(args: Args) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let table = names::table(&mut connection, &args.dataset).await?;
     // The action takes the exact name of a table in the default schema.
     let name = if names::in_default_schema(&table) { table.table().to_owned() } else { args.dataset };

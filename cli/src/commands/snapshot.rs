@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
-    connection::{Connection, Target},
+    commands::connect_args::ConnectArgs,
     names,
     output::{align_right, grouped, size, table, time},
 };
@@ -43,7 +43,7 @@ pub struct TableArgs {
     #[arg(value_name = "TABLE")]
     table: String,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Which one.
@@ -56,7 +56,7 @@ pub struct SnapshotArgs {
     #[arg(value_name = "ID")]
     snapshot: String,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -125,7 +125,7 @@ pub async fn run(command: SnapshotCommand) -> anyhow::Result<()> {
         SnapshotCommand::Verify(args) => (&args.table, &args.target, json!({ "verify": true })),
         SnapshotCommand::TakeOver(args) => (&args.table, &args.target, json!({ "take_over": true })),
     };
-    let mut connection = Connection::open(&target.url).await?;
+    let mut connection = target.connect().await?;
     let mut wanted = wanted;
     wanted["table"] = json!(names::table(&mut connection, table).await?.to_quoted_string());
     let reply = connection.act("ancho.snapshots", wanted.to_string()).await?;

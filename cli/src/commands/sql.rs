@@ -9,7 +9,8 @@ use ancho_common::error::Error;
 use anyhow::Context;
 
 use crate::{
-    connection::{Connection, Target, TransactionWord},
+    commands::connect_args::ConnectArgs,
+    connection::{Connection, TransactionWord},
     output,
     shell::{
         render::{Expanded, Format},
@@ -35,7 +36,7 @@ pub struct Args {
     #[arg(long)]
     timing: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Runs the statements, or the prompt where standard input is a terminal.
@@ -50,7 +51,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         (None, None) if !interactive => Some(read(Path::new("-"))?),
         (None, None) => None,
     };
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let on_terminal = io::stdout().is_terminal();
     let settings = Settings {
         format: args.format,

@@ -26,6 +26,9 @@ pub struct Args {
     /// Directory for data, logs and cluster.json
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// Turn on TLS and authentication, with certificates and an admin password in the directory; the cluster then stays secure
+    #[arg(long)]
+    secure: bool,
     /// First of the ports to use; by default free ones are taken
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
@@ -67,7 +70,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         let dir = fs::canonicalize(dir).with_context(|| format!("--local-files {}", dir.display()))?;
         scheduler_flags.push(format!("--local-files={}", dir.display()));
     }
-    let started = local::up_with(&options, &scheduler_flags, &[], &tell).await.map_err(report)?;
+    let started = local::up_with(&options, args.secure, &scheduler_flags, &[], &tell).await.map_err(report)?;
     if !scheduler_flags.is_empty() && started.cluster.schedulers.iter().any(|s| !started.started.contains(&s.name)) {
         bail!("--local-files does not apply to schedulers that were running: stop the cluster with `ancho down` first");
     }
@@ -79,12 +82,8 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         writeln!(out, "the cluster in {shown} is up")?;
     }
     print_addresses(&started.cluster, &mut out)?;
-    let program = program();
-    if let Some(url) = started.cluster.flight_urls.first() {
-        writeln!(out, "\nconnect   {program} sql --url {url}")?;
-        writeln!(out, "look      {program} cluster status --url {url}")?;
-    }
-    writeln!(out, "stop      {program} down --data-dir {shown}")?;
+    print_how_to_connect(&started.cluster, &mut out)?;
+    writeln!(out, "stop      {} down --data-dir {shown}", program())?;
     Ok(())
 }
 
@@ -97,12 +96,28 @@ fn print_addresses(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result
     for s in &cluster.schedulers {
         writeln!(
             out,
-            "{:<12} Flight SQL grpc://{}   HTTP http://{}   metrics http://{}/metrics",
-            s.name, s.flight, s.http, s.metrics
+            "{:<12} Flight SQL {}   HTTP {}   metrics http://{}/metrics",
+            s.name,
+            cluster.flight_url(s),
+            cluster.http_url(s),
+            s.metrics
         )?;
     }
     for e in &cluster.executors {
         writeln!(out, "{:<12} http://{}", e.name, e.address)?;
+    }
+    Ok(())
+}
+
+fn print_how_to_connect(cluster: &ClusterFile, out: &mut dyn Write) -> anyhow::Result<()> {
+    let Some(first) = cluster.schedulers.first() else { return Ok(()) };
+    let (program, flags) = (program(), cluster.client_flags(&cluster.flight_url(first)));
+    writeln!(out, "\nconnect   {program} sql {flags}")?;
+    writeln!(out, "look      {program} cluster status {flags}")?;
+    writeln!(out, "console   {}/", cluster.http_url(first))?;
+    if let Some(secrets) = cluster.secrets() {
+        writeln!(out, "log in    as admin, with the password in {}", secrets.password_file().display())?;
+        writeln!(out, "trust     the CA in {}", secrets.ca().display())?;
     }
     Ok(())
 }

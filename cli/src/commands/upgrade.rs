@@ -34,7 +34,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     writeln!(out, "restarted {}; all run {}", counted(done.restarted as u64, "node"), binary.display())?;
     if done.supported > done.cluster_version {
         writeln!(out, "the cluster stays at version {}, so it can go back", done.cluster_version)?;
-        writeln!(out, "finalize  {} cluster upgrade finalize --url {}", program(), done.url)?;
+        writeln!(out, "finalize  {} cluster upgrade finalize {}", program(), done.client_flags)?;
     }
     Ok(())
 }

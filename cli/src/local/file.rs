@@ -16,7 +16,7 @@
 //! }
 //! ```
 //!
-//! * `format` – grows when the meaning of a key changes
+//! * `format` – 1, or 2 for a cluster with TLS and authentication, which older binaries would start without them
 //! * `version` – release that wrote the file
 //! * `flight_urls` – where clients connect, one URL per scheduler
 //! * `name` – also the name of the data directory, and with `.log` that of the log under `logs/`
@@ -34,10 +34,11 @@ use std::{
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
-use super::process;
+use super::{process, secure::Secrets};
+use crate::connection::{Access, Connection};
 
-/// Of this meaning.
-const FORMAT: u32 = 1;
+const PLAIN_FORMAT: u32 = 1;
+const SECURE_FORMAT: u32 = 2;
 
 /// The content of `cluster.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -50,6 +51,9 @@ pub struct ClusterFile {
     pub schedulers: Vec<SchedulerEntry>,
     /// Executors.
     pub executors: Vec<ExecutorEntry>,
+    /// Present in a secure cluster.
+    #[serde(skip)]
+    secrets: Option<Secrets>,
 }
 
 /// A process that was started.
@@ -109,7 +113,54 @@ impl ClusterFile {
     #[must_use]
     pub fn new(schedulers: Vec<SchedulerEntry>, executors: Vec<ExecutorEntry>) -> Self {
         let flight_urls = schedulers.iter().map(|s| format!("grpc://{}", s.flight)).collect();
-        Self { format: FORMAT, version: env!("CARGO_PKG_VERSION").to_owned(), flight_urls, schedulers, executors }
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        Self { format: PLAIN_FORMAT, version, flight_urls, schedulers, executors, secrets: None }
+    }
+
+    /// The same cluster with TLS and authentication, if there are secrets.
+    pub(super) fn with_secrets(mut self, secrets: Option<Secrets>) -> Self {
+        self.format = if secrets.is_some() { SECURE_FORMAT } else { PLAIN_FORMAT };
+        self.secrets = secrets;
+        self.flight_urls = self.schedulers.iter().map(|s| self.flight_url(s)).collect();
+        self
+    }
+
+    pub(crate) fn secrets(&self) -> Option<&Secrets> {
+        self.secrets.as_ref()
+    }
+
+    pub(crate) fn flight_url(&self, scheduler: &SchedulerEntry) -> String {
+        format!("{}://{}", if self.secrets.is_some() { "grpc+tls" } else { "grpc" }, scheduler.flight)
+    }
+
+    pub(crate) fn http_url(&self, scheduler: &SchedulerEntry) -> String {
+        format!("{}://{}", if self.secrets.is_some() { "https" } else { "http" }, scheduler.http)
+    }
+
+    /// The flags that lead a client command to the cluster; `url` is one of its schedulers.
+    pub(crate) fn client_flags(&self, url: &str) -> String {
+        match &self.secrets {
+            Some(secrets) => format!("--data-dir {}", secrets.dir().display()),
+            None => format!("--url {url}"),
+        }
+    }
+
+    /// The access to the running schedulers, without credentials.
+    pub(crate) fn anonymous_access(&self) -> Access {
+        let urls = self.schedulers.iter().filter(|s| s.process.is_alive()).map(|s| self.flight_url(s)).collect();
+        Access { urls, ca: self.secrets().map(Secrets::ca), ..Access::default() }
+    }
+
+    /// The same as admin.
+    pub(crate) fn access(&self) -> anyhow::Result<Access> {
+        let credentials = self.secrets().map(Secrets::admin).transpose()?.unwrap_or_default();
+        Ok(Access { credentials, ..self.anonymous_access() })
+    }
+
+    /// A connection as admin to the scheduler at `url`, and no other.
+    pub(super) async fn connect(&self, url: &str) -> anyhow::Result<Connection> {
+        let access = Access { urls: vec![url.to_owned()], ..self.access()? };
+        Ok(Connection::open_with(access.without_login()).await?)
     }
 
     /// Where it lies.
@@ -129,13 +180,14 @@ impl ClusterFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
         };
-        let file: Self = serde_json::from_str(&text).with_context(|| format!("read {}", path.display()))?;
+        let mut file: Self = serde_json::from_str(&text).with_context(|| format!("read {}", path.display()))?;
         anyhow::ensure!(
-            file.format == FORMAT,
-            "{} has format {}, this binary understands {FORMAT}: use the one that started the cluster",
+            matches!(file.format, PLAIN_FORMAT | SECURE_FORMAT),
+            "{} has format {}, this binary understands {PLAIN_FORMAT} and {SECURE_FORMAT}: use the one that started the cluster",
             path.display(),
             file.format
         );
+        file.secrets = (file.format == SECURE_FORMAT).then(|| Secrets::of(dir));
         Ok(Some(file))
     }
 
@@ -221,12 +273,21 @@ mod tests {
     }
 
     #[test]
+    fn a_secure_cluster_stays_secure() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let file = sample().with_secrets(Some(Secrets::of(dir.path())));
+        file.write(dir.path()).expect("written");
+        assert_eq!(ClusterFile::read(dir.path()).expect("read"), Some(file.clone()));
+        assert_eq!((file.format, file.flight_urls[0].as_str()), (2, "grpc+tls://127.0.0.1:1"));
+    }
+
+    #[test]
     fn another_format_is_refused() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut file = sample();
-        file.format = 2;
+        file.format = 3;
         file.write(dir.path()).expect("written");
-        let error = ClusterFile::read(dir.path()).expect_err("format 2");
-        assert!(error.to_string().contains("format 2"), "{error}");
+        let error = ClusterFile::read(dir.path()).expect_err("format 3");
+        assert!(error.to_string().contains("format 3"), "{error}");
     }
 }

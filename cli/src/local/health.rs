@@ -28,12 +28,12 @@ const LACKS_A_REPLICA: &str = "\
 pub(super) async fn connect(cluster: &ClusterFile) -> anyhow::Result<Connection> {
     let mut last = None;
     for url in &cluster.flight_urls {
-        match Connection::open(url).await {
+        match cluster.connect(url).await {
             Ok(connection) => return Ok(connection),
             Err(error) => last = Some(error),
         }
     }
-    Err(last.context("cluster.json lists no scheduler")?.into())
+    Err(last.context("cluster.json lists no scheduler")?)
 }
 
 /// Waits until every node runs and answers, and every partition has all its replicas.

@@ -2,9 +2,9 @@
 use std::fmt;
 
 use super::file::ClusterFile;
-use crate::{cluster_status::ClusterStatus, connection::Connection, output::program};
+use crate::{cluster_status::ClusterStatus, output::program};
 
-/// The nodes run, but serve nothing until the cluster is restored through this URL.
+/// The nodes run, but serve nothing until the cluster is restored. Holds the flags that lead a client to it.
 #[derive(Debug)]
 pub(super) struct NeedsRestore(pub(super) String);
 
@@ -13,7 +13,7 @@ impl fmt::Display for NeedsRestore {
         write!(
             f,
             "the executors have seen a cluster state that the schedulers do not have; the nodes are left running: run \
-             `{} cluster restore --url {}`, adding `--from LOCATION` if the schedulers' directories were lost",
+             `{} cluster restore {}`, adding `--from LOCATION` if the schedulers' directories were lost",
             program(),
             self.0
         )
@@ -25,8 +25,7 @@ impl std::error::Error for NeedsRestore {}
 /// The first status that a majority confirms.
 async fn confirmed_status(cluster: &ClusterFile) -> Option<ClusterStatus> {
     for scheduler in cluster.schedulers.iter().filter(|s| s.process.is_alive()) {
-        let url = format!("grpc://{}", scheduler.flight);
-        if let Ok(mut connection) = Connection::open(&url).await
+        if let Ok(mut connection) = cluster.connect(&cluster.flight_url(scheduler)).await
             && let Ok(status) = connection.cluster_status().await
             && status.has_leader()
         {
@@ -46,5 +45,5 @@ pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Option<Vec<Stri
 /// The cluster without these schedulers. Not to be written: `down` must still find their processes.
 pub(super) fn without(cluster: &ClusterFile, removed: &[String]) -> ClusterFile {
     let members = cluster.schedulers.iter().filter(|s| !removed.contains(&s.name));
-    ClusterFile::new(members.cloned().collect(), cluster.executors.clone())
+    ClusterFile::new(members.cloned().collect(), cluster.executors.clone()).with_secrets(cluster.secrets().cloned())
 }

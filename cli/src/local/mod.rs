@@ -5,6 +5,8 @@
 //! ```text
 //! D/cluster.json      what runs where (see [`file`])
 //! D/launch.json       the binary and arguments of each process
+//! D/tls/              the certificates of a secure cluster
+//! D/admin-password    the password of its user admin
 //! D/bin/              copies of binaries that were replaced while they ran, for `upgrade` to go back to
 //! D/scheduler-1/      data directory of a scheduler, one each
 //! D/executor-1/       data directory of an executor, one each
@@ -22,6 +24,7 @@ mod membership;
 mod ports;
 mod process;
 mod ready;
+mod secure;
 mod start;
 mod stop;
 mod upgrade;

@@ -1,7 +1,7 @@
 //! Waits until a started cluster serves.
 use std::time::Duration;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::error::Error;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -11,7 +11,7 @@ use super::{
     membership::{self, NeedsRestore},
     start::Spawned,
 };
-use crate::{cluster_status::ClusterStatus, connection::Connection, output::counted};
+use crate::{cluster_status::ClusterStatus, output::counted};
 
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long the other schedulers get to confirm that one which ended was removed.
@@ -111,15 +111,18 @@ pub(super) async fn readiness(cluster: &ClusterFile) -> Readiness {
     let mut found = Readiness::default();
     for scheduler in &cluster.schedulers {
         let name = &scheduler.name;
-        let url = format!("grpc://{}", scheduler.flight);
-        found.missing = match status_at(&url).await {
+        let url = cluster.flight_url(scheduler);
+        found.missing = match status_at(cluster, &url).await {
             Ok((status, awaits_restore)) => {
                 if awaits_restore {
-                    found.needs_restore.get_or_insert(NeedsRestore(url));
+                    found.needs_restore.get_or_insert(NeedsRestore(cluster.client_flags(&url)));
                 }
                 first_missing(cluster, name, &status)
             }
-            Err(error) => Some(Missing::Part(format!("{name} does not answer: {}", error.message))),
+            Err(error) => {
+                let reason = error.downcast::<Error>().map_or_else(|other| format!("{other:#}"), |ours| ours.message);
+                Some(Missing::Part(format!("{name} does not answer: {reason}")))
+            }
         };
         if found.missing.is_some() {
             break;
@@ -129,15 +132,15 @@ pub(super) async fn readiness(cluster: &ClusterFile) -> Readiness {
 }
 
 /// The status that a majority confirms, and whether executors wait for a restore, for which the status has no field.
-async fn status_at(url: &str) -> Result<(ClusterStatus, bool)> {
-    let reply = Connection::open(url).await?.act("ancho.cluster_status", Vec::new()).await?;
+async fn status_at(cluster: &ClusterFile, url: &str) -> anyhow::Result<(ClusterStatus, bool)> {
+    let reply = cluster.connect(url).await?.act("ancho.cluster_status", Vec::new()).await?;
     let unreadable =
         |e: serde_json::Error| Error::internal(format!("{url} answers the cluster's status in another form: {e}"));
     let reply: Value = serde_json::from_slice(&reply).map_err(unreadable)?;
     let awaits_restore = reply.get("awaiting_restore").is_some();
     let status: ClusterStatus = serde_json::from_value(reply).map_err(unreadable)?;
     match status.problem {
-        Some(problem) => Err(Error::unavailable(problem)),
+        Some(problem) => Err(Error::unavailable(problem).into()),
         None => Ok((status, awaits_restore)),
     }
 }

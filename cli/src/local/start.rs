@@ -16,7 +16,9 @@ use super::{
     launch::{Binary, Launch, Launches},
     membership::{self, NeedsRestore},
     ports::{self, Ports},
-    process, ready, stop,
+    process, ready,
+    secure::{self, Secrets},
+    stop,
 };
 use crate::output::counted;
 
@@ -65,12 +67,13 @@ pub(super) struct Spawned {
 /// A [`StartFailure`] with the end of a log when a process does not come up; other errors when the options contradict
 /// the directory, or files cannot be written.
 pub async fn up(options: &UpOptions, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Started> {
-    up_with(options, &[], &[], tell).await
+    up_with(options, false, &[], &[], tell).await
 }
 
-/// [`up`], with further flags for the processes that it starts.
+/// [`up`], with further flags for the processes that it starts. `secure` turns on TLS and authentication for good.
 pub(crate) async fn up_with(
     options: &UpOptions,
+    secure: bool,
     scheduler_flags: &[String],
     executor_flags: &[String],
     tell: &(dyn Fn(&str) + Sync),
@@ -81,7 +84,7 @@ pub(crate) async fn up_with(
     fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
     let dir = &fs::canonicalize(dir).with_context(|| format!("find {}", dir.display()))?;
     let _lock = DirectoryLock::take(dir)?;
-    let mut cluster = plan(dir, options)?;
+    let mut cluster = secured(dir, plan(dir, options)?, secure)?;
     let before = Launches::read(dir)?;
     let mut launches = before.clone();
     launches.pinned |= options.program.is_some();
@@ -124,6 +127,30 @@ pub(crate) async fn up_with(
     };
     let started = spawned.into_iter().map(|s| s.name).filter(|name| !removed.contains(name)).collect();
     Ok(Started { cluster: membership::without(&cluster, &removed), started })
+}
+
+/// The cluster with its secrets in place, if it is secure or `wanted` to be.
+fn secured(dir: &Path, cluster: ClusterFile, wanted: bool) -> anyhow::Result<ClusterFile> {
+    if cluster.secrets().is_none() && !wanted {
+        secure::check_environment_is_plain()?;
+        return Ok(cluster);
+    }
+    let secrets = Secrets::of(dir);
+    if cluster.running().is_empty() {
+        secrets.create()?;
+    } else {
+        ensure!(
+            cluster.secrets().is_some(),
+            "the cluster in {} runs without TLS and authentication: stop it with `ancho down` first",
+            dir.display()
+        );
+    }
+    // A password that cannot be read would otherwise show only when the wait for the nodes ends.
+    secrets.admin()?;
+    for name in cluster.schedulers.iter().map(|s| &s.name).chain(cluster.executors.iter().map(|e| &e.name)) {
+        secrets.create_node_dir(name)?;
+    }
+    Ok(cluster.with_secrets(Some(secrets)))
 }
 
 /// The cluster of the directory, with the executors that the options add; or a new one.
@@ -253,6 +280,8 @@ fn arguments(
     let memory = DefaultMemory::shared_by(cluster.schedulers.len(), cluster.executors.len());
     let memory_flag =
         |flags: &[String], bytes: u64| flags.iter().all(|flag| flag != "--memory").then(|| format!("--memory={bytes}"));
+    let tls_flag = cluster.secrets().map(|secrets| format!("--tls-dir={}", secrets.tls_dir().display()));
+    let password_file = cluster.secrets().map(Secrets::password_file);
     let mut all = BTreeMap::new();
     for s in &cluster.schedulers {
         let mut line: Vec<String> = vec!["scheduler".into()];
@@ -270,6 +299,8 @@ fn arguments(
             line.extend([option.to_owned(), value]);
         }
         line.extend(memory_flag(scheduler_flags, memory.scheduler));
+        line.extend(tls_flag.clone());
+        line.extend(password_file.as_ref().map(|file| format!("--admin-password-file={}", file.display())));
         line.extend_from_slice(scheduler_flags);
         all.insert(s.name.clone(), line);
     }
@@ -288,6 +319,7 @@ fn arguments(
             line.extend(["--streams".to_owned(), streams.to_string()]);
         }
         line.extend(memory_flag(executor_flags, memory.executor));
+        line.extend(tls_flag.clone());
         line.extend_from_slice(executor_flags);
         all.insert(e.name.clone(), line);
     }

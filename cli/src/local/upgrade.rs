@@ -37,8 +37,8 @@ pub(crate) struct Upgraded {
     pub(crate) cluster_version: ClusterVersion,
     /// The newest cluster version that the binary supports.
     pub(crate) supported: ClusterVersion,
-    /// Flight SQL address of a scheduler.
-    pub(crate) url: String,
+    /// The flags that lead a client command to the cluster.
+    pub(crate) client_flags: String,
 }
 
 /// Restarts every node that does not run `binary` yet: executors, then followers, then the leader. `timeout` limits each wait.
@@ -66,7 +66,7 @@ pub(crate) async fn upgrade(
     let mut connection = connect(&roll.members()).await?;
     let reply = connection.act("ancho.upgrade_status", Vec::new()).await?;
     let UpgradeStatus { cluster_version } = serde_json::from_slice(&reply).context("read the upgrade status")?;
-    let url = connection.url().to_owned();
+    let client_flags = roll.cluster.client_flags(connection.url());
     drop(connection);
     version.cluster_versions.check(&binary.display().to_string(), cluster_version)?;
 
@@ -86,7 +86,7 @@ pub(crate) async fn upgrade(
         }
         restarted += 1;
     }
-    Ok(Upgraded { restarted, cluster_version, supported: version.cluster_versions.max, url })
+    Ok(Upgraded { restarted, cluster_version, supported: version.cluster_versions.max, client_flags })
 }
 
 struct Roll<'a> {

@@ -9,7 +9,7 @@ use arrow_flight::{
     sql::{CommandGetPrimaryKeys, CommandGetTables},
 };
 
-use crate::connection::{Connection, error};
+use crate::connection::Connection;
 
 /// A table or view.
 #[derive(Debug, Clone)]
@@ -47,7 +47,11 @@ pub async fn tables(connection: &mut Connection, name: Option<&str>) -> Result<V
         include_schema: true,
         ..CommandGetTables::default()
     };
-    let info = connection.client().get_tables(request).await.map_err(error)?;
+    let asked = connection.read(|mut client| {
+        let request = request.clone();
+        async move { client.get_tables(request).await }
+    });
+    let info = asked.await?;
     let mut tables = Vec::new();
     for batch in connection.fetch(info).await?.collect().await? {
         for row in 0..batch.num_rows() {
@@ -67,7 +71,11 @@ pub async fn primary_key(connection: &mut Connection, table: &TableEntry) -> Res
         db_schema: Some(table.schema.clone()),
         table: table.name.clone(),
     };
-    let info = connection.client().get_primary_keys(request).await.map_err(error)?;
+    let asked = connection.read(|mut client| {
+        let request = request.clone();
+        async move { client.get_primary_keys(request).await }
+    });
+    let info = asked.await?;
     let mut columns = Vec::new();
     for batch in connection.fetch(info).await?.collect().await? {
         for row in 0..batch.num_rows() {

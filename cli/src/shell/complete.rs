@@ -6,96 +6,16 @@ use rustyline::{Context, Helper, completion::Completer, highlight::Highlighter, 
 use super::catalog::TableEntry;
 
 /// Words of SQL worth completing.
-const KEYWORDS: [&str; 88] = [
-    "all",
-    "and",
-    "as",
-    "asc",
-    "avg",
-    "between",
-    "bigint",
-    "boolean",
-    "bucket",
-    "by",
-    "case",
-    "cast",
-    "coalesce",
-    "count",
-    "create",
-    "cross",
-    "cube",
-    "current_date",
-    "date",
-    "decimal",
-    "default",
-    "desc",
-    "describe",
-    "distinct",
-    "double",
-    "drop",
-    "else",
-    "end",
-    "except",
-    "exists",
-    "explain",
-    "extract",
-    "false",
-    "filter",
-    "first",
-    "from",
-    "full",
-    "group",
-    "having",
-    "if",
-    "in",
-    "inner",
-    "insert",
-    "int",
-    "intersect",
-    "interval",
-    "into",
-    "is",
-    "join",
-    "key",
-    "last",
-    "left",
-    "like",
-    "limit",
-    "max",
-    "min",
-    "not",
-    "null",
-    "nulls",
-    "offset",
-    "on",
-    "or",
-    "order",
-    "outer",
-    "over",
-    "partition",
-    "primary",
-    "recursive",
-    "replace",
-    "right",
-    "rollup",
-    "row_number",
-    "select",
-    "show",
-    "sum",
-    "table",
-    "tables",
-    "then",
-    "timestamp",
-    "true",
-    "union",
-    "using",
-    "values",
-    "varchar",
-    "when",
-    "where",
-    "with",
-    "year",
-];
+const KEYWORDS: &str = "\
+    admin all alter analyze and api application_name as asc avg begin between bigint boolean bucket by case cast \
+    check coalesce column comment commit conflict constraint copy count create cross cube current_date \
+    current_user date decimal default delete desc describe distinct do double drop else end except exists expires \
+    explain extract false filter first from full grant group having if in index inner insert int intersect \
+    interval into is join json key kill last left like limit max merge min not nothing null nulls offset on or \
+    order outer over partition password primary privileges query recursive replace reset returning revoke right \
+    role rollback rollup row_number schema search_path select set show snapshot statement_timeout sum table tables \
+    temporary then time timestamp timezone to true truncate union unique update use user using uuid values varchar \
+    view when where with year zone";
 
 /// Names that completion offers besides keywords. Shared between the prompt and whoever refreshes them.
 #[derive(Debug, Clone, Default)]
@@ -107,8 +27,11 @@ impl Names {
         let mut names: Vec<String> = Vec::new();
         for table in tables {
             let name = quoted(&table.name);
-            names.push(if table.is_system() { format!("{}.{name}", table.schema) } else { name });
+            if table.schema != "public" {
+                names.push(format!("{}.{name}", quoted(&table.schema)));
+            }
             if !table.is_system() {
+                names.push(name);
                 names.extend(table.columns.fields().iter().map(|f| quoted(f.name())));
             }
         }
@@ -172,8 +95,8 @@ fn complete(names: &Names, line: &str, position: usize) -> (usize, Vec<String>) 
     let mut found = names.with_prefix(word);
     if !word.is_empty() && !after_command {
         let upper = word.chars().all(|c| !c.is_lowercase());
-        let keywords = KEYWORDS.iter().filter(|keyword| starts_with_folded(keyword, word));
-        found.extend(keywords.map(|keyword| if upper { keyword.to_uppercase() } else { (*keyword).to_owned() }));
+        let keywords = KEYWORDS.split(' ').filter(|keyword| starts_with_folded(keyword, word));
+        found.extend(keywords.map(|keyword| if upper { keyword.to_uppercase() } else { keyword.to_owned() }));
     }
     (start, found)
 }
@@ -211,6 +134,7 @@ mod tests {
         names.set(&[
             table("public", "orders", "o_orderkey"),
             table("public", "Odd", "x"),
+            table("sales", "leads", "x"),
             table("information_schema", "tables", "t"),
         ]);
         names
@@ -224,6 +148,8 @@ mod tests {
         assert_eq!(at_end("SEL"), (0, vec!["SELECT".to_owned()]));
         assert_eq!(at_end("select orders.o_"), (14, vec!["o_orderkey".to_owned()]));
         assert_eq!(at_end("select * from information_schema.ta").1, ["information_schema.tables"]);
+        assert_eq!(at_end("grant select on sales.").1, ["sales.leads"]);
+        assert_eq!(at_end("DELETE FROM t RETU").1, ["RETURNING"]);
         assert_eq!(at_end("\\ti").1, ["\\timing"]);
         assert_eq!(at_end("\\d ord").1, ["orders"]);
         assert_eq!(at_end("select \"O").1, ["\"Odd\""]);

@@ -5,6 +5,7 @@ use std::{
     path::PathBuf,
 };
 
+use ancho_sql::redact::redacted;
 use arrow::{
     array::{ArrayRef, BooleanArray, RecordBatch, StringArray},
     datatypes::Schema,
@@ -91,7 +92,8 @@ impl Repl {
                 Ok(line) => {
                     let text = std::mem::take(&mut pending) + &line;
                     let (next, rest, complete) = self.take(&text);
-                    if complete && !text.trim().is_empty() {
+                    // A statement with a secret is left out: recalled with `***`, it would make that the password.
+                    if complete && !text.trim().is_empty() && redacted(&text) == text {
                         editor.add_history_entry(text.trim_end())?;
                         if let Some(path) = &history {
                             // A history that cannot be kept is no reason to stop.
@@ -251,7 +253,9 @@ impl Repl {
             println!("primary key: {}", escaped(&key.join(", ")));
         }
         let status = handle.block_on(self.connection.cluster_status());
-        if let Some(found) = status.ok().and_then(|s| s.tables.into_iter().find(|t| t.name == table.name)) {
+        let name =
+            if table.schema == "public" { table.name.clone() } else { format!("{}.{}", table.schema, table.name) };
+        if let Some(found) = status.ok().and_then(|s| s.tables.into_iter().find(|t| t.name == name)) {
             println!(
                 "{} in {}, {}",
                 crate::output::counted(found.rows, "row"),
@@ -262,10 +266,11 @@ impl Repl {
         Ok(())
     }
 
-    /// Completion without names is no failure, so errors are kept silent.
+    /// Completion without names is no failure, so errors are kept silent. On a clone, so that a lost session is
+    /// left for the next statement to report.
     fn refresh_names(&mut self) {
         let handle = self.handle.clone();
-        if let Ok(tables) = handle.block_on(catalog::tables(&mut self.connection, None)) {
+        if let Ok(tables) = handle.block_on(catalog::tables(&mut self.connection.clone(), None)) {
             self.names.set(&tables);
         }
     }

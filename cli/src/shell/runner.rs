@@ -3,12 +3,13 @@ use std::{io::Write, time::Instant};
 
 use ancho_common::error::Error;
 use arrow::datatypes::{Schema, SchemaRef};
-use futures::StreamExt;
+use futures::{StreamExt, stream};
 
 use super::render::{Expanded, Format, Renderer};
 use crate::{
     connection::{Connection, Outcome, Rows, is_command},
     output::{counted, time},
+    progress,
 };
 
 /// How results are shown.
@@ -37,7 +38,10 @@ pub async fn run(
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<Ran> {
     let start = Instant::now();
-    let (line, changed) = match connection.run(sql).await? {
+    let id = uuid::Uuid::new_v4().to_string();
+    let watcher = connection.clone();
+    let outcome = progress::of_statement(watcher, &id, Box::pin(until_first_rows(connection, sql, &id))).await?;
+    let (line, changed) = match outcome {
         Outcome::Changed(0) if is_command(sql) => ("OK".to_owned(), true),
         Outcome::Changed(rows) => (format!("OK, {}", counted(u64::try_from(rows).unwrap_or(0), "row")), true),
         Outcome::Rows(rows) => (counted(show(rows, settings, out).await?, "row"), false),
@@ -54,6 +58,18 @@ pub async fn run(
     }
     out.flush()?;
     Ok(Ran { changed })
+}
+
+/// Runs a statement until there is something to write, which a progress bar would run into.
+async fn until_first_rows(connection: &mut Connection, sql: &str, id: &str) -> Result<Outcome, Error> {
+    match connection.run_as(sql, Some(id)).await? {
+        Outcome::Rows(Rows { schema, batches }) => {
+            let mut rest = batches.fuse();
+            let first = rest.next().await;
+            Ok(Outcome::Rows(Rows { schema, batches: stream::iter(first).chain(rest).boxed() }))
+        }
+        changed @ Outcome::Changed(_) => Ok(changed),
+    }
 }
 
 /// What a statement was.

@@ -5,6 +5,7 @@ mod peers;
 mod recovery;
 mod refresh;
 mod scale_out;
+mod secure_cost;
 mod storage;
 mod suite;
 mod tpcds;
@@ -79,6 +80,9 @@ pub struct TpchArgs {
     /// Partitions of each large table
     #[arg(long, value_name = "N", default_value_t = DEFAULT_BUCKETS, value_parser = bucket_count())]
     buckets: u32,
+    /// Measure a cluster with TLS and authentication against one without, in turns
+    #[arg(long, conflicts_with_all = ["peers", "url", "chart"])]
+    secure_cost: bool,
 }
 
 /// Measures.
@@ -110,6 +114,9 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     let options = args.suite.options(Benchmark::Tpch, QUERIES.len(), args.verify)?;
     let dir = working_dir(args.suite.data_dir.as_deref())?;
     let data = tpch::generate(&dir.join(format!("tpch-{}", options.scale)), options.scale).await?;
+    if args.secure_cost {
+        return Box::pin(secure_cost::run(&args.suite, &dir, &data.dataset(), args.buckets, &options)).await;
+    }
     let mut wanted = args.compare.peers.clone();
     // Where no answers are stored, another engine's are the measure.
     let stored = AnswerKey::for_scale(options.scale).is_some();
@@ -177,7 +184,7 @@ async fn with_cluster_flags<T>(
 ) -> anyhow::Result<T> {
     let options = cluster.options();
     let cluster_dir = options.data_dir.clone();
-    let started = local::up_with(&options, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
+    let started = local::up_with(&options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();
     let result = tokio::select! {

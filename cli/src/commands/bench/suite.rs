@@ -8,7 +8,9 @@ use std::{
 
 use ancho_benchmarks::{
     dataset::{Benchmark, Dataset},
-    runner::{DuckDbEngine, FlightSqlEngine, SqlEngine, SuiteOptions, Workload, chart, run_clients, run_workload},
+    runner::{
+        DuckDbEngine, FlightSqlEngine, Report, SqlEngine, SuiteOptions, Workload, chart, run_clients, run_workload,
+    },
 };
 use anyhow::{Context, bail};
 use clap::{
@@ -18,9 +20,10 @@ use clap::{
 
 use super::{Cluster, cores, with_cluster};
 use crate::{
-    connection,
+    commands::connect_args::LoginArgs,
+    connection::{Access, Connection},
     output::{Reported, grouped, time},
-    tpch::load_dataset,
+    tpch::load_through,
     values::{duration, scale},
 };
 
@@ -58,6 +61,8 @@ pub(super) struct SuiteArgs {
     /// files, so its executors must see them
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    login: LoginArgs,
     /// Directory for the generated files (kept) and the cluster (removed at the end); by default in the cache folder
     #[arg(long, value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
@@ -94,6 +99,25 @@ pub(super) fn write_file(file: &Path, text: &str) -> anyhow::Result<()> {
     fs::write(file, text).with_context(|| format!("write {}", file.display()))
 }
 
+/// Loads the tables into a cluster, and gives the cluster as an engine.
+pub(super) async fn loaded_engine(
+    name: &str,
+    access: Access,
+    data: &Dataset,
+    buckets: u32,
+) -> anyhow::Result<Box<dyn SqlEngine>> {
+    let mut connection = Connection::open_with(access).await?;
+    let started = Instant::now();
+    load_through(&mut connection, data, buckets).await?;
+    eprintln!("loaded {} rows in {}", grouped(data.total_rows()), time(started.elapsed()));
+    let (channel, token) = connection.channel_and_token();
+    let mut engine = FlightSqlEngine::from_channel(name, channel);
+    if let Some(token) = token {
+        engine.set_token(token);
+    }
+    Ok(Box::new(engine))
+}
+
 impl SuiteArgs {
     /// The suite's options for a benchmark of `count` queries.
     pub(super) fn options(&self, benchmark: Benchmark, count: usize, verify: bool) -> anyhow::Result<SuiteOptions> {
@@ -118,30 +142,30 @@ impl SuiteArgs {
         options: &SuiteOptions,
         start_peers: impl AsyncFnOnce(Vec<PathBuf>) -> anyhow::Result<Vec<Box<dyn SqlEngine>>>,
     ) -> anyhow::Result<()> {
-        let measured = async move |url: String, executor_dirs: Vec<PathBuf>| -> anyhow::Result<()> {
-            let started = Instant::now();
-            load_dataset(&url, data, buckets).await?;
-            eprintln!("loaded {} rows in {}", grouped(data.total_rows()), time(started.elapsed()));
-            let ancho: Box<dyn SqlEngine> =
-                Box::new(FlightSqlEngine::from_channel("ancho", connection::channel(&url).await?));
-            let mut engines = vec![ancho];
+        let measured = async move |access: Access, executor_dirs: Vec<PathBuf>| -> anyhow::Result<()> {
+            let mut engines = vec![loaded_engine("ancho", access, data, buckets).await?];
             engines.extend(start_peers(executor_dirs).await?);
-            self.run(data.benchmark, workload, &mut engines, options).await
+            self.run(data.benchmark, workload, &mut engines, options).await.map(drop)
         };
         if let Some(url) = &self.url {
-            return measured(url.clone(), Vec::new()).await;
+            return measured(self.login.access(url)?, Vec::new()).await;
         }
-        let cluster = Cluster { dir, executors: usize::from(self.executors), streams: self.streams, keep: self.keep };
-        with_cluster(&cluster, measured).await
+        let started =
+            async move |url: String, executor_dirs: Vec<PathBuf>| measured(Access::at(&url), executor_dirs).await;
+        with_cluster(&self.cluster(dir), started).await
     }
 
-    async fn run(
+    pub(super) fn cluster<'a>(&self, dir: &'a Path) -> Cluster<'a> {
+        Cluster { dir, executors: usize::from(self.executors), streams: self.streams, keep: self.keep }
+    }
+
+    pub(super) async fn run(
         &self,
         benchmark: Benchmark,
         workload: Workload<'_>,
         engines: &mut [Box<dyn SqlEngine>],
         options: &SuiteOptions,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Report> {
         let mut out = io::stdout();
         let report = run_workload(workload, engines, options, &mut out).await?;
         let mut concurrent = None;
@@ -159,6 +183,6 @@ impl SuiteArgs {
         out.flush()?;
         // The reports say what failed.
         let failed = report.failed() > 0 || concurrent.is_some_and(|clients| !clients.passed());
-        if failed { Err(Reported.into()) } else { Ok(()) }
+        if failed { Err(Reported.into()) } else { Ok(report) }
     }
 }

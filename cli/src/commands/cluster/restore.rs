@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 
 use crate::{
-    connection::{Connection, Target},
+    commands::connect_args::ConnectArgs,
     output::{align_right, counted, escaped, grouped, table},
 };
 
@@ -31,7 +31,7 @@ pub struct Args {
     #[arg(long)]
     accept_loss: bool,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 fn parameter(text: &str) -> Result<(String, String), String> {
@@ -77,7 +77,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     let body = serde_json::json!({
         "from": from, "params": params, "cluster": cluster, "dry_run": dry_run, "accept_loss": accept_loss,
     });
-    let mut connection = Connection::open(&target.url).await?;
+    let mut connection = target.connect().await?;
     let reply = connection.act("ancho.restore_cluster", body.to_string().into_bytes()).await?;
     let report: Report = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     print(&report, &mut io::stdout().lock())?;

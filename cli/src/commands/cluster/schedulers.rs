@@ -5,10 +5,7 @@ use anyhow::Context;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{
-    connection::{Connection, Target},
-    output::table,
-};
+use crate::{commands::connect_args::ConnectArgs, output::table};
 
 /// Which scheduler to add.
 #[derive(Debug, clap::Args)]
@@ -17,7 +14,7 @@ pub struct AddArgs {
     #[arg(value_name = "SCHEDULER_URL")]
     scheduler: String,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 /// Which scheduler to remove.
@@ -27,7 +24,7 @@ pub struct RemoveArgs {
     #[arg(value_name = "N")]
     node_id: u64,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
 }
 
 #[derive(Debug, Deserialize)]
@@ -51,8 +48,8 @@ pub(super) async fn remove(args: RemoveArgs) -> anyhow::Result<()> {
 }
 
 /// Runs the action and prints the members after it.
-async fn change(target: &Target, action: &str, body: Value) -> anyhow::Result<()> {
-    let mut connection = Connection::open(&target.url).await?;
+async fn change(target: &ConnectArgs, action: &str, body: Value) -> anyhow::Result<()> {
+    let mut connection = target.connect().await?;
     let reply = connection.act(action, body.to_string()).await?;
     let Members { schedulers } = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     let mut rows = table(&["scheduler", "url", "role"]);

@@ -5,10 +5,7 @@ use anyhow::Context;
 use clap::Subcommand;
 use serde::Deserialize;
 
-use crate::{
-    connection::{Connection, Target},
-    output::table,
-};
+use crate::{commands::connect_args::ConnectArgs, output::table};
 
 /// What to do.
 #[derive(Debug, Subcommand)]
@@ -19,12 +16,12 @@ pub enum UpgradeCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        target: Target,
+        target: ConnectArgs,
     },
     /// Raise the cluster version to the highest that all nodes support, including those that are down; older releases are refused from then on
     Finalize {
         #[command(flatten)]
-        target: Target,
+        target: ConnectArgs,
     },
 }
 
@@ -59,7 +56,7 @@ const READING: &str = "read the cluster's answer";
 pub(super) async fn run(command: UpgradeCommand) -> anyhow::Result<()> {
     match command {
         UpgradeCommand::Status { json, target } => {
-            let reply = Connection::open(&target.url).await?.act("ancho.upgrade_status", Vec::new()).await?;
+            let reply = target.connect().await?.act("ancho.upgrade_status", Vec::new()).await?;
             if json {
                 let value: serde_json::Value = serde_json::from_slice(&reply).context(READING)?;
                 writeln!(io::stdout().lock(), "{value:#}")?;
@@ -68,7 +65,7 @@ pub(super) async fn run(command: UpgradeCommand) -> anyhow::Result<()> {
             }
         }
         UpgradeCommand::Finalize { target } => {
-            let reply = Connection::open(&target.url).await?.act("ancho.upgrade_finalize", Vec::new()).await?;
+            let reply = target.connect().await?.act("ancho.upgrade_finalize", Vec::new()).await?;
             let Finalized { from, to } = serde_json::from_slice(&reply).context(READING)?;
             if from == to {
                 writeln!(io::stdout().lock(), "the cluster is already at version {to}")?;

@@ -135,6 +135,7 @@ async fn serve(cluster: &EmbeddedCluster) -> anyhow::Result<()> {
     if let Some(http) = cluster.http() {
         writeln!(out, "or over HTTP")?;
         writeln!(out, "  curl -d 'select count(*) from lineitem' http://{http}/v1/sql")?;
+        writeln!(out, "or open the console at http://{http}/")?;
     }
     out.flush()?;
     let signal = stop_signal().await?;

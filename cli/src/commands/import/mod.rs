@@ -20,7 +20,7 @@ use datafusion::common::TableReference;
 
 use self::options::FileOptions;
 use crate::{
-    connection::{Connection, Target},
+    commands::connect_args::ConnectArgs,
     names,
     output::{counted, escaped, time},
     progress::Progress,
@@ -51,7 +51,7 @@ pub struct Args {
     #[arg(long, value_name = "LIST", value_delimiter = ',', conflicts_with = "replace")]
     columns: Vec<String>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectArgs,
     #[command(flatten)]
     options: FileOptions,
 }
@@ -64,7 +64,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let start = Instant::now();
     let files = args.files.iter().map(|path| paths::absolute(path)).collect::<anyhow::Result<Vec<_>>>()?;
     let sources = paths::sources(&files, &args.options)?;
-    let mut connection = Connection::open(&args.target.url).await?;
+    let mut connection = args.target.connect().await?;
     let name = match &args.table {
         Some(written) => names::table(&mut connection, written).await?,
         None => {

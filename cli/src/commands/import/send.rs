@@ -32,6 +32,7 @@ pub(super) async fn ingest(
     schema: SchemaRef,
     batches: BoxStream<'static, Result<RecordBatch>>,
 ) -> Result<u64> {
+    connection.renew_token().await?;
     command.options.insert(END_MARKER.to_owned(), END.to_owned());
     let encoder = FlightDataEncoderBuilder::new()
         .with_flight_descriptor(Some(FlightDescriptor::new_cmd(command.as_any().encode_to_vec())))

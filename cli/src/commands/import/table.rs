@@ -47,7 +47,7 @@ pub(super) async fn columns(connection: &mut Connection, table: &TableReference)
 }
 
 async fn result_columns(connection: &mut Connection, sql: String) -> Result<Schema> {
-    let prepared = connection.client().prepare(sql, None).await.map_err(error)?;
+    let prepared = connection.prepare(&sql, None).await?;
     prepared.dataset_schema().cloned().map_err(error)
 }
 

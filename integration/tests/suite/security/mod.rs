@@ -4,4 +4,5 @@ mod authorization;
 mod matrix;
 mod openapi;
 mod server;
+mod clients;
 mod tls;

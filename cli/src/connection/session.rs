@@ -1,0 +1,63 @@
+//! What the client has done to its session, which ends with the connection.
+use ancho_common::sql_text::{Kind, Scanner};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Session {
+    /// The statements that give a new session the same settings, in order.
+    pub(super) settings: Vec<String>,
+    pub(super) has_temporary_tables: bool,
+}
+
+impl Session {
+    /// Takes note of a statement that has succeeded.
+    pub(super) fn record(&mut self, sql: &str) {
+        let words = Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word);
+        let words: Vec<String> = words.take(8).map(|token| token.text.to_ascii_uppercase()).collect();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        match words.as_slice() {
+            ["RESET", "ALL"] => self.settings.clear(),
+            ["SET" | "RESET" | "USE", ..] => {
+                self.settings.retain(|earlier| earlier != sql);
+                self.settings.push(sql.to_owned());
+            }
+            ["CREATE", rest @ ..] => {
+                let mut kind = rest.iter().take_while(|word| !["TABLE", "VIEW", "SCHEMA", "USER"].contains(*word));
+                self.has_temporary_tables |=
+                    kind.any(|word| matches!(*word, "TEMP" | "TEMPORARY")) || rest.contains(&"PG_TEMP");
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether any new session would do as well.
+    pub(super) fn is_empty(&self) -> bool {
+        self.settings.is_empty() && !self.has_temporary_tables
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(statements: &[&str]) -> Session {
+        let mut session = Session::default();
+        for sql in statements {
+            session.record(sql);
+        }
+        session
+    }
+
+    #[test]
+    fn settings_are_kept_in_the_order_of_their_last_use() {
+        let session = after(&["use a", "/* c */ SET timezone = 'UTC'", "update t set v = 1", "use b", "use a"]);
+        assert_eq!(session.settings, ["/* c */ SET timezone = 'UTC'", "use b", "use a"]);
+        assert!(after(&["use a", "reset all", "create table temp (temporary int)"]).is_empty());
+    }
+
+    #[test]
+    fn temporary_tables_are_noticed() {
+        for sql in ["create temp table t (k int)", "CREATE OR REPLACE TEMPORARY VIEW v", "create table pg_temp.t"] {
+            assert!(after(&[sql, "reset all"]).has_temporary_tables, "{sql}");
+        }
+    }
+}
