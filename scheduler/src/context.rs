@@ -2,33 +2,38 @@
 use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, Result, is_join_out_of_memory},
+    error::{Error, ErrorKind, Result, is_join_out_of_memory},
     plan::channels::Channels,
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Table},
 };
-use ancho_frontend::caller::Caller;
+use ancho_frontend::{caller::Caller, request::RequestContext};
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{files::FileTables, loads::RunningLoads},
+    catalog::{files::FileTables, loads::RunningLoads, scope::Scope, session_functions::SessionValues},
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
     options::PlanOptions,
-    refusal::PlanResult,
+    refusal::{PlanError, PlanResult},
     session::Sessions,
 };
 use datafusion::logical_expr::LogicalPlan;
+use parking_lot::Mutex;
 
 use super::{
     retry::{until_alone, until_served},
     write::{WriteKind, Writer, asked_by, check_not_streamed, scheduler_name},
 };
 use crate::{
-    files::{AnnouncedFiles, CallOpener, Purpose},
+    audit::AuditLog,
+    files::{AnnouncedFiles, CallOpener, LocalFiles, Purpose},
+    permit::Permit,
     plan_cache::{RecentPlans, queries::QueryCache},
+    queries::Queries,
     snapshot::Publisher,
+    temporary::TemporarySchemas,
     write::{
         load::{Begun, TableLoad},
         transaction::{Transaction, Transactions},
@@ -43,8 +48,11 @@ pub struct QueryEngine {
     channels: Channels,
     writer: Writer,
     publisher: Publisher,
+    /// The statements of all schedulers.
+    pub(crate) registry: Queries,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
+    pub(crate) temporary: Arc<TemporarySchemas>,
     /// Wakes the task that applies retention policies.
     pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
@@ -54,12 +62,17 @@ pub struct QueryEngine {
     /// Optimizer rules that the statement at hand switches off.
     disabled_rules: DisabledRules,
     /// Folders with local files that statements may read and write.
-    local_files: Arc<[PathBuf]>,
+    pub(crate) local_files: LocalFiles,
     /// The files that the statement at hand has opened, if it keeps them from step to step.
     kept_files: Option<Arc<FileTables>>,
     announced_files: Arc<AnnouncedFiles>,
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
+    /// The request that it serves: the user and the session's settings.
+    pub(crate) request: RequestContext,
+    /// What the request's statement needs. Clones for the same request share it.
+    pub(crate) permit: Arc<Mutex<Permit>>,
+    pub(crate) audit: AuditLog,
 }
 
 /// How long statements wait, and how often they say that they go on.
@@ -86,10 +99,12 @@ impl QueryEngine {
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
         let sessions = sessions.named(scheduler_name(&node)).collecting_statistics();
-        let writer = Writer::new(node.clone(), channels.clone());
+        let writer = Writer::new(node.clone(), channels.clone()).with_sessions(sessions.clone());
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
+        let registry = Queries::new(node.clone(), channels.clone());
         Self {
+            registry,
             node,
             sessions,
             channels,
@@ -97,15 +112,35 @@ impl QueryEngine {
             publisher,
             recent,
             queries: Arc::default(),
+            temporary: Arc::default(),
             evictions: Arc::default(),
             patience,
             transactions,
             within: None,
             disabled_rules: DisabledRules::default(),
-            local_files,
+            local_files: LocalFiles { directories: local_files, binds_admins: false },
             kept_files: None,
             announced_files: Arc::default(),
             balance_tolerance,
+            request: RequestContext::default(),
+            permit: Arc::default(),
+            audit: AuditLog::default(),
+        }
+    }
+
+    /// The same, for one request.
+    pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
+        Self { request: request.clone(), permit: Arc::default(), ..self.clone() }
+    }
+
+    /// What the request's user and session change about the meaning of a statement.
+    pub(crate) fn scope(&self) -> Scope {
+        let RequestContext { principal, settings, session, .. } = &self.request;
+        Scope {
+            user: principal.name().to_owned(),
+            search_path: settings.search_path.clone(),
+            temporary: session.as_ref().and_then(|session| self.temporary.of(session)),
+            time_zone: settings.time_zone.as_deref().map(Arc::from),
         }
     }
 
@@ -139,8 +174,8 @@ impl QueryEngine {
     }
 
     fn new_file_tables(&self, purpose: Purpose) -> Arc<FileTables> {
-        let (local_files, announced) = (Arc::clone(&self.local_files), Arc::clone(&self.announced_files));
-        Arc::new(FileTables::new(Box::new(CallOpener { local_files, announced, purpose })))
+        let (local_files, announced) = (self.local_files.clone(), Arc::clone(&self.announced_files));
+        Arc::new(FileTables::new(Box::new(CallOpener { local_files, is_admin: self.is_admin(), announced, purpose })))
     }
 
     /// The dataset loads that this scheduler runs.
@@ -173,11 +208,19 @@ impl QueryEngine {
     }
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
+        self.check_permit(state)?;
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
+        session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
+        self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
-        if self.disabled_rules != DisabledRules::default() {
+        let (scope, settings) = (self.scope(), self.request.settings.clone());
+        let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
+        SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
+        scope.apply(&mut session, state)?;
+        self.guard(&mut session, state)?;
+        if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
             ancho_planner::session::renew_headers(session.config_mut(), &running)?;
         }
         Ok(Attempt::new(session, running))
@@ -229,10 +272,18 @@ impl QueryEngine {
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
             async move {
                 let outcome = Box::pin(work(state, attempt?)).await;
-                outcome.inspect_err(|failure| self.suspects().observe(&failure.error))
+                outcome.map_err(|failure| self.after_failure(failure))
             }
         })
         .await
+    }
+
+    /// A statement that was killed or has timed out is not tried again.
+    fn after_failure(&self, failure: PlanError) -> PlanError {
+        self.suspects().observe(&failure.error);
+        let is_retried =
+            matches!(failure.error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute | ErrorKind::Conflict);
+        self.registry.stop_reason(&self.request).filter(|_| is_retried).map_or(failure, PlanError::from)
     }
 
     /// As [`attempts`](Self::attempts), for work that other writes may come between: then it starts again.
@@ -253,14 +304,11 @@ impl QueryEngine {
         &self.node
     }
 
-    /// Folders with local files that statements may read and write.
-    pub(crate) fn local_files(&self) -> &[PathBuf] {
-        &self.local_files
-    }
-
     /// What statements read now.
     pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
-        Ok(self.seen(self.node.linearizable().await?))
+        let state = self.seen(self.node.linearizable().await?);
+        self.check_permit(&state)?;
+        Ok(state)
     }
 
     /// The transaction that statements are part of.
@@ -296,11 +344,16 @@ impl QueryEngine {
     /// # Errors
     /// Those of the command, and of the log.
     pub(crate) async fn define(&self, command: Command, caller: &Caller) -> Result<u64> {
+        let owned = Box::pin(self.check_definition(&command)).await?;
         ancho_control::state::locations::check_place(&self.node.state(), &command)?;
         let adjusted = if let Command::SetParams { table, .. } = &command { Some(*table) } else { None };
         let command = match caller.may_repeat() {
             true => Command::Named { request: asked_by(caller, 0), command: Box::new(command) },
             false => command,
+        };
+        let command = match owned {
+            Some((user, name)) => Command::Owned { user, name, command: Box::new(command) },
+            None => command,
         };
         propose(&self.node, command).await?;
         if let Some(table) = adjusted {

@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
     machine::spill_limit,
+    node_calls::NodeCalls,
     object_stores::ObjectStores,
     plan::{
         channels::Channels,
@@ -13,23 +14,27 @@ use ancho_common::{
         session::{WorkerParts, worker_with_sources},
     },
     rpc,
+    tls::{Listener, Port},
 };
 use ancho_control::{
     placement::{self, PlacementPolicy},
     raft::{RaftNode, RaftOptions, SchedulerService},
     sessions::{SessionManager, SessionOptions, absence::Absence, moving::MovingOptions},
 };
-use ancho_frontend::{FrontendOptions, Frontends, FrontendsHandle};
+use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle};
 use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
 use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
 use url::Url;
 
+pub use crate::admission::AdmissionOptions;
 use crate::{
+    audit::AuditLog,
+    authentication::{AuthOptions, Authentication, warn_if_exposed},
     context::{Patience, QueryEngine},
     datasets::{federation, mirroring, refresher, reloading, streams},
+    queries::{self, service::Supervised},
     service::computed::Computed,
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
@@ -118,6 +123,7 @@ impl SchedulerOptions {
 
 /// Settings that came after [`SchedulerOptions`], where a new field would break callers that list them all.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct StartOptions {
     /// Longest time for planning one statement.
     pub planning_timeout: Duration,
@@ -125,11 +131,30 @@ pub struct StartOptions {
     pub join: Option<String>,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
+    /// How clients authenticate. Without it, every client is admin.
+    pub auth: Option<AuthOptions>,
+    /// The file of the audit log. Without one, records go to the log target `audit`.
+    pub audit_log: Option<PathBuf>,
+    /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
+    pub restrict_local_files: bool,
+    /// Longest time for a statement whose session sets none; zero for no limit.
+    pub statement_timeout: Duration,
+    /// How many statements run and wait.
+    pub admission: AdmissionOptions,
 }
 
 impl Default for StartOptions {
     fn default() -> Self {
-        Self { planning_timeout: DEFAULT_PLANNING_TIME, join: None, refresh_concurrency: 4 }
+        Self {
+            planning_timeout: DEFAULT_PLANNING_TIME,
+            join: None,
+            refresh_concurrency: 4,
+            auth: None,
+            audit_log: None,
+            restrict_local_files: false,
+            statement_timeout: Duration::ZERO,
+            admission: AdmissionOptions::default(),
+        }
     }
 }
 
@@ -178,7 +203,21 @@ impl Scheduler {
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_with(options: SchedulerOptions, more: StartOptions) -> Result<SchedulerHandle> {
-        let StartOptions { planning_timeout, join, refresh_concurrency } = more;
+        let StartOptions {
+            statement_timeout,
+            admission,
+            planning_timeout,
+            join,
+            refresh_concurrency,
+            auth,
+            audit_log,
+            restrict_local_files,
+        } = more;
+        let audit = AuditLog::open(audit_log.as_deref())?;
+        if options.metrics.is_some() {
+            // Before any task starts: what is set without a recorder is lost.
+            ancho_common::recorder::install()?;
+        }
         let started = Instant::now();
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
@@ -211,13 +250,15 @@ impl Scheduler {
 
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
+        let calls = NodeCalls::default();
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
             .max_frame_size(None)
             .add_service(service)
+            .add_service(calls.clone())
             .add_service(OnCompute::new(tasks_here.into_worker_server(), compute.clone()))
             .serve_with_incoming_shutdown(
-                TcpIncoming::from(listener).with_nodelay(Some(true)),
+                Listener::new(listener, Port::Internal).incoming(),
                 stop.clone().cancelled_owned(),
             );
         let mut tasks = vec![
@@ -232,17 +273,25 @@ impl Scheduler {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
-        let engine = Arc::new(QueryEngine::new(
+        let mut engine = QueryEngine::new(
             node.clone(),
             sessions,
             channels,
             patience(&options),
             options.local_files.clone().into(),
             options.placement.tolerance,
-        ));
+        );
+        (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
+        let engine = Arc::new(engine);
+        engine.registry.serve(&calls);
         let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
         tasks.push(tokio::spawn(async move {
             probing.await;
+        }));
+        let expiring = crate::temporary::run(node.clone(), Arc::clone(&engine.temporary));
+        let expiring = stop.clone().run_until_cancelled_owned(expiring);
+        tasks.push(tokio::spawn(async move {
+            expiring.await;
         }));
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
@@ -271,14 +320,32 @@ impl Scheduler {
         }));
 
         if options.metrics.is_some() {
-            ancho_common::recorder::install()?;
             snapshot::metrics::describe();
             refresher::metrics::describe();
             streams::metrics::describe();
+            queries::describe_metrics();
         }
-        let frontends = Frontends::start(
-            Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout)),
+        let mut extras = FrontendExtras::default();
+        extras.transaction_idle = options.transaction_idle;
+        if options.metrics.is_some() {
+            let checking = crate::health::run(node.clone(), Arc::clone(&extras.has_quorum));
+            let checking = stop.clone().run_until_cancelled_owned(checking);
+            tasks.push(tokio::spawn(async move {
+                checking.await;
+            }));
+        }
+        extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
+        let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
+        warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
+        if let Some(auth) = auth {
+            extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
+        }
+        let (registry, audit) = (engine.registry.clone(), engine.audit.clone());
+        let computed = Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout));
+        let frontends = Frontends::start_with(
+            Arc::new(Supervised::new(computed, registry, audit, admission, statement_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
+            extras,
         )
         .await?;
         tracing::info!(internal = %internal_url, flight = %frontends.flight_addr, "scheduler started");

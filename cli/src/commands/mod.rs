@@ -1,8 +1,11 @@
 //! The commands of the binary, one module each.
+mod admission;
 pub mod apply;
+mod auth_args;
 pub mod bench;
 pub mod cluster;
 pub mod completions;
+mod connect_args;
 pub mod datasets;
 pub mod demo;
 pub mod down;
@@ -14,6 +17,8 @@ pub mod scheduler;
 mod server;
 pub mod snapshot;
 pub mod sql;
+pub mod tls;
+mod tls_flags;
 pub mod up;
 pub mod upgrade;
 mod version;
@@ -56,6 +61,9 @@ pub enum Command {
     /// Publish tables into an object store, and see what is there
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
+    /// Create the certificates of a cluster
+    #[command(subcommand)]
+    Tls(tls::TlsCommand),
     /// Measure a cluster
     #[command(subcommand)]
     Bench(bench::BenchCommand),
@@ -95,6 +103,7 @@ impl Command {
             Self::Cluster(command) => cluster::run(command).await,
             Self::Partition(command) => partition::run(command).await,
             Self::Snapshot(command) => snapshot::run(command).await,
+            Self::Tls(command) => tls::run(command),
             Self::Completions(args) => completions::run(&args),
             Self::Bench(command) => bench::run(command).await,
         }

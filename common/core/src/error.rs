@@ -62,6 +62,10 @@ pub enum ErrorKind {
     Deadline,
     /// A fault of Ancho's own.
     Internal,
+    /// The credentials are missing, wrong or expired.
+    Unauthenticated,
+    /// The user lacks a role or a privilege.
+    PermissionDenied,
 }
 
 struct Row {
@@ -105,6 +109,10 @@ const TABLE: &[Row] = &[
           meaning: "the request timed out" },
     Row { kind: ErrorKind::Internal,      code: "internal",       grpc: Code::Internal,           http: 500, sqlstate: "XX000", retryable: false,
           meaning: "a bug in Ancho" },
+    Row { kind: ErrorKind::Unauthenticated, code: "unauthenticated", grpc: Code::Unauthenticated, http: 401, sqlstate: "28000", retryable: false,
+          meaning: "the credentials are missing, wrong or expired" },
+    Row { kind: ErrorKind::PermissionDenied, code: "permission_denied", grpc: Code::PermissionDenied, http: 403, sqlstate: "42501", retryable: false,
+          meaning: "the user lacks a role or a privilege" },
 ];
 
 impl ErrorKind {
@@ -183,9 +191,9 @@ macro_rules! constructor {
 }
 
 impl Error {
-    /// Any kind.
+    /// Any kind. Credentials in the message's URLs are hidden.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), condition: None }
+        Self { kind, message: crate::redact::urls_in(message.into()), condition: None }
     }
 
     constructor!(invalid, Invalid);
@@ -200,6 +208,8 @@ impl Error {
     constructor!(unknown, Unknown);
     constructor!(corrupt, Corrupt);
     constructor!(internal, Internal);
+    constructor!(unauthenticated, Unauthenticated);
+    constructor!(permission_denied, PermissionDenied);
 
     /// Reads an error back from its displayed form, which DataFusion's prefixes may precede. Any other text is an error of
     /// kind `fallback`, whatever marks stand inside it.
@@ -231,11 +241,17 @@ impl Error {
         self.condition.map_or_else(|| self.kind.sqlstate(), Condition::sqlstate)
     }
 
+    /// The value of the header `retry-after`, in seconds, for an error that has one.
+    #[must_use]
+    pub fn retry_after(&self) -> Option<&'static str> {
+        (self.condition == Some(Condition::Overloaded)).then_some("1")
+    }
+
     /// Prefixes the text with what was being done. The ends of a [failed call](Self::failed_call) stay in front.
     #[must_use]
     pub fn context(mut self, doing: &str) -> Self {
         let at = self.call_prefix_len();
-        self.message.insert_str(at, &format!("{doing}: "));
+        self.message.insert_str(at, &format!("{}: ", crate::redact::urls(doing)));
         self
     }
 }
@@ -281,6 +297,9 @@ impl From<Error> for tonic::Status {
         ] {
             metadata.insert(key, tonic::metadata::MetadataValue::from_static(value));
         }
+        if let Some(seconds) = error.retry_after() {
+            metadata.insert("retry-after", tonic::metadata::MetadataValue::from_static(seconds));
+        }
         status
     }
 }
@@ -298,6 +317,8 @@ impl From<tonic::Status> for Error {
             Code::DataLoss => ErrorKind::Corrupt,
             Code::Cancelled => ErrorKind::Cancelled,
             Code::DeadlineExceeded => ErrorKind::Deadline,
+            Code::Unauthenticated => ErrorKind::Unauthenticated,
+            Code::PermissionDenied => ErrorKind::PermissionDenied,
             _ => ErrorKind::Internal,
         };
         if texts::status::is_connection_lost(&status) {

@@ -1,5 +1,5 @@
 //! Who asks for a statement: whether they still wait for it, and by which id they know it.
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
@@ -9,7 +9,7 @@ use arrow::array::RecordBatch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::MetadataMap;
 
-use crate::request::RequestContext;
+use crate::{request::RequestContext, returned::ReturnedRows};
 
 /// Header by which a client names its request. A statement with an id that was applied before is not applied again, and
 /// another one with that id is refused.
@@ -24,8 +24,28 @@ const MAX_REQUEST_ID: usize = 128;
 #[derive(Debug, Clone)]
 pub struct Caller {
     gone: CancellationToken,
+    /// Set if it was a [`Stopper`] that cancelled `gone`.
+    stop_reason: Option<Arc<OnceLock<Error>>>,
     request: RequestId,
+    /// The request's ID followed by a space and its owner, if a user chose it. IDs have no spaces.
+    scoped: Option<Arc<str>>,
     context: RequestContext,
+    returned: Option<Arc<ReturnedRows>>,
+}
+
+/// Makes an update end as if its caller had gone: without effect, unless it is committing already.
+#[derive(Debug)]
+pub struct Stopper {
+    gone: CancellationToken,
+    reason: Arc<OnceLock<Error>>,
+}
+
+impl Stopper {
+    /// The update fails with `reason`, if it fails for this.
+    pub fn stop(self, reason: Error) {
+        let _ = self.reason.set(reason);
+        self.gone.cancel();
+    }
 }
 
 /// The id of a client's request.
@@ -80,7 +100,14 @@ impl RequestId {
 impl Default for Caller {
     /// One who never goes.
     fn default() -> Self {
-        Self { gone: CancellationToken::new(), request: RequestId::default(), context: RequestContext::default() }
+        Self {
+            gone: CancellationToken::new(),
+            stop_reason: None,
+            request: RequestId::default(),
+            scoped: None,
+            returned: None,
+            context: RequestContext::default(),
+        }
     }
 }
 
@@ -96,7 +123,32 @@ impl Caller {
     /// The same caller in this context.
     #[must_use]
     pub fn with_context(self, context: RequestContext) -> Self {
-        Self { context, ..self }
+        Self { context, ..self }.scoped_to_owner()
+    }
+
+    fn scoped_to_owner(self) -> Self {
+        let owner = self.context.principal.owner();
+        let scoped = (self.request.chosen && !owner.is_empty()).then(|| format!("{} {owner}", self.request.id).into());
+        Self { scoped, ..self }
+    }
+
+    /// The same caller, who waits for the rows of `RETURNING` if there is a place for them.
+    #[must_use]
+    pub fn returning(self, returned: Option<Arc<ReturnedRows>>) -> Self {
+        Self { returned, ..self }
+    }
+
+    /// Where the rows of `RETURNING` go, if the statement has the clause and the caller wants them.
+    #[must_use]
+    pub fn returned(&self) -> Option<&ReturnedRows> {
+        self.returned.as_deref()
+    }
+
+    /// The same caller, and a way to stop its update.
+    #[must_use]
+    pub fn stoppable(self) -> (Self, Stopper) {
+        let stopper = Stopper { gone: self.gone.child_token(), reason: Arc::default() };
+        (Self { gone: stopper.gone.clone(), stop_reason: Some(Arc::clone(&stopper.reason)), ..self }, stopper)
     }
 
     /// The context of the request.
@@ -105,10 +157,10 @@ impl Caller {
         &self.context
     }
 
-    /// By what they know the request.
+    /// The key under which the request is remembered. Two users who choose the same ID get different keys.
     #[must_use]
     pub fn request(&self) -> &str {
-        &self.request.id
+        self.scoped.as_deref().unwrap_or(&self.request.id)
     }
 
     /// The id is their own choice: the request may have been made before.
@@ -126,7 +178,7 @@ impl Caller {
     /// The same caller with a request of which they do not know the id.
     #[must_use]
     pub fn unnamed(&self) -> Self {
-        Self { request: RequestId::default(), ..self.clone() }
+        Self { request: RequestId::default(), scoped: None, ..self.clone() }
     }
 
     /// The same caller with a part of a request that is applied in several. The first one goes by the id itself, so that
@@ -137,7 +189,7 @@ impl Caller {
             return self.clone();
         }
         let request = RequestId { id: format!("{}/{number}", self.request.id).into(), ..self.request.clone() };
-        Self { request, ..self.clone() }
+        Self { request, ..self.clone() }.scoped_to_owner()
     }
 
     /// The outcome of `work`, which is dropped as soon as the caller has gone.
@@ -146,6 +198,9 @@ impl Caller {
     /// `Cancelled` if the caller has gone, `Deadline` if its time is over, else those of `work`.
     pub async fn unless_gone<T, E: From<Error>>(&self, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
         self.gone.run_until_cancelled(self.context.before_deadline(work)).await.unwrap_or_else(|| {
+            if let Some(reason) = self.stop_reason.as_ref().and_then(|reason| reason.get()) {
+                return Err(Error::new(reason.kind, format!("{}; nothing was changed", reason.message)).into());
+            }
             let text = "the client went away or its time ran out; nothing was changed";
             Err(Error::new(ErrorKind::Cancelled, text).into())
         })
@@ -154,7 +209,20 @@ impl Caller {
 
 #[cfg(test)]
 mod tests {
+    use ancho_core::identity::{Credential, Identity};
+
     use super::*;
+    use crate::request::Principal;
+
+    #[test]
+    fn a_chosen_id_belongs_to_its_user() {
+        let user = Identity { name: "ann".into(), role: None, id: "u1".into(), credential: Credential::External };
+        let context = RequestContext { principal: Principal::User(Arc::new(user)), ..RequestContext::default() };
+        let (caller, _here) = Caller::while_held(RequestId::chosen(Some(b"order-7")).unwrap());
+        let caller = caller.with_context(context);
+        assert_eq!((caller.request(), caller.with_part(2).request()), ("order-7 u1", "order-7/2 u1"));
+        assert!(!caller.unnamed().request().contains(' '));
+    }
 
     #[test]
     fn ids_are_short_and_visible() {

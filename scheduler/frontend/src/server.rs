@@ -1,9 +1,14 @@
 //! Opens the sockets of the front ends and closes them in order.
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use ancho_core::{
     error::{Error, Result},
     rpc,
+    tls::{Listener, Port},
 };
 use axum::{
     Json, Router,
@@ -15,13 +20,17 @@ use axum::{
 use http::{StatusCode, header};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::TcpIncoming;
+use tower::util::MapResponseLayer;
 
 use super::{
-    flight::FlightFrontend,
-    http::router,
+    auth::{ProtectedFlight, SharedAuthenticator, protect_http},
+    flight::{FlightFrontend, undecodable_as_invalid},
+    http::{SharedPeers, router_with},
+    jobs::Jobs,
     metrics::{UPKEEP_INTERVAL, install_recorder},
+    probes,
     service::{Readiness, SharedService},
+    session::Sessions,
 };
 
 /// Interval of HTTP/2 pings on an idle connection, which keep it through load balancers and find dead peers.
@@ -47,6 +56,24 @@ pub struct FrontendOptions {
     pub metrics: Option<SocketAddr>,
 }
 
+/// Optional parts of the front ends.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct FrontendExtras {
+    /// Checks the credentials of clients. Without it, every client is admin.
+    pub authenticator: Option<SharedAuthenticator>,
+    /// The sessions of both front ends.
+    pub sessions: Sessions,
+    /// The statements that run in the background.
+    pub jobs: Jobs,
+    /// The other schedulers, which have asynchronous queries of their own.
+    pub peers: Option<SharedPeers>,
+    /// The idle timeout of transactions, which `GetSqlInfo` reports.
+    pub transaction_idle: Duration,
+    /// What `/v1/quorum` on the metrics port answers.
+    pub has_quorum: Arc<AtomicBool>,
+}
+
 /// Starts front ends.
 pub struct Frontends;
 
@@ -56,6 +83,18 @@ impl Frontends {
     /// # Errors
     /// A socket cannot be opened, or the metrics recorder cannot be installed.
     pub async fn start(service: SharedService, options: FrontendOptions) -> Result<FrontendsHandle> {
+        Self::start_with(service, options, FrontendExtras::default()).await
+    }
+
+    /// As [`Self::start`], with the optional parts.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_with(
+        service: SharedService,
+        options: FrontendOptions,
+        extras: FrontendExtras,
+    ) -> Result<FrontendsHandle> {
         let (flight, flight_addr) = listen("flight", options.flight).await?;
         let http = listen_if("http", options.http).await?;
         let metrics = listen_if("metrics", options.metrics).await?;
@@ -64,18 +103,23 @@ impl Frontends {
             install_recorder()?;
         }
         let stop = CancellationToken::new();
-        let mut tasks = vec![serve_flight(flight, service.clone(), stop.clone())];
+        let mut tasks = vec![serve_flight(flight, service.clone(), &extras, stop.clone())];
         let draining = CancellationToken::new();
         let mut handle =
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router(service).layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
-            tasks.push(serve_http("http", listener, routes, handle.stop.clone()));
+            let routes = router_with(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
+                .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
+            let routes = protect_http(routes, extras.authenticator.clone());
+            tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
         }
         if let Some((listener, addr)) = metrics {
             handle.metrics_addr = Some(addr);
-            tasks.push(serve_http("metrics", listener, metrics_router(handle.stop.clone())?, handle.stop.clone()));
+            let listener = Listener::new(listener, Port::Metrics);
+            let probes = probes::router(Arc::clone(&extras.has_quorum), handle.draining.clone());
+            let routes = metrics_router(handle.stop.clone())?.merge(probes);
+            tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
         }
         handle.tasks = tasks;
         Ok(handle)
@@ -147,13 +191,21 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
     }
 }
 
-fn serve_flight(listener: TcpListener, service: SharedService, stop: CancellationToken) -> JoinHandle<()> {
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE_INTERVAL));
+fn serve_flight(
+    listener: TcpListener,
+    service: SharedService,
+    extras: &FrontendExtras,
+    stop: CancellationToken,
+) -> JoinHandle<()> {
+    let incoming = Listener::new(listener, Port::Flight).incoming();
+    let flight =
+        FlightFrontend::new(service).sharing(extras.sessions.clone(), extras.jobs.clone(), extras.transaction_idle);
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .http2_max_header_list_size(MAX_HEADER_LIST_BYTES)
-        .add_service(FlightFrontend::new(service).into_server())
+        .layer(MapResponseLayer::new(undecodable_as_invalid::<tonic::body::Body>))
+        .add_service(ProtectedFlight::new(flight.into_server(), extras.authenticator.clone()))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned());
     tokio::spawn(async move {
         if let Err(error) = server.await {
@@ -162,9 +214,9 @@ fn serve_flight(listener: TcpListener, service: SharedService, stop: Cancellatio
     })
 }
 
-fn serve_http(name: &'static str, listener: TcpListener, router: Router, stop: CancellationToken) -> JoinHandle<()> {
+fn serve_http(name: &'static str, listener: Listener, router: Router, stop: CancellationToken) -> JoinHandle<()> {
     tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await {
+        if let Err(error) = listener.serve_http(router, stop).await {
             tracing::error!(%error, "{name} front end ended");
         }
     })

@@ -55,6 +55,10 @@ struct Wanted {
 /// Restores the cluster, or only reports what that would do: for a dry run, and while losses are not accepted.
 pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = read("restore", body)?;
+    if let Some(url) = &wanted.from {
+        let location = SnapshotLocation::parse(url, &wanted.params).map_err(Error::invalid)?;
+        engine.check_snapshot_location("a restore", &location).await?;
+    }
     let node = engine.node();
     let state = node.linearizable().await?;
     state.require(ClusterVersion::V2, "`ancho cluster restore`")?;
@@ -170,7 +174,7 @@ async fn take_inventories(
 
 async fn ask(url: String) -> (String, Result<Inventory>) {
     let call = async {
-        let channel = rpc::endpoint(&url)?.connect_lazy();
+        let channel = rpc::channel(&url)?;
         let mut client = RecoveryClient::new(channel).max_decoding_message_size(MAX_RESTORE_BYTES);
         let reply = client.inventory(InventoryRequest {}).await.map_err(Error::from)?.into_inner();
         serde_json::from_slice::<Inventory>(&reply.inventory)

@@ -12,16 +12,12 @@ use ancho_planner::catalog::{
     definition::{new_table, source_schema},
     federation::writable,
 };
-use datafusion::common::TableReference;
 
+use super::constraints::defaults;
 use crate::{
     context::QueryEngine,
-    write::{
-        WriteKind,
-        load::{Begun, TableLoad},
-    },
+    write::{WriteKind, load::Begun},
 };
-use ancho_planner::catalog::table_name;
 
 impl QueryEngine {
     /// Writes the rows as one write. They come once, so a write that other writes come between is not run again.
@@ -36,10 +32,14 @@ impl QueryEngine {
             self.node().confirm_repeated(written).await?;
             return Ok(written.rows);
         }
-        let name = target_of(&ingest)?;
+        let name = self.named_table(&target_of(&ingest), &state)?;
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
-            (true, WhereThere::Append, _) => self.append_rows(&name, ingest, caller).await,
+            (true, WhereThere::Append, _) => {
+                self.admit_append(&name, &state)?;
+                self.append_rows(&name, ingest, caller).await
+            }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
+                self.admit_load(&name, ingest.there == WhereThere::Replace).await?;
                 self.at_once("making a table", |engine| async move { engine.load_rows(name, ingest, caller).await })
                     .await
             }
@@ -51,28 +51,30 @@ impl QueryEngine {
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
         // The rows are asked for when all owners are there to take them.
-        let ready = self.attempts(|state, _| async move {
+        let ready = self.attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
             self.writer().check_owners(&state, &table)?;
-            Ok((state, table))
+            Ok((state, table, Box::new(attempt)))
         });
-        let (state, table) = ready.await?;
+        let (state, table, attempt) = ready.await?;
         check_layout(&table, &layout)?;
+        let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
         let Some(transaction) = self.transaction() else {
-            return self.writer().ingest(&state, &table, ingest.rows, WriteKind::Append, caller).await;
+            return self.writer().ingest(&state, &table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write = self.writer().ingest_within((&state, &table), ingest.rows, caller, &staged).await?;
+        let write = self.writer().ingest_within((&state, &table), rows, caller, &staged).await?;
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 
     /// A table made for the rows, in place of the former one if there is one.
     async fn load_rows(&self, name: TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
+        Box::pin(self.provide_schema(&name)).await?;
         let schema = source_schema(&ingest.rows.schema());
         let TableLayout { partition_by, primary_key } = TableLayout::read(ingest.rows.schema().metadata())?;
         let table = new_table(name.clone(), schema, partition_by, primary_key, BTreeMap::new())?;
         let table = NewTable { or_replace: ingest.there == WhereThere::Replace, ..table };
-        let Begun::Load(load) = TableLoad::begin(self.node(), table, self.load_renewal()).await? else {
+        let Begun::Load(load) = self.begin_table(table).await? else {
             return Err(Error::already_exists(format!("table {name} already exists")));
         };
         let id = load.id();
@@ -109,11 +111,7 @@ fn check_layout(table: &Table, stated: &TableLayout) -> Result<()> {
     Ok(())
 }
 
-fn target_of(ingest: &Ingest) -> Result<TableName> {
-    let table = ingest.table.clone();
-    table_name(&match (&ingest.catalog, &ingest.schema) {
-        (Some(catalog), Some(schema)) => TableReference::full(catalog.clone(), schema.clone(), table),
-        (None, Some(schema)) => TableReference::partial(schema.clone(), table),
-        _ => TableReference::bare(table),
-    })
+fn target_of(ingest: &Ingest) -> Vec<&str> {
+    let catalog = ingest.catalog.as_deref().filter(|_| ingest.schema.is_some());
+    catalog.into_iter().chain(ingest.schema.as_deref()).chain([ingest.table.as_str()]).collect()
 }

@@ -1,36 +1,83 @@
-//! `SHOW CREATE TABLE`: the statement that creates the same table again.
+//! `SHOW CREATE TABLE` and `VIEW`: the statements that create the same again.
 use std::collections::BTreeMap;
 
 use ancho_common::{
     durability::{DURABILITY, Durability},
     error::{Error, Result},
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
+    text_types::TextType,
 };
-use ancho_control::state::{ClusterState, Table, lookup::existing};
-use ancho_planner::catalog::object_name;
+use ancho_control::state::{
+    CONSTRAINTS, ClusterState, Comments, Table, TableName, View, is_temporary_schema, lookup::existing,
+};
+use ancho_planner::catalog::{DEFAULT_SCHEMA, object_name};
 use ancho_sql::{parse::parse_query, passes::of_query};
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use datafusion::{
-    logical_expr::sqlparser::{ast::Statement as Sql, keywords::ALL_KEYWORDS},
+    logical_expr::sqlparser::{
+        ast::{ShowCreateObject, Statement as Sql},
+        keywords::ALL_KEYWORDS,
+    },
     sql::parser::Statement as DfStatement,
 };
+
+use super::constraints::like;
 
 /// The statement to plan: for `SHOW CREATE TABLE` a query of constants, and otherwise the statement itself.
 pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<DfStatement> {
     let DfStatement::Statement(sql) = statement else { return Ok(statement.clone()) };
-    let Sql::ShowCreate { obj_name, .. } = sql.as_ref() else { return Ok(statement.clone()) };
-    let table = existing(state, &object_name(obj_name)?)?;
-    let text = literal(&definition(&table, state.snapshots.location.is_some()));
+    let Sql::ShowCreate { obj_type, obj_name } = sql.as_ref() else { return Ok(statement.clone()) };
+    let name = object_name(obj_name)?;
+    let text = if *obj_type == ShowCreateObject::View || state.view(&name).is_some() {
+        let view = state.existing_view(&name)?;
+        view_definition(view) + &commented("VIEW", &name, &view.comments)
+    } else {
+        let table = existing(state, &name)?;
+        let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
+        definition(&table, state.snapshots.location.is_some())? + &comments.unwrap_or_default()
+    };
+    let text = literal(&text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
-    of_query(query.map_err(|e| Error::unsupported(format!("table {} cannot be shown: {}", table.name, e.message)))?)
+    of_query(query.map_err(|e| Error::unsupported(format!("{name} cannot be shown: {}", e.message)))?)
 }
 
-fn definition(table: &Table, has_store: bool) -> String {
-    let mut lines: Vec<String> = table.schema.0.fields().iter().map(|field| column(field)).collect();
-    if !table.primary_key.is_empty() {
-        lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
+fn view_definition(view: &View) -> String {
+    let mut text = String::new();
+    for (table, schema) in view.bindings.iter().filter(|(_, schema)| !is_temporary_schema(schema)) {
+        text += &format!("-- {0} is {1}.{0}\n", identifier(table), identifier(schema));
     }
-    let mut text = format!("CREATE TABLE {} (\n  {}\n)", identifier(&table.name.table), lines.join(",\n  "));
+    let columns: Vec<String> = view.columns.0.fields().iter().map(|field| field.name().clone()).collect();
+    format!("{text}{} ({}) AS\n{}", create("VIEW", &view.name), identifiers(&columns), view.sql)
+}
+
+/// The start of the statement that creates a table or view.
+fn create(kind: &str, name: &TableName) -> String {
+    format!("CREATE {}{kind} {}", if name.is_temporary() { "TEMPORARY " } else { "" }, qualified(name))
+}
+
+/// The `COMMENT ON` statements that follow a definition.
+fn commented(kind: &str, name: &TableName, comments: &Comments) -> String {
+    let name = qualified(name);
+    let mut text = String::new();
+    if let Some(own) = &comments.own {
+        text += &format!(";\nCOMMENT ON {kind} {name} IS {}", literal(own));
+    }
+    for (column, comment) in &comments.columns {
+        text += &format!(";\nCOMMENT ON COLUMN {name}.{} IS {}", identifier(column), literal(comment));
+    }
+    text
+}
+
+fn qualified(name: &TableName) -> String {
+    match name.schema == DEFAULT_SCHEMA || name.is_temporary() {
+        true => identifier(&name.table),
+        false => format!("{}.{}", identifier(&name.schema), identifier(&name.table)),
+    }
+}
+
+fn definition(table: &Table, has_store: bool) -> Result<String> {
+    let lines = like::elements(table, &like::ALL)?;
+    let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
         options(table, has_store).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
     if !options.is_empty() {
@@ -43,20 +90,21 @@ fn definition(table: &Table, has_store: bool) -> String {
     if !cluster_by.is_empty() {
         text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
     }
-    match &table.dataset {
+    Ok(match &table.dataset {
         None => text,
         Some(dataset) => format!(
             "-- A dataset from {} with refresh_mode {}. This creates a table like it, without the source.\n{text}",
-            dataset.from.escape_debug(),
+            ancho_common::redact::urls(&dataset.from).escape_debug(),
             dataset.refresh_mode
         ),
-    }
+    })
 }
 
 /// Credentials among them are references to the environment, since the cluster state holds no secret.
 fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
     let mut options = table.params.clone();
     options.remove(CLUSTER_BY);
+    options.remove(CONSTRAINTS);
     if table.dataset.is_some() {
         let of_datasets = |name: &str| {
             is_of_snapshots(name)
@@ -72,9 +120,10 @@ fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
     options
 }
 
-fn column(field: &Field) -> String {
+pub(super) fn column(field: &Field) -> String {
     let data_type = field.data_type();
-    let sql = sql_type(data_type).unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
+    let sql = TextType::of(field).map(|text_type| text_type.name().to_owned()).or_else(|| sql_type(data_type));
+    let sql = sql.unwrap_or_else(|| format!("ARROW({})", literal(&data_type.to_string())));
     format!("{} {sql}{}", identifier(field.name()), if field.is_nullable() { "" } else { " NOT NULL" })
 }
 
@@ -121,17 +170,17 @@ fn sql_type(data_type: &DataType) -> Option<String> {
     Some(name.to_owned())
 }
 
-fn identifier(name: &str) -> String {
+pub(super) fn identifier(name: &str) -> String {
     let plain = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
         && !ALL_KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(name));
     if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-fn identifiers(names: &[String]) -> String {
+pub(super) fn identifiers(names: &[String]) -> String {
     names.iter().map(|name| identifier(name)).collect::<Vec<_>>().join(", ")
 }
 
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }

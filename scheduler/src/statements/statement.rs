@@ -1,6 +1,7 @@
 //! What a text asks for.
 use ancho_common::error::{Error, Result, unknown_explain_format};
 use ancho_frontend::service::StatementKind;
+use ancho_planner::catalog::names::Names;
 use ancho_sql::{
     parse::{after_word, as_of, parse_query, parse_with},
     passes::{self, of_query},
@@ -8,15 +9,20 @@ use ancho_sql::{
 use datafusion::{
     common::format::{ExplainFormat, ExplainStatementOptions},
     error::DataFusionError,
-    logical_expr::sqlparser::ast::{self, CreateTable, Insert, SetExpr, Statement as Sql, With},
+    logical_expr::sqlparser::ast::{self, CreateTable, SetExpr, Statement as Sql, With},
     sql::parser::Statement as DfStatement,
 };
 
 use super::{
     alter::AlterTable,
+    catalog::CatalogStatement,
+    constraints::like,
     copy::{self, Copy},
-    dml::{Change, check_clauses},
+    dml::{self, Change},
+    grants::{GrantStatement, show_grants},
+    settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
+    users::UserStatement,
 };
 
 /// A statement, sorted by what runs it.
@@ -55,10 +61,20 @@ pub enum Statement {
         /// Table, as written.
         name: ast::ObjectName,
     },
+    /// `SET`, `RESET`, `USE` and `SHOW` of a setting.
+    Setting(SettingStatement),
+    /// About views, schemas or comments.
+    Catalog(Box<CatalogStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
     /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
     Snapshot(SnapshotStatement),
+    /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
+    User(UserStatement),
+    /// `GRANT` and `REVOKE`.
+    Grant(GrantStatement),
+    /// `KILL QUERY`, with the ID.
+    Kill(String),
     /// `ANALYZE [[TABLE] …]`.
     Analyze {
         /// Table, as written; all tables without one.
@@ -72,16 +88,40 @@ impl Statement {
     /// # Errors
     /// `Invalid` for bad syntax, nothing, or several statements; `Unsupported` for statements that are not offered.
     pub fn parse(sql: &str) -> Result<Self> {
-        let sql = as_of::rewritten(sql)?;
+        Self::parse_in(sql, &Names::Public)
+    }
+
+    /// The same, giving each name of a table or view its schema.
+    pub(crate) fn parse_in(sql: &str, names: &Names<'_>) -> Result<Self> {
+        // First, since the errors of other parsers would quote a password.
+        if let Some(statement) = UserStatement::parse(sql) {
+            return statement.map(Self::User);
+        }
+        if let Some(statement) = GrantStatement::parse(sql) {
+            return statement?.qualified(names).map(Self::Grant);
+        }
+        if let Some(query) = show_grants(sql) {
+            return Self::parse_in(&query?, names);
+        }
+        if let Some(statement) = SettingStatement::parse(sql) {
+            return statement.map(Self::Setting);
+        }
+        let sql = like::rewritten(as_of::rewritten(sql)?)?;
         if copy::is_copy(&sql) {
-            return Ok(Self::Copy(Box::new(Copy::parse(&sql)?)));
+            return Ok(Self::Copy(Box::new(Copy::parse(&sql)?.qualified(names)?)));
+        }
+        if let Some(id) = super::kill::parse(&sql) {
+            return id.map(Self::Kill);
         }
         if let Some(statement) = SnapshotStatement::parse(&sql) {
-            return statement.map(Self::Snapshot);
+            return statement?.qualified(names).map(Self::Snapshot);
+        }
+        if let Some(statement) = CatalogStatement::parse_alter_view(&sql, names)? {
+            return Ok(Self::Catalog(Box::new(statement)));
         }
         if let Some(rest) = after_word(&sql, "TABLE") {
             // `TABLE t` stands for this, but the parser does not know it.
-            return Self::parse(&format!("SELECT * FROM {rest}"));
+            return Self::parse_in(&format!("SELECT * FROM {rest}"), names);
         }
         let mut parsed = parse_with(&sql, |parser| parser.parse_statements().map_err(unreadable))?;
         let first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
@@ -91,15 +131,19 @@ impl Statement {
                 parsed.len() + 1
             )));
         }
-        Self::classify(first)
+        if let Some(statement) = CatalogStatement::of(&first, &sql, names)? {
+            return Ok(Self::Catalog(Box::new(statement)));
+        }
+        Self::classify(first, names)
     }
 
-    fn classify(statement: DfStatement) -> Result<Self> {
+    fn classify(statement: DfStatement, names: &Names<'_>) -> Result<Self> {
         match statement {
             DfStatement::Explain(explain) => {
                 let tree = is_tree(&explain.options)?;
                 let ExplainStatementOptions { analyze, verbose, .. } = explain.options;
-                Ok(Self::Explain { inner: Box::new(Self::classify(*explain.statement)?), analyze, verbose, tree })
+                let inner = Box::new(Self::classify(*explain.statement, names)?);
+                Ok(Self::Explain { inner, analyze, verbose, tree })
             }
             DfStatement::CopyTo(_) => Err(not_offered("this form of COPY", COPY)),
             DfStatement::CreateExternalTable(_) => {
@@ -108,6 +152,7 @@ impl Statement {
             DfStatement::Reset(_) => Err(not_offered("RESET", SETTINGS)),
             DfStatement::Statement(mut sql) => {
                 passes::run_on_statement(&mut sql)?;
+                names.qualify(&mut sql)?;
                 Self::classify_sql(*sql, None)
             }
         }
@@ -132,7 +177,7 @@ impl Statement {
                 Ok(Self::DropTable { names, if_exists })
             }
             Sql::Insert(mut insert) => {
-                check_insert(&insert)?;
+                dml::insert::check(&insert)?;
                 if let Some(mut query) = insert.source.take() {
                     if let Some(with) = with {
                         query = with_tables(with, query)?;
@@ -145,7 +190,9 @@ impl Statement {
             Sql::Query(query) => Self::classify_query(query),
             query @ (Sql::ShowTables { .. }
             | Sql::ShowColumns { .. }
-            | Sql::ShowCreate { obj_type: ast::ShowCreateObject::Table, .. }
+            | Sql::ShowCreate {
+                obj_type: ast::ShowCreateObject::Table | ast::ShowCreateObject::View, ..
+            }
             | Sql::ShowVariable { .. }
             | Sql::ShowFunctions { .. }
             | Sql::ExplainTable { .. }) => Ok(Self::Query(DfStatement::Statement(Box::new(query)))),
@@ -156,6 +203,9 @@ impl Statement {
             }
             Sql::AlterTable(alter) => Ok(Self::AlterTable(Box::new(AlterTable::parse(alter)?))),
             Sql::CreateIndex(index) => Ok(Self::AlterTable(Box::new(AlterTable::create_index(index)?))),
+            Sql::Drop { object_type: ast::ObjectType::Index, if_exists, names, table: None, .. } => {
+                Ok(Self::AlterTable(Box::new(AlterTable::drop_index(names, if_exists)?)))
+            }
             Sql::OptimizeTable {
                 name,
                 on_cluster: None,
@@ -222,15 +272,20 @@ impl Statement {
     #[must_use]
     pub fn kind(&self) -> StatementKind {
         match self {
+            Self::User(statement) => statement.kind(),
             Self::Query(_) | Self::Explain { .. } => StatementKind::Query,
+            Self::Setting(statement) => statement.kind(),
             Self::CreateTable(_)
             | Self::Insert(_)
             | Self::Change(_)
             | Self::Copy(_)
+            | Self::Catalog(_)
             | Self::DropTable { .. }
+            | Self::Kill(_)
             | Self::Optimize { .. }
             | Self::Analyze { .. }
             | Self::AlterTable(_)
+            | Self::Grant(_)
             | Self::Snapshot(_) => StatementKind::Update,
         }
     }
@@ -288,45 +343,23 @@ pub fn with_tables(with: With, mut query: Box<ast::Query>) -> Result<Box<ast::Qu
     Ok(outer)
 }
 
-fn check_insert(insert: &Insert) -> Result<()> {
-    if insert.on.is_some() {
-        return Err(Error::unsupported(
-            "INSERT … ON is not offered: with a PRIMARY KEY a row takes the place of the one of its key, and MERGE does what \
-             depends on the stored row",
-        ));
-    }
-    check_clauses(
-        "INSERT",
-        &[
-            (insert.returning.is_some() || insert.output.is_some(), "RETURNING"),
-            (insert.or.is_some(), "OR"),
-            (insert.ignore, "IGNORE"),
-            (insert.replace_into, "as REPLACE INTO; with a PRIMARY KEY, INSERT replaces; it"),
-            (insert.partitioned.is_some(), "PARTITION; rows find their partitions by their values; naming them"),
-            (!insert.assignments.is_empty(), "SET; write (columns) VALUES (values); this form"),
-            (insert.source.is_none(), "without rows"),
-        ],
-    )
-}
-
 const COPY: &str = "COPY t FROM 'location' loads files, and `ancho apply` keeps a table like them";
-const SETTINGS: &str = "connections have no settings";
-const VIEWS: &str = "name the query in a WITH clause, or store its rows with CREATE TABLE … AS";
+const SETTINGS: &str = "send it as a statement of its own";
+const VIEWS: &str = "use CREATE OR REPLACE VIEW, or store the rows with CREATE TABLE … AS";
 
 /// What does the same, for statements that others offer.
 fn instead_of(statement: &Sql) -> &'static str {
     match statement {
         Sql::Copy { .. } | Sql::CopyIntoSnowflake { .. } | Sql::LoadData { .. } => COPY,
-        Sql::Set(_) => SETTINGS,
-        Sql::Use(_) => "write schema.table where a table is not in the schema public",
+        Sql::Set(_) | Sql::Use(_) => SETTINGS,
         Sql::CreateView { .. } | Sql::AlterView { .. } => VIEWS,
         Sql::Drop { object_type: ast::ObjectType::View | ast::ObjectType::MaterializedView, .. } => VIEWS,
-        Sql::ShowCreate { .. } => "SHOW CREATE TABLE is",
+        Sql::ShowCreate { .. } => "SHOW CREATE TABLE and SHOW CREATE VIEW are",
         _ => OFFERED,
     }
 }
 
-const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
+const OFFERED: &str = "SELECT, INSERT, UPDATE, DELETE, MERGE, TRUNCATE, COPY, CREATE TABLE, ALTER TABLE, DROP TABLE, CREATE VIEW, CREATE SCHEMA, COMMENT ON, OPTIMIZE TABLE, CREATE SNAPSHOT, PIN SNAPSHOT, \
                        UNPIN SNAPSHOT, RESTORE TABLE, ANALYZE, SHOW, DESCRIBE and EXPLAIN are";
 
 fn not_offered(what: &str, instead: &str) -> Error {
@@ -396,16 +429,13 @@ mod tests {
         for (sql, advice) in [
             ("select * from t for update", "FOR UPDATE"),
             ("select * from t fetch first 5 percent rows only", "FETCH"),
-            ("set a = 1", "settings"),
             ("analyze t (a)", "ANALYZE name"),
             ("analyze table", "ANALYZE name"),
-            ("use other", "schema.table"),
-            ("create view v as select 1", "WITH"),
-            ("drop view v", "WITH"),
-            ("show create view v", "SHOW CREATE TABLE"),
-            ("create index i on t (a)", "no names"),
-            ("insert into t values (1) on conflict do nothing", "MERGE"),
-            ("insert into t values (1) returning a", "RETURNING"),
+            ("create materialized view v as select 1", "TABLE … AS"),
+            ("alter view v as select 1", "CREATE OR REPLACE VIEW"),
+            ("show create function f", "SHOW CREATE TABLE"),
+            ("insert into t values (1) on duplicate key update a = 1", "ON CONFLICT"),
+            ("replace into t values (1)", "INSERT OR REPLACE"),
         ] {
             let error = Statement::parse(sql).unwrap_err();
             assert!(error.kind == ErrorKind::Unsupported && error.message.contains(advice), "{sql}: {error}");
@@ -440,7 +470,7 @@ mod tests {
             "rollback",
             "savepoint a",
             "rollback to savepoint a",
-            "update t set a = 1 returning a",
+            "insert overwrite t values (1) on conflict do nothing",
             "copy t to 'x'",
             "copy t from 'file:///x'",
             "set a = 1",

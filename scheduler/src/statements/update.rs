@@ -4,9 +4,10 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::changes::WriteForm,
+    release::ClusterVersion,
 };
-use ancho_control::state::{ClusterState, Command, Table, lookup::still_loading};
-use ancho_frontend::caller::Caller;
+use ancho_control::state::{CONSTRAINTS, ClusterState, Command, Table, lookup::still_loading};
+use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
     catalog::{federation::writable, object_name, table_name},
     options::PlanOptions,
@@ -19,8 +20,9 @@ use datafusion::{
 };
 
 use super::{
+    constraints::like,
     ddl,
-    dml::{self, Change},
+    dml::{self, Change, run::Write},
     statement::Statement,
 };
 use crate::{
@@ -28,19 +30,19 @@ use crate::{
     retry::surface,
     write::{
         WriteKind,
-        load::{Begun, TableLoad, given_up},
+        load::{Begun, given_up},
         optimize,
     },
 };
 
 impl QueryEngine {
-    pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+    pub(crate) async fn run_update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let rows = Box::pin(self.hinted(sql)?.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
 
     async fn changed(&self, sql: &str, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        let statement = Statement::parse(sql)?;
+        let statement = self.parsed(sql).await?;
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());
         let caller = unnamed.as_ref().unwrap_or(caller);
@@ -56,7 +58,7 @@ impl QueryEngine {
                 Box::pin(self.begin_journals(table)).await?;
             }
             self.node().confirm_repeated(written).await?;
-            return Ok(written.rows);
+            return if caller.returned().is_some() { Err(not_kept(written.rows)) } else { Ok(written.rows) };
         }
         match statement {
             Statement::Insert(statement) => self.insert(&statement, parameters, caller).await,
@@ -66,6 +68,8 @@ impl QueryEngine {
             }
             Statement::Change(change) => self.change(&change, parameters, caller).await,
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
+            Statement::Setting(statement) => self.change_settings(statement).await,
+            Statement::Kill(id) => Box::pin(self.kill(&id)).await,
             Statement::Optimize { name } => {
                 let name = &object_name(&name)?;
                 let rewrite = async |engine: Self| {
@@ -94,6 +98,18 @@ impl QueryEngine {
                 };
                 self.at_once("DROP TABLE", drop).await
             }
+            Statement::User(statement) => {
+                let run = async |engine: Self| statement.run(&engine, parameters).await;
+                Box::pin(self.at_once(statement.name(), run)).await
+            }
+            Statement::Grant(statement) => {
+                let run = async |engine: Self| statement.run(&engine).await;
+                Box::pin(self.at_once(statement.name(), run)).await
+            }
+            Statement::Catalog(statement) => {
+                let run = async |engine: Self| Box::pin(statement.run(&engine, caller)).await;
+                self.at_once(statement.name(), run).await
+            }
             Statement::Snapshot(statement) => {
                 let run = async |engine: Self| statement.run(&engine, caller).await;
                 self.at_once(statement.name(), run).await
@@ -110,14 +126,18 @@ impl QueryEngine {
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
-            let (table, input, kind) = inserted(&state, attempt.logical(statement.clone(), parameters).await?)?;
-            let input = result_types::resolve(input, attempt.session())?;
-            self.write_rows(&attempt, (&state, &table), input, kind, caller).await
+            let write = Box::pin(dml::insert::plan(&attempt, &state, statement, parameters, true)).await?;
+            self.run_write(&attempt, &state, write, parameters, caller).await
         })
         .await
     }
 
-    async fn change(&self, change: &Change, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+    pub(super) async fn change(
+        &self,
+        change: &Change,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Result<u64> {
         self.write_attempts(|state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
@@ -131,8 +151,10 @@ impl QueryEngine {
                 dml::Planned::Clear => Ok(self.writer().clear(&state, &table, caller).await?),
                 dml::Planned::Changes(form, query) => {
                     let plan = attempt.logical(of_query(query)?, parameters).await?;
-                    let plan = result_types::resolve(plan, attempt.session())?;
-                    self.write_rows(&attempt, (&state, &table), plan, WriteKind::Change(form), caller).await
+                    let rows = result_types::resolve(plan, attempt.session())?;
+                    let returning = change.returning(&table)?;
+                    let write = Write { table, rows, kind: WriteKind::Change(form), first_of: Vec::new(), returning };
+                    self.run_write(&attempt, &state, write, parameters, caller).await
                 }
             }
         })
@@ -147,11 +169,16 @@ impl QueryEngine {
     ) -> Result<u64> {
         let state = self.node().linearizable().await?;
         let attempt = self.attempt(&state, PlanOptions::default())?;
+        let create = &like::expanded(create.clone(), &state)?;
         let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        if request.table.params.contains_key(CONSTRAINTS) {
+            state.require(ClusterVersion::V2, "a DEFAULT, or a CHECK or UNIQUE constraint")?;
+        }
+        Box::pin(self.provide_schema(&request.table.name)).await?;
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
         }
-        let load = match TableLoad::begin(self.node(), request.table, self.load_renewal()).await? {
+        let load = match self.begin_table(request.table).await? {
             Begun::Load(load) => load,
             Begun::Exists(id) => {
                 // What exists may be the rest of an earlier statement that was broken off.

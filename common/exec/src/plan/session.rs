@@ -35,6 +35,7 @@ use super::{
     host::{HostExtension, ScanHost},
     memory_settings,
     pace::EndOfTask,
+    profile::Follower,
     router::{AssignerExtension, PartitionAssigner},
     running::RunningQueries,
     source_scan::SourceReader,
@@ -208,6 +209,10 @@ fn worker_session(
         config.set_extension(Arc::new(switches));
     }
     config.set_distributed_worker_plan_rewrite_handler(with_own_operators);
+    let local = parts.running.profile_of(&context.headers);
+    if let Some(follower) = Follower::of_task(&context.headers, parts.running.tasks(), local) {
+        config.set_extension(Arc::new(follower));
+    }
     if let Some(name) = NodeName::read_from(&context.headers) {
         config.set_extension(Arc::new(name));
     }
@@ -255,6 +260,7 @@ fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
     functions.extend(functions::all());
     functions.extend(crate::functions::functions());
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
+    builder.window_functions().get_or_insert_default().extend(crate::functions::window_functions());
     builder.build()
 }
 

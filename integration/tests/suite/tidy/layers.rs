@@ -25,7 +25,9 @@ const SCHEDULER: &[&str] = &[
     "node",
     "service",
     "admin",
+    "authorization",
     "statements",
+    "authentication",
     "datasets",
     "context",
     "files",
@@ -33,6 +35,13 @@ const SCHEDULER: &[&str] = &[
     "write",
     "retry",
     "plan_cache",
+    "temporary",
+    "queries",
+    "admission",
+    "health",
+    "peers",
+    "permit",
+    "audit",
 ];
 
 #[test]
@@ -102,6 +111,15 @@ fn one_module_builds_grpc_channels_and_servers() {
         "common/core/src/rpc.rs",
     );
     assert!(found.is_empty(), "use ancho_core::rpc: {found:#?}");
+}
+
+#[test]
+fn no_connection_between_nodes_bypasses_tls() {
+    let mut found = lines_with(&[".connect_lazy()", "endpoint.connect()"], "common/core/src/rpc.rs");
+    found.extend(lines_with(&["TcpIncoming", "axum::serve("], "common/core/src/tls/"));
+    // The CLI is a client.
+    found.retain(|line| !line.starts_with("cli/"));
+    assert!(found.is_empty(), "use ancho_core::rpc::channel and ancho_core::tls::Listener: {found:#?}");
 }
 
 #[test]

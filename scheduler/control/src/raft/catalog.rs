@@ -81,6 +81,7 @@ impl Need {
         match command {
             Command::Named { command, .. }
             | Command::WithPositions { command, .. }
+            | Command::Owned { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,
@@ -88,12 +89,16 @@ impl Need {
             // A load whose commit had an unknown outcome is acknowledged if it cannot be taken back.
             Command::AbandonLoad { table, .. } => Self::IfKept(*table),
             Command::CreateTable(_)
+            | Command::ChangeObjects(_)
             | Command::DropTable { .. }
             | Command::RenameTable { .. }
             | Command::AlterColumns { .. }
+            | Command::AlterConstraints(_)
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }
+            | Command::Users(_)
+            | Command::Grants(_)
             | Command::AcceptLoss { .. }
             | Command::TakeSnapshotLease { .. }
             | Command::RecordSnapshot { .. } => Self::BestEffort,

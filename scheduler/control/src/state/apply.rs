@@ -20,7 +20,11 @@ impl ClusterState {
             return answer.clone();
         }
         self.revision += 1;
+        let securables = self.count_securables();
         let outcome = self.execute(request.command, request.now_ms).map_err(Refusal::from);
+        if self.count_securables() < securables {
+            self.forget_grants_on_dropped();
+        }
         let response = Response { outcome, revision: self.revision };
         self.answered.push(request.id, response.clone());
         response
@@ -59,6 +63,7 @@ impl ClusterState {
             Command::RemoveExecutor { executor } => self.remove_executor(&executor),
             Command::CreateTable(table) => self.create_table(*table),
             Command::DropTable { name, if_exists } => self.drop_table(&name, if_exists),
+            Command::ChangeObjects(change) => self.change_objects(*change),
             Command::RenewLoad { table } => self.renew_load(table),
             Command::AbandonLoad { table, renewals } => self.abandon_load(table, renewals),
             Command::RenameTable { name, to, if_exists } => self.rename_table(&name, to, if_exists),
@@ -68,6 +73,7 @@ impl ClusterState {
             Command::SetParams { table, schema_version, params, definition } => {
                 self.set_params(table, schema_version, params, definition)
             }
+            Command::AlterConstraints(change) => self.alter_constraints(*change, now_ms),
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
             Command::Place { placements } => self.place(placements),
             Command::ChangeReplicas { changes } => self.change_replicas(changes),
@@ -144,6 +150,9 @@ impl ClusterState {
                 self.subscriptions.remove(&subscriber);
                 Ok(Outcome::Done)
             }
+            Command::Grants(change) => self.change_grants(&change),
+            Command::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
+            Command::Users(change) => self.change_users(change, now_ms),
             Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
             Command::InRefresh { dataset, id, command } => self.in_refresh(&dataset, id, *command, now_ms),
             Command::SchedulerStarted { node, uptime_ms, voters, refresh } => {
@@ -156,12 +165,14 @@ impl ClusterState {
     fn define_once(&mut self, request: WriteRequest, command: Command, now_ms: u64) -> Applied {
         let name = match &command {
             Command::CreateTable(table) => table.name.clone(),
+            Command::ChangeObjects(change) => change.subject(),
             Command::DropTable { name, .. } | Command::RenameTable { name, .. } => name.clone(),
             Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => match self.tables.get(table) {
                 Some(table) => table.name.clone(),
                 // It says that the table is gone.
                 None => return self.execute(command, now_ms),
             },
+            Command::AlterConstraints(change) => self.existing_table(change.table)?.name.clone(),
             _ => return Err(Error::internal("a request can name only writes and changes of tables")),
         };
         if let Some(record) = self.written.repeated(&request.id, request.statement)? {

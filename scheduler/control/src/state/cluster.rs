@@ -57,6 +57,14 @@ pub struct ClusterState {
     pub(crate) subscriptions: BTreeMap<String, super::positions::Subscription>,
     #[serde(default, skip_serializing_if = "super::refreshes::Refreshes::is_empty")]
     pub(crate) refreshes: super::refreshes::Refreshes,
+    #[serde(default, skip_serializing_if = "super::schemas::Objects::is_empty")]
+    pub(crate) objects: Arc<super::schemas::Objects>,
+    #[serde(default, skip_serializing_if = "super::users::Accounts::is_empty")]
+    pub(crate) accounts: super::users::Accounts,
+    #[serde(default, skip_serializing_if = "super::users::Tokens::is_empty")]
+    pub(crate) tokens: super::users::Tokens,
+    #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
+    pub(crate) grants: super::grants::Grants,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

@@ -91,6 +91,8 @@ pub enum Command {
     },
     /// Creates a table and its first partitions.
     CreateTable(Box<NewTable>),
+    /// Changes schemas, views or comments.
+    ChangeObjects(Box<super::schemas::ObjectChange>),
     /// Drops a table.
     DropTable {
         /// Which.
@@ -170,6 +172,8 @@ pub enum Command {
         /// The definition that they are from, of a dataset.
         definition: Option<String>,
     },
+    /// Changes the defaults, constraints or index names of a table.
+    AlterConstraints(Box<super::constraints::ConstraintChange>),
     /// Makes everything visible at once that a transaction has staged, in any number of tables.
     CommitTransaction {
         /// One per touched partition.
@@ -365,6 +369,19 @@ pub enum Command {
         /// The datasets to refresh if this completes a start-up of the cluster.
         refresh: Vec<String>,
     },
+    /// Grants or revokes privileges.
+    Grants(super::grants::GrantChange),
+    /// Creates a table or view for a user who has no role that covers it.
+    Owned {
+        /// Gets every privilege on it.
+        user: String,
+        /// What is created.
+        name: TableName,
+        /// What creates it.
+        command: Box<Command>,
+    },
+    /// Changes users, API keys or tokens.
+    Users(super::users::UserChange),
 }
 
 /// Who asks for a write.

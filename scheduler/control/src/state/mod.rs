@@ -7,11 +7,15 @@
 mod cluster;
 mod command;
 
+mod access;
 pub mod alter;
 mod apply;
 mod catalog;
+mod constraints;
+mod comments;
 mod datasets;
 mod executors;
+mod grants;
 mod history;
 mod journal;
 mod layout;
@@ -24,10 +28,13 @@ mod recovery;
 mod refreshes;
 mod replicas;
 mod restore;
+mod schemas;
 mod snapshots;
 mod tables;
 mod transactions;
+mod users;
 mod version;
+mod views;
 mod writes;
 
 mod answered;
@@ -41,6 +48,7 @@ pub mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use access::Access;
 pub use alter::{Alteration, fixed_difference};
 pub use catalog::{Catalog, CatalogChange};
 pub use cluster::{
@@ -51,6 +59,9 @@ pub use command::{
     AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Protection, Refusal,
     Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
+pub use comments::{CommentTarget, Comments};
+pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
+pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
@@ -62,7 +73,10 @@ pub use refreshes::{
 };
 pub use replicas::ReplicaChange;
 pub use restore::{Restore, RestoreReport};
+pub use schemas::{ObjectChange, SchemaLease, TEMPORARY_SCHEMA, is_internal_schema, is_temporary_schema};
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
+pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};
+pub use views::{DropBehavior, View};
 pub use writes::{KEEP_COMMITS, read_only};
 pub use written::{Written, WrittenRecord};

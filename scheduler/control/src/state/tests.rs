@@ -1,9 +1,11 @@
 //! Commands one by one, then random sequences of them against the invariants.
 pub(crate) mod alter;
+mod grants;
 mod history;
 mod loads;
 mod mirrors;
 mod moves;
+mod objects;
 mod positions;
 mod properties;
 mod snapshots;

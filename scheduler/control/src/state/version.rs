@@ -29,7 +29,13 @@ impl Command {
         // No wildcard: the author of a new command has to decide.
         match self {
             Self::Named { command, .. } => command.since(),
-            Self::CreateTable(table) => definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition)),
+            Self::CreateTable(table) => {
+                let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
+                named.max(table.name.since()).max(super::constraints::since(&table.params))
+            }
+            Self::AlterConstraints(_) => ClusterVersion::V2,
+            Self::RenameTable { to, .. } => to.since(),
+            Self::ChangeObjects(_) => ClusterVersion::V2,
             Self::CommitWrite { refreshed, .. } => {
                 definition_since(refreshed.as_ref().map(|dataset| &dataset.definition))
             }
@@ -38,13 +44,15 @@ impl Command {
             // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
-            Self::WithPositions { command, .. } | Self::InRefresh { command, .. } => {
+            Self::WithPositions { command, .. } | Self::InRefresh { command, .. } | Self::Owned { command, .. } => {
                 command.since().max(ClusterVersion::V2)
             }
             Self::SetPositions { .. }
             | Self::Subscribe { .. }
             | Self::Unsubscribe { .. }
             | Self::Refresh { .. }
+            | Self::Users(_)
+            | Self::Grants(_)
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
@@ -61,7 +69,6 @@ impl Command {
             | Self::CommitTransaction { .. }
             | Self::RenewLoad { .. }
             | Self::AbandonLoad { .. }
-            | Self::RenameTable { .. }
             | Self::SetDraining { .. }
             | Self::AcceptLoss { .. }
             | Self::RemoveExecutor { .. }

@@ -67,6 +67,13 @@ static TYPE_INFO: LazyLock<Result<XdbcTypeInfoData>> = LazyLock::new(|| {
         maximum_scale: Some(9),
         ..quoted("TIMESTAMP", XdbcDataType::XdbcTimestamp, "TIMESTAMP '")
     });
+    types.append(XdbcTypeInfo {
+        column_size: Some(35),
+        sql_data_type: XdbcDataType::XdbcDatetime,
+        datetime_subcode: Some(XdbcDatetimeSubcode::XdbcSubcodeTimestampWithTimezone),
+        maximum_scale: Some(9),
+        ..quoted("TIMESTAMP WITH TIME ZONE", XdbcDataType::XdbcTimestamp, "TIMESTAMPTZ '")
+    });
     types.append(quoted("INTERVAL", XdbcDataType::XdbcInterval, "INTERVAL '"));
     types.build().map_err(metadata_error)
 });

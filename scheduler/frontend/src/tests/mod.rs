@@ -3,7 +3,9 @@ mod commands;
 mod double;
 mod edge;
 mod http;
+mod http_api;
 mod prepared;
+mod protocol;
 mod requests;
 mod sizes;
 

@@ -284,6 +284,9 @@ impl Attempt {
     /// # Errors
     /// As [`Attempt::stream`].
     pub async fn stream_reusing(&mut self, reusable: &ReusablePlan) -> PlanResult<SendableRecordBatchStream> {
+        if reusable.has_large_views {
+            crate::catalog::views::reserve_stack().await;
+        }
         self.session.execution_props_mut().alias_generator = Arc::clone(&reusable.aliases);
         self.stream_with(reusable.plan().clone(), &reusable.memo).await
     }
@@ -291,10 +294,14 @@ impl Attempt {
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.planned_with(plan, memo).await?.physical;
         let context = crate::batch_size::task_context(&self.session, &physical);
+        let mut followed = self.running.profile().map(|profile| profile.follow(&physical));
         let rows = execute_stream(physical, context)?;
         let (running, sources) = (self.running.clone(), Arc::clone(&self.sources));
         let held = move |rows: &datafusion::error::Result<RecordBatch>| {
-            let _ = (&running, &sources, rows);
+            let _ = (&running, &sources);
+            if let (Some(followed), Ok(rows)) = (&mut followed, rows) {
+                followed.returned(rows.num_rows());
+            }
         };
         Ok(Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.inspect(held))))
     }

@@ -1,10 +1,10 @@
 //! `system` tables: the replicated state, and the loads of this scheduler, as rows.
 use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::partition::Partitioner;
+use ancho_common::{partition::Partitioner, redact::urls_in};
 use ancho_control::{
     sessions,
-    state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot},
+    state::{ClusterState, Executor, Liveness, Partition, PublishedSnapshot, Written},
 };
 use arrow::{
     array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array},
@@ -15,13 +15,31 @@ use datafusion::{
     error::Result,
 };
 
-use super::loads::{LoadStatus, RunningLoads};
+use super::{
+    loads::{LoadStatus, RunningLoads},
+    queries::{self, QueriesTable},
+};
 
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 10] =
-    ["executors", "leases", LOADS, "moves", "partitions", "refreshes", "snapshots", "tables", "versions", "writes"];
+pub const NAMES: [&str; 15] = [
+    "api_keys",
+    "comments",
+    "executors",
+    "grants",
+    "leases",
+    LOADS,
+    "moves",
+    "partitions",
+    queries::NAME,
+    "refreshes",
+    "snapshots",
+    "tables",
+    "users",
+    "versions",
+    "writes",
+];
 
 /// A `system` table as of a revision of the state.
 ///
@@ -36,6 +54,9 @@ pub(super) fn table_with_loads(
     state: &ClusterState,
     running: &RunningLoads,
 ) -> Result<Option<Arc<dyn TableProvider>>> {
+    if name == queries::NAME {
+        return Ok(Some(Arc::new(QueriesTable)));
+    }
     let Some(batch) = rows(name, state, running)? else { return Ok(None) };
     Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
 }
@@ -50,14 +71,19 @@ pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
 
 fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Option<RecordBatch>> {
     Ok(Some(match name {
+        "api_keys" => batch(super::users::api_keys(state))?,
+        "comments" => batch(super::comments::columns(state))?,
         "executors" => executors(state)?,
+        "grants" => batch(super::grants::columns(state))?,
         "leases" => leases(state)?,
         LOADS => loads(&running.list())?,
         "moves" => moves(state)?,
         "partitions" => partitions(state)?,
+        queries::NAME => RecordBatch::new_empty(queries::schema()),
         "refreshes" => batch(super::refreshes::columns(state))?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,
+        "users" => batch(super::users::users(state))?,
         "versions" => versions(state)?,
         "writes" => writes(state)?,
         _ => return Ok(None),
@@ -160,7 +186,7 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("table_name", text(all.iter().map(|t| t.name.table.clone()).collect())),
         ("table_id", number(&|t| t.id.0)),
         ("partition_by", text(all.iter().map(|t| t.partition_spec.expressions.join(", ")).collect())),
-        ("source", text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| d.from.clone())).collect())),
+        ("source", text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone()))).collect())),
         ("partitions", number(&|t| t.partitions.len() as u64)),
         ("version", number(&|t| t.version)),
         ("rows", number(&|t| t.rows())),
@@ -273,7 +299,7 @@ fn writes(state: &ClusterState) -> Result<RecordBatch> {
     };
     let at = all.iter().map(|(_, record)| i64::try_from(record.at_ms).unwrap_or(i64::MAX));
     batch(vec![
-        ("request_id", text(all.iter().map(|(request, _)| (*request).clone()).collect())),
+        ("request_id", text(all.iter().map(|(request, _)| Written::request_id(request).to_owned()).collect())),
         ("table_name", text(all.iter().map(|(_, record)| record.table_name.clone()).collect())),
         ("write_id", Arc::new(all.iter().map(|(_, r)| r.write_id.map(|id| id.to_string())).collect::<StringArray>())),
         ("rows", number(&|record| record.rows)),

@@ -148,6 +148,9 @@ impl ClusterState {
         self.moves.clear();
         self.troubles.clear();
         self.positions = positions;
+        self.objects = cluster.objects;
+        self.accounts = cluster.accounts;
+        self.grants = cluster.grants;
         // Those of the discarded state still have to be released.
         self.subscriptions.extend(cluster.subscriptions);
         self.refreshes = Refreshes::default();
