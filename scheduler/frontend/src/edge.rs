@@ -33,7 +33,7 @@ use arrow::{
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 
-use super::{service::QueryStream, split::split_batch};
+use super::{query_stream::QueryStream, split::split_batch};
 
 /// The type a client sees for a type inside the cluster.
 #[must_use]

@@ -34,6 +34,7 @@ mod message_size;
 pub mod metrics;
 pub mod placeholders;
 mod probes;
+mod query_stream;
 pub mod request;
 pub mod returned;
 pub mod script;

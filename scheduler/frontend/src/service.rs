@@ -11,6 +11,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::future::{BoxFuture, ready};
 use serde::Serialize;
 
+pub use super::query_stream::QueryStream;
 use super::{caller::Caller, request::RequestContext};
 
 /// Whether a statement yields rows or changes something.
@@ -33,15 +34,6 @@ pub struct PreparedStatement {
     pub parameters: SchemaRef,
     /// Query or update.
     pub kind: StatementKind,
-}
-
-/// A running query. Dropping it cancels the query on every node.
-pub struct QueryStream {
-    /// Columns as the logical plan announces them, equal to what [`SqlService::prepare`] said for the same statement
-    /// and parameters. It governs; the stream's own schema may differ in nullability and metadata.
-    pub schema: SchemaRef,
-    /// The rows.
-    pub stream: SendableRecordBatchStream,
 }
 
 /// `TABLE` or `VIEW`.
