@@ -50,6 +50,7 @@ impl Guarded {
         more.audit_log = Some(dir.path().join("audit.jsonl"));
         more.restrict_local_files = true;
         let scheduler = Scheduler::start_with(options, more).await?;
+        scheduler.node().wait_ready(Duration::from_secs(60)).await?;
         let urls = vec![format!("http://{internal}")];
         let executor = Executor::start(ExecutorOptions::new(dir.path().join("executor"), urls)).await?;
         let mut login = FlightSqlServiceClient::new(rpc::channel(&format!("http://{}", scheduler.flight_addr()))?);
@@ -223,8 +224,10 @@ mod full {
         assert_eq!(blind.append("notes", row).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
 
         let datasets: Value = serde_json::from_slice(&blind.action("ancho.datasets", "").await?)?;
-        let names: Vec<&Value> = datasets.as_array().context("a list")?.iter().map(|entry| &entry["name"]).collect();
-        assert_eq!(names, ["notes", "inbox"]);
+        let entries = datasets.as_array().context("a list")?;
+        let mut names: Vec<&str> = entries.iter().filter_map(|entry| entry["name"].as_str()).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["inbox", "notes"]);
         let key = column(&cluster.admin, "CREATE API KEY listing FOR blind").await?.remove(0);
         let mut flight =
             FlightSqlServiceClient::new(rpc::channel(&format!("http://{}", cluster.scheduler.flight_addr()))?);

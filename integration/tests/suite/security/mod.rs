@@ -1,8 +1,8 @@
 //! TLS, authentication and authorization.
 mod authentication;
 mod authorization;
+mod clients;
 mod matrix;
 mod openapi;
 mod server;
-mod clients;
 mod tls;

@@ -283,7 +283,6 @@ impl ClusterState {
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| key.user != name);
         Arc::make_mut(&mut self.tokens.revoked).remove(name);
         self.forget_grants(name);
-        self.forget_grants(name);
         Ok(Outcome::Dropped { existed: true })
     }
 

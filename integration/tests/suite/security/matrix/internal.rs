@@ -16,9 +16,10 @@ mod full {
     use crate::security::server::LIMIT;
 
     /// Those that no `.proto` file of the workspace has. The calls of `ancho.v1.Node` share one service.
-    const OTHER_RPCS: [&str; 5] = [
+    const OTHER_RPCS: [&str; 6] = [
         "/ancho.v1.Node/Queries",
         "/ancho.v1.Node/Jobs",
+        "/ancho.v1.Node/TaskSummaries",
         "/worker.WorkerService/CoordinatorChannel",
         "/worker.WorkerService/ExecuteTask",
         "/worker.WorkerService/GetWorkerInfo",

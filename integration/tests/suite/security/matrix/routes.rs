@@ -61,8 +61,8 @@ pub(super) async fn check(matrix: &mut Matrix) -> Result<()> {
     let cases = ROUTES.iter().map(|case| format!("{} {}", case.0, case.1)).collect();
     let rules = HTTP_ROUTES.iter().map(|rule| format!("{} {}", rule.0, rule.1)).collect();
     matrix.covers("the cases of routes", &cases, &rules);
-    // The metrics have a port of their own.
-    let ruled = HTTP_ROUTES.iter().map(|rule| rule.1).chain(["/metrics"]).map(str::to_owned).collect();
+    // The metrics and the probes have a port of their own.
+    let ruled = HTTP_ROUTES.iter().map(|rule| rule.1).chain(["/metrics", "/v1/quorum"]).map(str::to_owned).collect();
     let mut added = BTreeSet::new();
     added_by_hand(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../scheduler/frontend/src"), &mut added)?;
     matrix.covers("HTTP_ROUTES", &ruled, &added);
