@@ -162,7 +162,7 @@ async fn run_staging(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<BTreeMa
 }
 
 /// Adds a sender's report to what was sent to each partition.
-fn add_report(total: &mut BTreeMap<PartitionId, SentRows>, report: Vec<SentRows>) -> Result<()> {
+pub(super) fn add_report(total: &mut BTreeMap<PartitionId, SentRows>, report: Vec<SentRows>) -> Result<()> {
     for sent in report {
         match total.get_mut(&sent.route.partition) {
             None => {

@@ -24,11 +24,12 @@ use tokio::runtime::Handle;
 
 use super::{OwnWrite, Transaction};
 use crate::write::{
-    WriteKind, Writer, add_report,
+    WriteKind, Writer,
     assigner::RaftAssigner,
     fitting::Fitting,
     protect::check_followers,
     scheduler_name,
+    send::{Sent, add_report},
     staged::Staged,
     target::{routes, target_with},
 };
@@ -86,9 +87,10 @@ impl StreamTransaction {
     ) -> PlanResult<()> {
         let caller = Caller::default();
         let target = || new_target(state, table, WriteForm::Deletes);
-        let (target, staged, sent) = self.writer.stage(attempt, row_ids, target, &caller).await?;
+        let kind = WriteKind::Change(WriteForm::Deletes);
+        let sent = self.writer.stage(attempt, (table, kind), row_ids, target, &caller).await?;
         let own = self.transaction.staged();
-        self.keep(self.writer.end_within(target, sent, (table, own.as_ref()), &caller, staged).await?);
+        self.keep(self.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())
     }
 
@@ -157,10 +159,11 @@ impl ChangeWrite<'_> {
     /// As [`Writer::write_within`].
     pub(crate) async fn finish(self) -> Result<()> {
         let Self { owner, table, target, router, staged } = self;
-        let mut sent = BTreeMap::new();
-        add_report(&mut sent, router.finish().await?)?;
+        let mut rows = BTreeMap::new();
+        add_report(&mut rows, router.finish().await?)?;
+        let sent = Sent { target, staged, rows, keys: None };
         let (own, caller) = (owner.transaction.staged(), Caller::default());
-        owner.keep(owner.writer.end_within(target, sent, (table, own.as_ref()), &caller, staged).await?);
+        owner.keep(owner.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())
     }
 }
