@@ -97,7 +97,7 @@ pub struct Args {
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<usize>,
     #[command(flatten)]
-    auth: super::auth_args::AuthArgs,
+    auth: Box<super::auth_args::AuthArgs>,
     #[command(flatten)]
     tls: NodeTlsArgs,
     #[command(flatten)]

@@ -282,6 +282,18 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_file_of_format_2_is_secure_and_written_alike() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../integration/fixtures/local_cluster_2");
+        let file = ClusterFile::read(&dir).expect("read").expect("the fixture");
+        let secrets = file.secrets().expect("it is secure");
+        assert_eq!((secrets.ca(), secrets.password_file()), (dir.join("tls/ca.crt"), dir.join("admin-password")));
+        assert_eq!(file.flight_url(&file.schedulers[0]), "grpc+tls://127.0.0.1:20311");
+        let stored = fs::read_to_string(ClusterFile::path(&dir)).expect("its text");
+        let rewritten = file.with_secrets(Some(Secrets::of(&dir)));
+        assert_eq!(serde_json::to_string_pretty(&rewritten).expect("JSON"), stored.trim_end());
+    }
+
+    #[test]
     fn another_format_is_refused() {
         let dir = tempfile::tempdir().expect("a folder");
         let mut file = sample();

@@ -31,7 +31,11 @@ fn a_secure_cluster_serves_its_admin_and_names_each_mistake() {
     write(cluster.dir.path(), "wrong", "hunter2\n");
     let (ca, plain) = (format!("--tls-ca {dir}/tls/ca.crt"), url.replace("+tls", ""));
     let login = format!("--user admin --password-file {dir}/admin-password");
-    let status = format!("cluster status --url grpc+tls://127.0.0.1:1,{url} {ca} {login}");
+    // A socket that is bound but does not listen refuses connections.
+    let dead = tokio::net::TcpSocket::new_v4().expect("a socket");
+    dead.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let gone = dead.local_addr().expect("its address");
+    let status = format!("cluster status --url grpc+tls://{gone},{url} {ca} {login}");
     assert!(good(&status.split(' ').collect::<Vec<_>>()).contains("leader"));
     good(&["tls", "init", "--dir", &format!("{dir}/other")]);
     for (flags, expected) in [

@@ -128,8 +128,11 @@ fn compose_keeps_its_secrets_and_secures_an_old_cluster_only_when_told() {
         fs::create_dir(deployment.volume("scheduler-1")?.join("raft"))?;
         fails_with(compose_init(&mut deployment, "").await, "ANCHO_SECURITY=insecure")?;
         compose_init(&mut deployment, "insecure").await?;
-        let variables = deployment.containers.iter().flat_map(|container| &container.env);
-        ensure!(variables.filter(|(name, _)| name.contains("TLS") || name.contains("PASSWORD")).count() == 0);
+        for container in &deployment.containers {
+            for (name, _) in &container.env {
+                ensure!(!name.contains("TLS") && !name.contains("PASSWORD"), "{} has {name}", container.host);
+            }
+        }
 
         let volumes = deployment.volume("")?;
         let files = ["ca/ca.key", "tls/ca.crt", "tls/node.crt", "tls/node.key", "auth/admin-password"];

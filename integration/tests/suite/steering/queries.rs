@@ -66,8 +66,9 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
         let profile = ask(there, "ancho.query_profile", "groups").await?;
         ensure!(groups.rows() == 7 && profile["rows"] == 7 && profile["progress"] == 1.0, "{profile}");
         let stages = profile["plans"][0]["stages"].as_array().context("stages")?;
-        let mut operators = stages.iter().filter_map(|stage| stage["operators"].as_array()).flatten();
-        let scan = operators.find(|operator| operator["table"].is_string()).context("a scan")?;
+        let operators: Vec<&Value> =
+            stages.iter().filter_map(|stage| stage["operators"].as_array()).flatten().collect();
+        let scan = operators.into_iter().find(|operator| operator["table"].is_string()).context("a scan")?;
         ensure!(scan["rows"] == 20_000 && stages[0]["rows"] == 7 && stages[0]["inputs"][0].is_u64(), "{profile}");
         ensure!(there.update("KILL QUERY 'groups'").await? == 0);
         ensure!(there.update("KILL QUERY 'none'").await.is_err_and(|failure| failure.kind() == ErrorKind::NotFound));
