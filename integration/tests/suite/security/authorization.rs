@@ -339,7 +339,8 @@ mod full {
             cluster.admin.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
             let dora = cluster.user("dora", &["SELECT ON d"]).await?;
             fs::write(cluster.path("files/in.csv"), "a,b\n3,4\n")?;
-            cluster.admin.action("ancho.refresh", r#"{"table":"d"}"#).await?;
+            // With new columns the table is replaced, and keeps its grants.
+            cluster.admin.apply(&spec(format!("file://{root}/files/in.csv"))).await?;
             assert_eq!(column(&dora, "SELECT a FROM d").await?, ["3"]);
             expect(&will, &[], &["DROP TABLE d"]).await?;
 

@@ -50,6 +50,7 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("DROP VIEW s.w", Write, Succeeds),
     ("DROP SCHEMA s", Write, Succeeds),
     ("CREATE TABLE kept (a INT) WITH (snapshots_location = 'DIR/snapshots/')", Admin, Succeeds),
+    ("INSERT INTO kept VALUES (1)", Write, Succeeds),
     ("CREATE SNAPSHOT OF kept", Write, Succeeds),
     ("PIN SNAPSHOT '00000000-0000-0000-0000-000000000000' OF kept", Write, IsAnswered),
     ("UNPIN SNAPSHOT OF kept", Write, Succeeds),
