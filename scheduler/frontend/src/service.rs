@@ -11,6 +11,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::future::{BoxFuture, ready};
 use serde::Serialize;
 
+pub use super::query_stream::QueryStream;
 use super::{caller::Caller, request::RequestContext};
 
 /// Whether a statement yields rows or changes something.
@@ -25,22 +26,14 @@ pub enum StatementKind {
 /// What planning a statement tells without running it.
 #[derive(Debug, Clone)]
 pub struct PreparedStatement {
-    /// Columns of the result. Any Arrow type may occur here: the front end turns them into the edge's types. Ignored for updates.
+    /// Columns of the result. Any Arrow type may occur here: the front end turns them into the edge's types. An update has
+    /// those of its `RETURNING` clause, whose rows go to [`Caller::returned`].
     pub schema: SchemaRef,
     /// One field per parameter in the order of position (`$1` first, `$10` after `$9`), of the type that the planner
     /// gave it; of type `Null` if it gave none, which clients see as text.
     pub parameters: SchemaRef,
     /// Query or update.
     pub kind: StatementKind,
-}
-
-/// A running query. Dropping it cancels the query on every node.
-pub struct QueryStream {
-    /// Columns as the logical plan announces them, equal to what [`SqlService::prepare`] said for the same statement
-    /// and parameters. It governs; the stream's own schema may differ in nullability and metadata.
-    pub schema: SchemaRef,
-    /// The rows.
-    pub stream: SendableRecordBatchStream,
 }
 
 /// `TABLE` or `VIEW`.

@@ -146,6 +146,8 @@ impl Publisher {
         match &made {
             Ok(made) if made.new => metrics::published(name, made.snapshot.published_ms),
             Ok(_) => {}
+            // A mistyped name must neither raise an alert nor add a series.
+            Err(_) if self.node.state().table(name).is_none() => {}
             Err(_) => metrics::failed(name),
         }
         made
@@ -404,6 +406,7 @@ fn request(
 fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartition>, epoch: u64) -> SnapshotSet {
     let ipc = schema::to_ipc(&table.schema.0);
     let params = table.params.iter().filter(|(name, _)| !is_of_snapshots(name));
+    let params = params.filter(|(name, _)| name.as_str() != ancho_control::state::CONSTRAINTS);
     SnapshotSet {
         format: FORMAT,
         id,
