@@ -178,6 +178,9 @@ impl Statement {
             }
             Sql::Insert(mut insert) => {
                 dml::insert::check(&insert)?;
+                if let Some(with) = &with {
+                    dml::insert::define_in_clauses(&mut insert, with)?;
+                }
                 if let Some(mut query) = insert.source.take() {
                     if let Some(with) = with {
                         query = with_tables(with, query)?;

@@ -104,6 +104,8 @@ mod full {
         ("ALTER TABLE d ADD COLUMN bad INT DEFAULT 0 CHECK (bad > 0)", "!23514 d_bad_check"),
         ("SELECT bad FROM d", "!42703 bad"),
         ("CREATE TABLE x (a INT DEFAULT 'one')", "!22018 DEFAULT of column a"),
+        ("CREATE TABLE x (a UUID DEFAULT 'one')", "!22018 DEFAULT of column a"),
+        ("CREATE TABLE x (a JSON DEFAULT '{')", "!22018 DEFAULT of column a"),
         ("CREATE TABLE x (a INT, b INT DEFAULT a)", "!42703 cannot refer to a column"),
         ("CREATE TABLE x (a INT CHECK (a > random()))", "!42000 volatile"),
         ("CREATE TABLE x (a INT CHECK (a IN (SELECT k FROM d)))", "!42000 subquery"),
@@ -160,6 +162,12 @@ mod full {
         ("DELETE FROM u RETURNING count(*)", "!42803 RETURNING"),
         ("UPDATE u SET n = 0 RETURNING repeat('x', 2000000)", "!54000 nothing was changed"),
         ("SELECT * FROM u", "1 a 4, 2 b 3, 3 NULL 3, 7 h 2"),
+        // The `WITH` query hides the table `d`.
+        (
+            "WITH d AS (SELECT 77 AS k) INSERT INTO u VALUES (1, 'a', 0) ON CONFLICT (id) \
+             DO UPDATE SET n = (SELECT max(k) FROM d) RETURNING n, (SELECT min(k) FROM d)",
+            "77 77",
+        ),
     ];
 
     fn keys(values: &[i32]) -> Result<RecordBatch> {

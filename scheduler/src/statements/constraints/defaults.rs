@@ -4,6 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     convert::match_names,
     error::{Error, Result},
+    text_types::{TextType, normalized},
 };
 use ancho_control::state::Table;
 use arrow::{
@@ -58,7 +59,12 @@ async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Res
 /// Computes a default once, so that one that cannot work is refused when it is declared.
 pub(super) async fn verify(session: &SessionState, column: &FieldRef, sql: &str) -> Result<()> {
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
-    Evaluator::new(session, value)?.evaluate(&blank(1)?).map(drop)
+    let values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
+    if TextType::of(column).is_some() {
+        let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;
+        normalized(row.schema_ref(), &row)?;
+    }
+    Ok(())
 }
 
 /// The columns of a table that have a default and for which `is_given` is false.

@@ -1,7 +1,10 @@
 //! `INSERT`: its rows with the defaults of the table, and what it does about conflicts.
+use std::ops::ControlFlow;
+
 use ancho_common::{
     dialect::folded,
     error::{Error, Result},
+    walk::Walk,
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{
@@ -13,8 +16,8 @@ use ancho_sql::{logical::result_types, parse::parse_query};
 use arrow::array::RecordBatch;
 use datafusion::{
     logical_expr::sqlparser::ast::{
-        Expr as SqlExpr, Insert, ObjectName, OnConflictAction, OnInsert, SetExpr, SqliteOnConflict, Statement as Sql,
-        TableObject, Value,
+        Expr as SqlExpr, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr, SqliteOnConflict,
+        Statement as Sql, TableObject, Value, VisitorMut, With,
     },
     sql::parser::Statement as DfStatement,
 };
@@ -22,6 +25,7 @@ use datafusion::{
 use super::{check_clauses, quoted, returning, run::Write, target::Target, upsert::Upsert};
 use crate::statements::{
     constraints::{defaults, text},
+    statement::with_tables,
     update::inserted,
 };
 
@@ -50,6 +54,53 @@ pub(crate) fn check(insert: &Insert) -> Result<()> {
             (!insert.assignments.is_empty(), "SET; write (columns) VALUES (values); this form"),
         ],
     )
+}
+
+/// Defines the tables of a leading `WITH` in the subqueries of `ON CONFLICT` and `RETURNING`, which are planned apart
+/// from the source.
+pub(crate) fn define_in_clauses(insert: &mut Insert, with: &With) -> Result<()> {
+    let mut visitor = Define { with, depth: 0 };
+    if let Some(OnInsert::OnConflict(on)) = &mut insert.on
+        && let OnConflictAction::DoUpdate(update) = &mut on.action
+    {
+        for assignment in &mut update.assignments {
+            visitor.apply(&mut assignment.value)?;
+        }
+        visitor.apply(&mut update.selection)?;
+    }
+    visitor.apply(&mut insert.returning)
+}
+
+/// Puts a `WITH` before each outermost query.
+struct Define<'a> {
+    with: &'a With,
+    depth: usize,
+}
+
+impl Define<'_> {
+    fn apply(&mut self, node: &mut impl Walk) -> Result<()> {
+        node.walk_mut(self).break_value().map_or(Ok(()), Err)
+    }
+}
+
+impl VisitorMut for Define<'_> {
+    type Break = Error;
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+        self.depth -= 1;
+        if self.depth == 0 {
+            match with_tables(self.with.clone(), Box::new(query.clone())) {
+                Ok(defined) => *query = *defined,
+                Err(error) => return ControlFlow::Break(error),
+            }
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// Whether it says that stored rows are to be updated.
