@@ -250,12 +250,17 @@ impl QueryEngine {
         caller: &Caller,
     ) -> PlanResult<u64> {
         check_not_streamed(table)?;
-        let Some(transaction) = &self.within else {
-            return self.writer.write(attempt, state, table, input, kind, caller).await;
+        let mut written = if let Some(transaction) = &self.within {
+            let staged = transaction.staged();
+            let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await;
+            write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
+        } else {
+            self.writer.write(attempt, state, table, input, kind, caller).await
         };
-        let staged = transaction.staged();
-        let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await?;
-        Ok(write.map_or(0, |write| transaction.staged_more(write)))
+        if let Err(failure) = &mut written {
+            self.hide_values(&mut failure.error, &table.name);
+        }
+        written
     }
 
     /// Runs `work` on the newest state until it does not fail for a reason that passes.

@@ -14,7 +14,7 @@ mod statements;
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Condition, Error, Result},
     identity::Role,
 };
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
@@ -116,6 +116,16 @@ impl QueryEngine {
     /// Checks what the admitted statement needs on a state that it reads.
     pub(crate) fn check_permit(&self, state: &ClusterState) -> Result<()> {
         if self.is_authenticated() { self.check(&self.permit.lock().needs, state) } else { Ok(()) }
+    }
+
+    /// Takes the values out of a duplicate-key error unless the user may read the table.
+    pub(crate) fn hide_values(&self, error: &mut Error, table: &TableName) {
+        if error.condition == Some(Condition::DuplicateKey)
+            && self.check(&[Need::Table(Privilege::Select, table.clone())], &self.node().state()).is_err()
+        {
+            error.message =
+                format!("a duplicate value violates the primary key or a unique constraint of table {table}");
+        }
     }
 
     fn check(&self, needs: &[Need], state: &ClusterState) -> Result<()> {

@@ -48,6 +48,9 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         }
         Statement::AlterTable(alter) => match (alter.target(state)?, alter.new_name()) {
             (Some(name), Some(to)) => to_rename(&name, &object_name(to)?),
+            (Some(name), None) if alter.adds_constraint() => {
+                vec![Need::Table(Privilege::Alter, name.clone()), Need::Table(Privilege::Select, name)]
+            }
             (Some(name), None) => vec![Need::Table(Privilege::Alter, name)],
             (None, _) => vec![Need::Role(Role::Write, "an index that does not exist")],
         },

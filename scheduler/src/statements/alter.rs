@@ -171,6 +171,18 @@ impl AlterTable {
         }
     }
 
+    /// Whether it adds a `CHECK` or `UNIQUE` constraint, whose validation reveals stored values.
+    pub(crate) fn adds_constraint(&self) -> bool {
+        match &self.operation {
+            Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => true,
+            Operation::AddColumn { column, .. } => column
+                .options
+                .iter()
+                .any(|option| matches!(option.option, ColumnOption::Check(_) | ColumnOption::Unique(_))),
+            _ => false,
+        }
+    }
+
     /// The new name, if it renames the table.
     pub(crate) fn new_name(&self) -> Option<&ObjectName> {
         if let Operation::RenameTable(to) = &self.operation { Some(to) } else { None }

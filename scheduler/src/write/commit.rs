@@ -175,10 +175,9 @@ impl Writer {
             if let Some(keys) = own.keys(target.table_id).filter(|_| was_rebased) {
                 // Its statements found no duplicate, so another write came first.
                 Box::pin(self.verify_rebased(target, sent, keys)).await.map_err(|error| match error.condition {
-                    Some(Condition::DuplicateKey) => Error::conflict(format!(
-                        "{}; another write came first, and the transaction changed nothing",
-                        error.message
-                    )),
+                    Some(Condition::DuplicateKey) => Error::conflict(
+                        "a duplicate value violates a unique constraint; another write came first, and the transaction changed nothing",
+                    ),
                     _ => error,
                 })?;
             }

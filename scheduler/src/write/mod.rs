@@ -186,7 +186,9 @@ impl Writer {
                     && error.condition == Some(Condition::DuplicateKey)
                     && self.written_since(table, &touched).await? =>
             {
-                Err(Error::conflict(format!("{}; other writes came between, run it again", error.message)).into())
+                let text =
+                    format!("table {}: another row has the key; other writes came between, run it again", table.name);
+                Err(Error::conflict(text).into())
             }
             ended => Ok(ended?),
         }

@@ -183,6 +183,7 @@ mod full {
             roles(&cluster).await?;
             owners_and_views(&cluster).await?;
             transactions(&cluster).await?;
+            constraints(&cluster).await?;
             cluster.stop().await;
             Ok(())
         });
@@ -239,6 +240,24 @@ mod full {
         Ok(())
     }
 
+    async fn constraints(cluster: &Guarded) -> Result<()> {
+        cluster.admin.update("CREATE TABLE pairs (id INT PRIMARY KEY, a VARCHAR, b INT, UNIQUE (a, b))").await?;
+        cluster.admin.update("INSERT INTO pairs VALUES (1, 'hidden', 1), (2, 'hidden', 2)").await?;
+        let bob = cluster.user("bob", &["UPDATE, ALTER ON pairs"]).await?;
+        for (client, may_read) in [(&bob, false), (&cluster.admin, true)] {
+            let text = client.update("UPDATE pairs SET b = 1").await.unwrap_err().to_string();
+            assert!(text.contains("duplicate value"), "{text}");
+            assert_eq!(text.contains("hidden"), may_read, "{text}");
+        }
+        let denied = [
+            "ALTER TABLE pairs ADD CHECK (a::int > 0)",
+            "ALTER TABLE pairs ADD UNIQUE (a)",
+            "ALTER TABLE pairs ADD COLUMN c INT CHECK (a::int > 0)",
+            "CREATE UNIQUE INDEX ON pairs (a)",
+        ];
+        expect(&bob, &["ALTER TABLE pairs ADD COLUMN c INT"], &denied).await
+    }
+
     async fn roles(cluster: &Guarded) -> Result<()> {
         let rita = cluster.user("rita", &["read"]).await?;
         let changes = ["CREATE TABLE made AS SELECT * FROM private", "DELETE FROM made WHERE k = 1", "DROP TABLE made"];
@@ -259,6 +278,8 @@ mod full {
         admin.update("CREATE VIEW lengths AS SELECT length(v) AS n FROM private").await?;
         let olga = cluster.user("olga", &["CREATE ON SCHEMA lab", "SELECT ON notes, lengths"]).await?;
         assert_eq!(column(&olga, "SELECT n FROM lengths").await?, ["6"]);
+        let former = column(admin, "SELECT n FROM lengths FOR VERSION AS OF 1").await.unwrap_err();
+        assert!(format!("{former:#}").contains("views have no versions"), "{former:#}");
         let allowed = [
             "CREATE TABLE lab.mine AS SELECT * FROM notes",
             "ALTER TABLE lab.mine RENAME TO renamed",

@@ -55,6 +55,9 @@ impl TimeTravel {
         let topology =
             topology.ok_or_else(|| Error::internal(format!("{} is planned outside a query", self.name())))?;
         let scope = args.session().config().get_extension::<Scope>().unwrap_or_default();
+        if scope.sees(&name.schema) && topology.state.view(&name).is_some() {
+            return Err(Error::unsupported(format!("{name} is a view, and views have no versions; query its tables")));
+        }
         let table = topology.state.table(&name).filter(|_| scope.sees(&name.schema));
         let table = table.ok_or_else(|| Error::not_found(format!("table {name} does not exist")))?;
         if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {

@@ -3,8 +3,11 @@
 //! * A string that is compared with a `UUID` is cast to one.
 //! * `JSON` in an argument of `json_object` and its kin is embedded, not quoted.
 //! * `DESCRIBE` names both types.
+use std::sync::Arc;
+
 use ancho_common::{
-    expressions::{changed, compares},
+    error::Error,
+    expressions::{compares, try_changed},
     functions::{json, ordered::is_ordered, uuids},
     text_types::TextType,
 };
@@ -15,7 +18,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, col, lit},
+    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Subquery, col, lit},
 };
 
 /// Aggregate and window functions that return a value of their first argument.
@@ -24,7 +27,7 @@ const CHOOSERS: [&str; 8] = ["any_value", "first_value", "lag", "last_value", "l
 /// Applies these meanings.
 ///
 /// # Errors
-/// Only what rewriting a plan can raise.
+/// `Unsupported` if a `UUID` is compared with the elements of an array that is not written out.
 pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
     if let LogicalPlan::DescribeTable(describe) = &plan
         && describe.schema.fields().iter().any(|field| TextType::of(field).is_some())
@@ -36,9 +39,10 @@ pub(crate) fn resolve(plan: LogicalPlan) -> Result<LogicalPlan> {
     }
     plan.transform_up_with_subqueries(|node| {
         let scope = Scope::of(&node);
-        changed(node, |mut expr| {
+        try_changed(node, |mut expr| {
+            let has_new_members = scope.adapt_members(&mut expr)?;
             let is_changed = scope.adapt(&mut expr);
-            Transformed::new_transformed(expr, is_changed)
+            Ok(Transformed::new_transformed(expr, has_new_members || is_changed))
         })
     })
     .data()
@@ -191,6 +195,71 @@ impl Scope {
             }
             _ => false,
         }
+    }
+
+    /// Casts the members of an array or subquery that a `UUID` is compared with. Returns whether it did.
+    fn adapt_members(&self, expr: &mut Expr) -> Result<bool> {
+        match expr {
+            Expr::InSubquery(test) => self.compare_with_rows(&mut test.expr, &mut test.subquery),
+            Expr::SetComparison(test) => self.compare_with_rows(&mut test.expr, &mut test.subquery),
+            // `= ANY` and `<> ALL` are planned as this call.
+            Expr::ScalarFunction(call) if call.name() == "array_has" => match call.args.as_mut_slice() {
+                [array, value] => self.compare_with_elements(value, array),
+                _ => Ok(false),
+            },
+            // The other operators are planned as comparisons with the least or greatest element.
+            Expr::BinaryExpr(binary) if compares(binary.op) => match (binary.left.as_mut(), binary.right.as_mut()) {
+                (Expr::ScalarFunction(call), value) if matches!(call.name(), "array_min" | "array_max") => {
+                    call.args.first_mut().map_or(Ok(false), |array| self.compare_with_elements(value, array))
+                }
+                (value, Expr::ScalarFunction(call)) if matches!(call.name(), "array_min" | "array_max") => {
+                    call.args.first_mut().map_or(Ok(false), |array| self.compare_with_elements(value, array))
+                }
+                _ => Ok(false),
+            },
+            _ => Ok(false),
+        }
+    }
+
+    fn compare_with_elements(&self, value: &Expr, array: &mut Expr) -> Result<bool> {
+        let is_null = |expr: &Expr| expr.as_literal().is_some_and(|literal| literal.is_null());
+        if self.type_of(value) != Some(TextType::Uuid) || is_null(array) {
+            return Ok(false);
+        }
+        match array {
+            Expr::ScalarFunction(call) if call.name() == "make_array" => {
+                let mut is_changed = false;
+                for element in &mut call.args {
+                    if !is_null(element) && self.type_of(element) != Some(TextType::Uuid) {
+                        *element = uuids::cast_to_uuid(std::mem::take(element));
+                        is_changed = true;
+                    }
+                }
+                Ok(is_changed)
+            }
+            _ => Err(Error::unsupported(
+                "comparing a UUID with the elements of an array that is not written out is not supported; \
+                 write IN (SELECT unnest(array)), or cast the UUID to VARCHAR to compare text",
+            )
+            .into()),
+        }
+    }
+
+    fn compare_with_rows(&self, value: &mut Expr, rows: &mut Subquery) -> Result<bool> {
+        let Some(column) = rows.subquery.schema().columns().into_iter().next() else { return Ok(false) };
+        let has_uuids = of_columns(&rows.subquery).first() == Some(&Some(TextType::Uuid));
+        let is_uuid = self.type_of(value) == Some(TextType::Uuid);
+        if is_uuid && !has_uuids && rows.subquery.schema().field(0).data_type().is_string() {
+            let cast = uuids::cast_to_uuid(Expr::Column(column));
+            let input = LogicalPlan::clone(&rows.subquery);
+            rows.subquery = Arc::new(LogicalPlanBuilder::new(input).project([cast])?.build()?);
+            return Ok(true);
+        }
+        if has_uuids && !is_uuid && value.get_type(&self.schema).is_ok_and(|data_type| data_type.is_string()) {
+            *value = uuids::cast_to_uuid(std::mem::take(value));
+            return Ok(true);
+        }
+        Ok(false)
     }
 
     fn compare(&self, operands: Vec<&mut Expr>) -> bool {
