@@ -11,8 +11,8 @@ mod access;
 pub mod alter;
 mod apply;
 mod catalog;
-mod constraints;
 mod comments;
+mod constraints;
 mod datasets;
 mod executors;
 mod grants;
@@ -60,8 +60,8 @@ pub use command::{
     Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
 pub use comments::{CommentTarget, Comments};
-pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
+pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;

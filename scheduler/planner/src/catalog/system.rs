@@ -186,7 +186,10 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("table_name", text(all.iter().map(|t| t.name.table.clone()).collect())),
         ("table_id", number(&|t| t.id.0)),
         ("partition_by", text(all.iter().map(|t| t.partition_spec.expressions.join(", ")).collect())),
-        ("source", text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone()))).collect())),
+        (
+            "source",
+            text(all.iter().map(|t| t.dataset.as_ref().map_or(String::new(), |d| urls_in(d.from.clone()))).collect()),
+        ),
         ("partitions", number(&|t| t.partitions.len() as u64)),
         ("version", number(&|t| t.version)),
         ("rows", number(&|t| t.rows())),
