@@ -1,5 +1,7 @@
 //! Brings the key index up to date with a pinned version.
 
+use std::collections::HashSet;
+
 use futures::StreamExt;
 
 use crate::error::Result;
@@ -16,6 +18,9 @@ impl Keyed {
     pub(crate) async fn cover(&self, pin: &PinnedVersion, _guard: &CommitGuard) -> Result<()> {
         let missing: Vec<VisibleFile> = self.with_index(|indexed| {
             self.reset_if_stale(indexed, pin);
+            // A file that went may come back to a replica, and its keys point elsewhere by then.
+            let visible: HashSet<_> = pin.files().iter().map(|entry| entry.file.id).collect();
+            indexed.covered.retain(|file| visible.contains(file));
             pin.files().iter().filter(|entry| !indexed.covered.contains(&entry.file.id)).cloned().collect()
         });
         if !missing.is_empty() {

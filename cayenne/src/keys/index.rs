@@ -143,11 +143,14 @@ impl KeyIndex {
     /// Whether more than half of it is about rows that are gone.
     pub(crate) fn is_stale(&self, visible_files: usize, visible_rows: u64) -> bool {
         const SLACK: u64 = 4096;
+        /// An exact index keeps only the ID of a file that is gone, and a rebuild reads every key while commits wait.
+        const KEYS_PER_GONE_FILE: u64 = 32;
         let keys = match &self.content {
             Content::Exact { map, .. } => map.len() as u64,
             Content::Filtered(_) => 0,
         };
-        keys > visible_rows * 2 + SLACK || self.files.len() > visible_files * 2 + 64
+        let most_files = visible_files as u64 * 2 + 64 + keys / KEYS_PER_GONE_FILE;
+        keys > visible_rows * 2 + SLACK || self.files.len() as u64 > most_files
     }
 
     /// Bytes in memory.
@@ -270,5 +273,11 @@ mod tests {
         }
         assert!(!index.is_stale(1, 10_000));
         assert!(index.is_stale(1, 100));
+        for stale in [false, true] {
+            for _ in 0..300 {
+                index.add_file(Uuid::new_v4(), 1);
+            }
+            assert_eq!(index.is_stale(1, 10_000), stale);
+        }
     }
 }
