@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::record_batch::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
-use futures::stream;
+use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -46,6 +46,12 @@ const MAX_RAW_FACTOR: u64 = 16;
 /// A file is closed when it has so many rows: positions of rows then fit in 32 bits.
 const MAX_ROWS: u64 = 1 << 31;
 
+/// Up to this size uncompressed, training symbol tables for text costs more than a short-lived file gains by them.
+const LIGHT_BYTES: u64 = 512 << 10;
+
+/// Rows, and the uncompressed bytes of the file up to their end.
+type Rows = (ArrayRef, u64);
+
 /// A data file that is being written. Dropping it stops the encoder; the caller removes the file.
 pub(crate) struct DataFileWriter {
     context: Arc<FileContext>,
@@ -55,7 +61,7 @@ pub(crate) struct DataFileWriter {
     path: PathBuf,
     /// In the place of that path.
     resident: Option<ResidentWriter>,
-    batches: Option<mpsc::Sender<VortexResult<ArrayRef>>>,
+    batches: Option<mpsc::Sender<Rows>>,
     encoder: JoinHandle<VortexResult<(u64, FileDigest)>>,
     written: Arc<AtomicU64>,
     raw_bytes: u64,
@@ -103,10 +109,9 @@ impl DataFileWriter {
             hook.step(Step::WriteBytes).map_err(std::io::Error::other)
         });
         // One batch waits while one is being taken in: what is in memory is bounded by the encoder's own buffers.
-        let (sender, receiver) = mpsc::channel(1);
-        let batches = stream::unfold(receiver, |mut receiver: mpsc::Receiver<VortexResult<ArrayRef>>| async move {
-            receiver.recv().await.map(|batch| (batch, receiver))
-        });
+        let (sender, mut receiver) = mpsc::channel::<Rows>(1);
+        // A write that may not use the tail is meant to stay as it is, and in memory every byte counts.
+        let may_be_light = (rewrites || options.tail_bytes > 0) && !context.in_memory();
         let begin = context.options.failpoints.is_some().then(|| {
             let hook = Arc::clone(context);
             Box::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
@@ -115,9 +120,18 @@ impl DataFileWriter {
         // Compaction has threads of its own.
         let session = if rewrites { write_session() } else { bounded_write_session() };
         let encoder = tokio::spawn(async move {
+            let (mut first, mut light) = (Vec::new(), may_be_light);
+            while light && let Some((array, raw_bytes)) = receiver.recv().await {
+                first.push(VortexResult::Ok(array));
+                light = raw_bytes <= LIGHT_BYTES;
+            }
+            let rest = stream::unfold(receiver, |mut receiver: mpsc::Receiver<Rows>| async move {
+                receiver.recv().await.map(|(array, _)| (VortexResult::Ok(array), receiver))
+            });
+            let batches = stream::iter(first).chain(rest).boxed();
             let summary = session
                 .write_options()
-                .with_strategy(write_strategy(options.compression, begin))
+                .with_strategy(write_strategy(options.compression, light, begin))
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
                 .await?;
             let synced = tokio::task::spawn_blocking(move || {
@@ -183,7 +197,7 @@ impl DataFileWriter {
             .from_arrow_record_batch(batch, &self.integers.schema(&self.schema.stored))
             .map_err(|source| vortex_error(&self.context, "encode", &self.name, source))?;
         let sent = match &self.batches {
-            Some(batches) => batches.send(Ok(array)).await.is_ok(),
+            Some(batches) => batches.send((array, self.raw_bytes)).await.is_ok(),
             None => false,
         };
         if sent {

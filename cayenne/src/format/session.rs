@@ -16,6 +16,8 @@ use vortex::io::runtime::{AbortHandleRef, Executor, Handle};
 use vortex::io::session::RuntimeSessionExt;
 use vortex::layout::LayoutStrategy;
 use vortex::session::VortexSession;
+use vortex_btrblocks::SchemeExt;
+use vortex_btrblocks::schemes::string::{FSSTScheme, OnPairScheme};
 
 /// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
 /// silently write files that earlier releases cannot read. Changing this changes the stored format.
@@ -88,10 +90,17 @@ pub(crate) fn cores() -> usize {
 /// Called when a column is begun, by whoever encodes it.
 pub(crate) type BeginColumn = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
 
-/// What turns rows into a file.
-pub(crate) fn write_strategy(compression: Compression, begin: Option<BeginColumn>) -> Arc<dyn LayoutStrategy> {
+/// What turns rows into a file. A `light` one trains no symbol tables for text.
+pub(crate) fn write_strategy(
+    compression: Compression,
+    light: bool,
+    begin: Option<BeginColumn>,
+) -> Arc<dyn LayoutStrategy> {
     let session = write_session();
-    let default = BtrBlocksCompressorBuilder::from_session(session);
+    let mut default = BtrBlocksCompressorBuilder::from_session(session);
+    if light {
+        default = default.exclude_schemes([FSSTScheme.id(), OnPairScheme.id()]);
+    }
     let compressor = match compression {
         Compression::Btrblocks => default,
         Compression::Zstd => default.with_compact(),
