@@ -85,6 +85,10 @@ impl DatasetSpec {
         let mut params = self.acceleration.params.clone();
         params.retain(|name, _| !stored::is_reserved(name));
         params.extend(self.acceleration.snapshots.clone());
+        if self.is_streamed() {
+            // A stream commits several times a second, and a file for each commit would cost it three syncs.
+            params.entry("cayenne_tail_max_bytes".to_owned()).or_insert_with(|| (64 << 10).to_string());
+        }
         // Without a key it only says where an append begins or which rows expire, which is nothing to the engine.
         let of_engine = !self.acceleration.primary_key.is_empty();
         params.extend(
