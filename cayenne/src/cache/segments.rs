@@ -1,6 +1,7 @@
 //! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, decoded columns, and
 //! decoded blocks of rows that were asked for by key. Data files never change, so nothing here is ever out of date.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
@@ -8,6 +9,7 @@ use std::time::SystemTime;
 use arrow::array::RecordBatch;
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
+use parking_lot::Mutex;
 use uuid::Uuid;
 use vortex::buffer::ByteBuffer;
 
@@ -16,6 +18,9 @@ use crate::schema::TableSchema;
 
 /// What an entry costs beside its content, in bytes.
 const OVERHEAD: usize = 256;
+
+/// Evicting the pieces of replaced files visits all entries, so it waits for one such file per this many entries.
+const ENTRIES_PER_REPLACED_FILE: u64 = 256;
 
 /// Which piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -28,6 +33,14 @@ pub(crate) enum Key {
     Block(Uuid, u64),
     /// A decoded block of one of the file's columns.
     Column { file: Uuid, modified: Option<SystemTime>, column: usize, block: u64 },
+}
+
+impl Key {
+    fn file(&self) -> Uuid {
+        match *self {
+            Key::Range { file, .. } | Key::Tail(file) | Key::Block(file, _) | Key::Column { file, .. } => file,
+        }
+    }
 }
 
 /// Its content.
@@ -55,6 +68,8 @@ pub struct SegmentStats {
 /// See the module. What was not used for the longest time goes first.
 pub(crate) struct Segments {
     pieces: Cache<Key, Piece>,
+    /// Files whose pieces are to be evicted.
+    replaced: Mutex<HashSet<Uuid>>,
     hits: AtomicU64,
     misses: AtomicU64,
 }
@@ -71,7 +86,7 @@ impl Segments {
         };
         let pieces =
             Cache::builder().max_capacity(bytes).weigher(weight).eviction_policy(EvictionPolicy::lru()).build();
-        Self { pieces, hits: AtomicU64::new(0), misses: AtomicU64::new(0) }
+        Self { pieces, replaced: Mutex::default(), hits: AtomicU64::new(0), misses: AtomicU64::new(0) }
     }
 
     pub(crate) async fn get(&self, key: Key) -> Option<Piece> {
@@ -85,6 +100,23 @@ impl Segments {
         self.pieces.insert(key, piece).await;
     }
 
+    /// Evicts the pieces of files that only readers of former versions need, now or with a later call.
+    pub(crate) async fn evict(&self, files: &[Uuid]) {
+        let replaced = {
+            let mut replaced = self.replaced.lock();
+            replaced.extend(files);
+            if (replaced.len() as u64) < self.pieces.entry_count() / ENTRIES_PER_REPLACED_FILE {
+                return;
+            }
+            std::mem::take(&mut *replaced)
+        };
+        let keys: Vec<Key> =
+            self.pieces.iter().map(|(key, _)| *key).filter(|key| replaced.contains(&key.file())).collect();
+        for key in keys {
+            self.pieces.invalidate(&key).await;
+        }
+    }
+
     pub(crate) fn limit_bytes(&self) -> u64 {
         self.pieces.policy().max_capacity().unwrap_or_default()
     }
@@ -96,6 +128,24 @@ impl Segments {
             limit_bytes: self.limit_bytes(),
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_pieces_of_replaced_files_are_evicted() {
+        let (cache, replaced, kept) = (Segments::new(1 << 20), Uuid::new_v4(), Uuid::new_v4());
+        let keys = [(Key::Tail(replaced), false), (Key::Block(replaced, 7), false), (Key::Tail(kept), true)];
+        for (key, _) in keys {
+            cache.put(key, Piece::Bytes(ByteBuffer::empty())).await;
+        }
+        cache.evict(&[replaced]).await;
+        for (key, stays) in keys {
+            assert_eq!(cache.get(key).await.is_some(), stays, "{key:?}");
         }
     }
 }

@@ -198,6 +198,13 @@ impl Partition {
             }
         }
         let replaced = replacement.commit().await?;
+        // Otherwise frequent small writes fill both caches with files that nobody reads again.
+        let cache = &self.inner.options.cache;
+        for entry in &picked {
+            cache.footers().remove(&entry.file.location(&self.inner.place));
+        }
+        let gone: Vec<Uuid> = picked.iter().map(|entry| entry.file.id).collect();
+        cache.segments().evict(&gone).await;
         Ok(CompactionReport {
             passes: 1,
             files_in: replaced.files_out,

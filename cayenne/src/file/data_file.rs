@@ -4,12 +4,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use datafusion::common::Statistics;
+use object_store::path::Path as ObjectPath;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::checked::BlockSums;
 use super::record::{FileRecord, Storage};
 use super::resident::Resident;
+use crate::error::Place;
 use crate::format::layout;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
@@ -50,5 +52,11 @@ impl DataFile {
             summary: record.summary.clone(),
             statistics: Arc::new(record.summary.statistics()),
         })
+    }
+
+    /// Its name in plans and in the cache of footers.
+    pub(crate) fn location(&self, place: &Place) -> ObjectPath {
+        let name = self.name.rsplit('/').next().unwrap_or(&self.name);
+        ObjectPath::from_iter([place.table.as_str(), place.partition.as_str(), name])
     }
 }

@@ -9,7 +9,6 @@ use datafusion::error::Result as DFResult;
 use datafusion::physical_plan::metrics::Count;
 use futures::future::BoxFuture;
 use object_store::ObjectMeta;
-use object_store::path::Path as ObjectPath;
 use roaring::RoaringTreemap;
 use vortex::array::buffer::BufferHandle;
 use vortex::buffer::{Alignment, Buffer};
@@ -77,9 +76,8 @@ impl PinnedFile {
     pub(crate) fn partitioned_file(&self, row_ids: bool) -> Result<PartitionedFile> {
         let place = &self.pin.inner().place;
         let file = &self.entry.file;
-        let name = file.name.rsplit('/').next().unwrap_or(&file.name);
         let meta = ObjectMeta {
-            location: ObjectPath::from_iter([place.table.as_str(), place.partition.as_str(), name]),
+            location: file.location(place),
             last_modified: DateTime::UNIX_EPOCH,
             size: file.summary.bytes,
             e_tag: None,
