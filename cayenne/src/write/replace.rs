@@ -110,6 +110,13 @@ impl Replacement {
     pub async fn commit(self) -> Result<Replaced> {
         let Self { partition, read, out, files, keeps_order } = self;
         let files = files.finish().await?;
+        // Before the commit lock, which writers wait for.
+        let has_files = !files.records.is_empty();
+        let sync = move |inner: &Arc<Inner>| {
+            inner.step(Step::SyncDirectory)?;
+            if has_files { inner.sync_files() } else { Ok(()) }
+        };
+        partition.blocking("syncing new files", sync).await?;
         let Some(keyed) = partition.inner.keyed.clone() else {
             return partition
                 .blocking("replacing files", move |inner| replace(inner, &read, &out, files, keeps_order, None))
@@ -157,10 +164,6 @@ fn replace(
         read.files().iter().filter(|entry| out.contains(&entry.file.id)).map(|entry| entry.rows()).sum();
     if files.summary.rows != expected {
         return Err(Error::ReplacementRows { place: place(), expected, found: files.summary.rows });
-    }
-    inner.step(Step::SyncDirectory)?;
-    if !files.records.is_empty() {
-        inner.sync_files()?;
     }
     let new = files.data_files(&inner.dir);
     let mut metastore = inner.metastore.lock();
