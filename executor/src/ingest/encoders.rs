@@ -120,6 +120,11 @@ impl Encoders {
         (self.buffer_bytes / parts).clamp(LEAST_BUFFER, LARGEST_BUFFER)
     }
 
+    /// Whether every open part could have a file of so many columns at once.
+    pub(super) fn has_files_for_all(&self, columns: u32) -> bool {
+        self.parts.load(Ordering::Relaxed).saturating_mul(columns as usize) <= self.total as usize
+    }
+
     fn count(&self, change: impl FnOnce(&AtomicUsize)) {
         change(&self.buffered);
         metric::write_buffer(self.buffered.load(Ordering::Relaxed));

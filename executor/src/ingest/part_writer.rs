@@ -17,6 +17,8 @@ use crate::storage::from_storage;
 const FAIR_FILE_BYTES: usize = 64 << 20;
 /// Ending a file of no more bytes is waiting for the disk rather than encoding, and needs no turn.
 const SMALL_FILE_BYTES: usize = 256 << 10;
+/// A single sender's rows wait up to this size while files are plentiful: they need no sorting into runs.
+const SINGLE_SENDER_BYTES: usize = 4 << 20;
 /// Small batches are joined up to this many rows before they are encoded.
 const JOINED_ROWS: usize = ZONE_ROWS;
 
@@ -108,7 +110,10 @@ impl PartWriter {
         // Now, and not when the rows are written: the sender is told at once.
         self.writer.check(&batch).map_err(|e| fault(&self.partition, &self.doing, e))?;
         self.held.push(sender, batch, bytes);
-        let (had_file, limit) = (self.has_file(), self.encoders.buffer_limit());
+        let (had_file, mut limit) = (self.has_file(), self.encoders.buffer_limit());
+        if self.held.senders() == 1 && self.encoders.has_files_for_all(self.columns) {
+            limit = limit.min(SINGLE_SENDER_BYTES);
+        }
         // One sender's rows are a single run anyway.
         if (had_file && self.held.senders() == 1) || !self.held_bytes.add(bytes) {
             self.write_held().await?;
