@@ -111,6 +111,7 @@ async fn sum(client: &Client, limit: Duration) -> anyhow::Result<bool> {
         }
         Err(failure) => {
             ensure!(failure.from_server && failure.kind() == ErrorKind::Unavailable, "{failure}");
+            println!("{failure}");
             Ok(false)
         }
     }

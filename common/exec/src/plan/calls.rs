@@ -108,8 +108,19 @@ impl WorkerChannel for Callee {
         refresh::mark(&mut headers);
         let named = self.naming(context);
         let tasks = keep_alive::tasks(&request)?;
-        let messages = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
-        let messages = messages.map_err(named.clone())?.map_err(named);
+        let query = request.task_key.query_id;
+        let delivered = self.inner.coordinator_channel(headers, request, to_worker, metrics, context).await;
+        let messages = match delivered.map_err(named.clone()) {
+            Ok(messages) => messages.map_err(named),
+            Err(error) => {
+                if let DataFusionError::External(source) = &error
+                    && let Some(error) = source.downcast_ref::<Error>()
+                {
+                    self.channels.undelivered.record(query, error.clone());
+                }
+                return Err(error);
+            }
+        };
         // The library reads these messages until the query ends.
         let renewing = keep_alive::run(tasks, self.channels.clone(), Arc::clone(context), keep_alive::INTERVAL);
         Ok(messages.take_until(renewing).boxed())
@@ -124,12 +135,17 @@ impl WorkerChannel for Callee {
     ) -> Result<Vec<BoxStream<'static, Result<RecordBatch>>>> {
         refresh::mark(&mut headers);
         let named = self.naming(context);
+        let (query, undelivered) = (request.task_key.query_id, &self.channels.undelivered);
         let mut streams = Vec::new();
         for request in calls_for(request, context.session_config()) {
-            let called = self.inner.execute_task(headers.clone(), request, metrics.clone(), context).await;
+            let called = tokio::select! {
+                biased;
+                called = self.inner.execute_task(headers.clone(), request, metrics.clone(), context) => called,
+                error = undelivered.failure(query) => Err(error.into()),
+            };
             streams.extend(called.map_err(named.clone())?);
         }
-        Ok(streams.into_iter().map(|rows| rows.map_err(named.clone()).boxed()).collect())
+        Ok(streams.into_iter().map(|rows| undelivered.guard(query, rows.map_err(named.clone()).boxed())).collect())
     }
 
     async fn get_worker_info(&mut self, request: GetWorkerInfoRequest) -> Result<GetWorkerInfoResponse> {

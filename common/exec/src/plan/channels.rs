@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tonic::transport::Channel;
 use url::Url;
 
-use super::reports::Reporting;
+use super::{reports::Reporting, undelivered::UndeliveredPlans};
 
 pub use ancho_core::rpc::CONNECTION_WINDOW;
 pub use ancho_core::rpc::KEEP_ALIVE_INTERVAL;
@@ -32,6 +32,7 @@ pub use ancho_core::rpc::endpoint;
 pub struct Channels {
     calls: Pool,
     tasks: Pool,
+    pub(super) undelivered: UndeliveredPlans,
 }
 
 #[derive(Debug, Clone, Default)]

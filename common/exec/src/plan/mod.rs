@@ -52,6 +52,7 @@ pub mod source_scan;
 pub mod stable_scan;
 mod task_root;
 mod task_span;
+mod undelivered;
 pub mod write;
 
 pub use ancho_core::row_ids;
