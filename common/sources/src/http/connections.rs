@@ -62,11 +62,15 @@ pub(super) fn pool(options: &Options) -> Result<Client> {
     Ok(client)
 }
 
-/// Transient, unless TLS refused the server. The URL is left out, since its query may have a secret.
 pub(super) fn request_error(error: reqwest::Error) -> Error {
     if error.is_connect() && error.is_timeout() {
         return Error::unavailable("no connection to the server was made within `connect_timeout`");
     }
+    transport_error("the request failed", error)
+}
+
+/// Transient, unless TLS refused the server. The URL is left out, since its query may have a secret.
+pub(crate) fn transport_error(context: &str, error: reqwest::Error) -> Error {
     let error = error.without_url();
     let mut cause: &(dyn StdError + 'static) = &error;
     loop {
@@ -79,5 +83,5 @@ pub(super) fn request_error(error: reqwest::Error) -> Error {
     }
     let kind =
         if error.is_builder() || cause.is::<rustls::Error>() { ErrorKind::Invalid } else { ErrorKind::Unavailable };
-    Error::new(kind, format!("the request failed: {cause}"))
+    Error::new(kind, format!("{context}: {cause}"))
 }

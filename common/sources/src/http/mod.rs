@@ -3,7 +3,7 @@
 mod api;
 mod body;
 mod client;
-mod connections;
+pub(crate) mod connections;
 pub mod file;
 mod filters;
 mod rows;

@@ -1,5 +1,5 @@
 //! Loads a table's metadata from a REST catalog.
-use std::{collections::HashMap, error::Error as StdError, io};
+use std::collections::HashMap;
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -16,7 +16,10 @@ use super::{
     directory::{MAX_METADATA_BYTES, too_large},
     metadata::Metadata,
 };
-use crate::lake::{blocking, storage::Storage};
+use crate::{
+    http::connections::transport_error,
+    lake::{blocking, storage::Storage},
+};
 
 #[derive(Deserialize)]
 struct Token {
@@ -120,17 +123,5 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
 }
 
 fn request_error(error: reqwest::Error) -> Error {
-    let error = error.without_url();
-    let mut cause: &(dyn StdError + 'static) = &error;
-    loop {
-        // An I/O error's `source` skips the error that it wraps.
-        cause = match (cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref), cause.source()) {
-            (Some(wrapped), _) => wrapped,
-            (None, Some(source)) => source,
-            (None, None) => break,
-        };
-    }
-    let kind =
-        if error.is_builder() || cause.is::<rustls::Error>() { ErrorKind::Invalid } else { ErrorKind::Unavailable };
-    Error::new(kind, format!("the catalog cannot be reached: {cause}"))
+    transport_error("the catalog cannot be reached", error)
 }
