@@ -94,6 +94,10 @@ fn json_and_uuid_columns_are_checked_on_every_write_path() {
                 ("SELECT count(*) FROM t a JOIN t b ON a.parent = b.id", Ok("3")),
                 ("CREATE TABLE c AS SELECT id, doc->0 AS head, CAST(parent AS VARCHAR) AS parent FROM t", Ok("")),
                 ("DESCRIBE c", Ok("id,UUID,YES,head,JSON,YES,parent,Utf8View,YES")),
+                (
+                    "SELECT data_type FROM information_schema.columns WHERE table_name = 'c' ORDER BY ordinal_position",
+                    Ok("UUID,JSON,Utf8View"),
+                ),
             ],
         )
         .await?;

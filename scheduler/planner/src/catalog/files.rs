@@ -24,7 +24,7 @@ use datafusion::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{column_defaults, keys, time_zone, views};
+use super::{columns, keys, time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -75,7 +75,7 @@ pub async fn plan(session: &SessionState, mut statement: Statement) -> Result<Lo
     if has_views {
         views::check_size(&plan)?;
     }
-    Box::pin(column_defaults::fill(session, plan)).await
+    Box::pin(columns::fill(session, plan)).await
 }
 
 /// The same once its views are planned. `tag` tells its scans of files from those of other parts of the final plan.

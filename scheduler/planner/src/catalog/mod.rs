@@ -1,5 +1,5 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
-mod column_defaults;
+mod columns;
 mod comments;
 pub mod definition;
 pub mod federation;

@@ -178,4 +178,14 @@ mod tests {
         assert!(find(r#"{"a": 1, "#, &parse("a").unwrap()).is_err());
         assert_eq!(minified(r#"{ "a\" b" : [ 1 ] }"#), r#"{"a\" b":[1]}"#);
     }
+
+    #[test]
+    fn wildcards_are_refused_by_name() {
+        for path in ["$.*", "$.**", "$[*]", "$..a", "$.a[*].b", "$.a[0].*", r#"$."a"..b"#] {
+            assert!(parse(path).unwrap_err().message.contains("wildcards are not supported"), "{path}");
+        }
+        for path in [r#"$."*""#, "/*", "*"] {
+            assert_eq!(find(r#"{"a": 1, "*": 2}"#, &parse(path).unwrap()).unwrap(), Some("2"), "{path}");
+        }
+    }
 }
