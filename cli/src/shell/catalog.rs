@@ -1,5 +1,8 @@
 //! Names and columns of the tables that a server has.
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    convert::type_name,
+    error::{Error, Result},
+};
 use arrow::{
     array::{Array, AsArray, RecordBatch},
     datatypes::{DataType, Schema},
@@ -128,30 +131,20 @@ fn escape_pattern(name: &str) -> String {
 #[must_use]
 pub fn sql_type(data_type: &DataType) -> String {
     match data_type {
-        DataType::Boolean => "BOOLEAN".into(),
-        DataType::Int8 => "TINYINT".into(),
-        DataType::Int16 => "SMALLINT".into(),
-        DataType::Int32 => "INT".into(),
-        DataType::Int64 => "BIGINT".into(),
-        DataType::UInt8 => "TINYINT UNSIGNED".into(),
-        DataType::UInt16 => "SMALLINT UNSIGNED".into(),
-        DataType::UInt32 => "INT UNSIGNED".into(),
-        DataType::UInt64 => "BIGINT UNSIGNED".into(),
-        DataType::Float32 => "FLOAT".into(),
-        DataType::Float64 => "DOUBLE".into(),
-        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => "VARCHAR".into(),
-        DataType::Binary | DataType::LargeBinary | DataType::BinaryView => "BYTEA".into(),
-        DataType::Date32 | DataType::Date64 => "DATE".into(),
         DataType::Timestamp(_, None) => "TIMESTAMP".into(),
         DataType::Timestamp(_, Some(zone)) => format!("TIMESTAMP WITH TIME ZONE ({zone})"),
-        DataType::Time32(_) | DataType::Time64(_) => "TIME".into(),
         DataType::Decimal32(p, s)
         | DataType::Decimal64(p, s)
         | DataType::Decimal128(p, s)
         | DataType::Decimal256(p, s) => {
             format!("DECIMAL({p}, {s})")
         }
-        other => other.to_string(),
+        DataType::Dictionary(..)
+        | DataType::List(_)
+        | DataType::LargeList(_)
+        | DataType::FixedSizeList(..)
+        | DataType::Struct(_) => data_type.to_string(),
+        other => type_name(other),
     }
 }
 

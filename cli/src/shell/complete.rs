@@ -1,6 +1,7 @@
 //! Completion at the prompt: keywords, tables, columns and the shell's own commands.
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ancho_common::sql_text::quoted_identifier;
 use rustyline::{Context, Helper, completion::Completer, highlight::Highlighter, hint::Hinter, validate::Validator};
 
 use super::catalog::TableEntry;
@@ -52,7 +53,7 @@ pub fn quoted(name: &str) -> String {
     let plain = !name.is_empty()
         && !name.starts_with(|c: char| c.is_ascii_digit())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_');
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+    if plain { name.to_owned() } else { quoted_identifier(name) }
 }
 
 fn starts_with_folded(name: &str, prefix: &str) -> bool {

@@ -216,6 +216,13 @@ pub fn folded(name: &Ident) -> String {
     if name.quote_style.is_some() { name.value.clone() } else { name.value.to_lowercase() }
 }
 
+/// The identifier that resolves to exactly this name. Its `Display` does not escape every quote, so SQL text needs
+/// [`quoted_identifier`](crate::sql_text::quoted_identifier).
+#[must_use]
+pub fn quoted(name: &str) -> Ident {
+    Ident::with_quote('"', name)
+}
+
 #[cfg(test)]
 mod tests {
     use datafusion::sql::parser::DFParserBuilder;

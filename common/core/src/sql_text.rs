@@ -1,4 +1,4 @@
-//! Scans SQL text into strings, comments, words and other characters.
+//! Scans SQL text into strings, comments, words and other characters, and quotes identifiers.
 //!
 //! Unlike sqlparser's tokenizer it allocates nothing, so it can run before the size limits are checked, and it accepts
 //! incomplete input.
@@ -103,6 +103,12 @@ impl Scanner {
     }
 }
 
+/// A name in double quotes, which SQL reads as exactly that name.
+#[must_use]
+pub fn quoted_identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
 /// Length of what the first byte quotes; a doubled quote stands for itself.
 fn quoted_len(text: &[u8], escapes: bool) -> Option<usize> {
     let (quote, mut at) = (text[0], 1);
@@ -159,6 +165,11 @@ mod tests {
         assert_eq!(texts(Scanner { dollars_in_words: true, ..default }, "ä$b c"), ["ä$b", " ", "c"]);
         assert_eq!(texts(default, "/*!a*/"), ["/*!a*/"]);
         assert_eq!(texts(Scanner { bang_comments: false, ..default }, "/*!a"), ["/", "*", "!", "a"]);
+    }
+
+    #[test]
+    fn every_quote_in_an_identifier_is_doubled() {
+        assert_eq!(quoted_identifier(r#"A""b\"c"#), r#""A""""b\""c""#);
     }
 
     #[test]

@@ -2,8 +2,10 @@
 use std::collections::BTreeMap;
 
 use ancho_common::{
+    convert::type_name,
     durability::{DURABILITY, Durability},
     error::{Error, Result},
+    sql_text::quoted_identifier,
     table_options::{CLUSTER_BY, IN_MEMORY, MEMORY_LIMIT, TableOptions, is_of_snapshots},
     text_types::TextType,
 };
@@ -90,6 +92,11 @@ fn definition(table: &Table, has_store: bool) -> Result<String> {
     if !cluster_by.is_empty() {
         text += &format!("\nCLUSTER BY ({})", identifiers(&cluster_by));
     }
+    // These only name what the option `indexes` lists. A unique index also has its constraint among the elements.
+    for (name, columns) in table.constraints()?.indexes {
+        text +=
+            &format!(";\nCREATE INDEX {} ON {} ({})", identifier(&name), qualified(&table.name), identifiers(&columns));
+    }
     Ok(match &table.dataset {
         None => text,
         Some(dataset) => format!(
@@ -130,24 +137,17 @@ pub(super) fn column(field: &Field) -> String {
 /// The SQL type that is stored as exactly this Arrow type.
 fn sql_type(data_type: &DataType) -> Option<String> {
     let nested = |field: &Field| sql_type(field.data_type()).filter(|_| field.is_nullable());
-    let name = match data_type {
-        DataType::Boolean => "BOOLEAN",
-        DataType::Int8 => "TINYINT",
-        DataType::Int16 => "SMALLINT",
-        DataType::Int32 => "INT",
-        DataType::Int64 => "BIGINT",
-        DataType::UInt8 => "TINYINT UNSIGNED",
-        DataType::UInt16 => "SMALLINT UNSIGNED",
-        DataType::UInt32 => "INT UNSIGNED",
-        DataType::UInt64 => "BIGINT UNSIGNED",
-        DataType::Float32 => "REAL",
-        DataType::Float64 => "DOUBLE",
-        DataType::Utf8View => "VARCHAR",
-        DataType::Binary => "BYTEA",
-        DataType::Date32 => "DATE",
-        DataType::Time64(TimeUnit::Nanosecond) => "TIME",
+    match data_type {
+        DataType::Boolean
+        | DataType::Float64
+        | DataType::Utf8View
+        | DataType::Binary
+        | DataType::Date32
+        | DataType::Time64(TimeUnit::Nanosecond) => Some(type_name(data_type)),
+        integer if integer.is_integer() => Some(type_name(integer)),
+        DataType::Float32 => Some("REAL".to_owned()),
         DataType::Decimal128(precision, scale) | DataType::Decimal256(precision @ 39.., scale) => {
-            return Some(format!("DECIMAL({precision}, {scale})"));
+            Some(format!("DECIMAL({precision}, {scale})"))
         }
         DataType::Timestamp(unit, zone) if zone.as_deref().is_none_or(|zone| zone == "+00:00") => {
             let digits = match unit {
@@ -156,25 +156,24 @@ fn sql_type(data_type: &DataType) -> Option<String> {
                 TimeUnit::Microsecond => 6,
                 TimeUnit::Nanosecond => 9,
             };
-            return Some(format!("TIMESTAMP({digits}){}", if zone.is_some() { " WITH TIME ZONE" } else { "" }));
+            Some(format!("TIMESTAMP({digits}){}", if zone.is_some() { " WITH TIME ZONE" } else { "" }))
         }
-        DataType::List(item) => return Some(format!("{}[]", nested(item)?)),
+        DataType::List(item) => Some(format!("{}[]", nested(item)?)),
         DataType::Struct(fields) => {
             let fields = fields.iter().map(|field| Some(format!("{} {}", identifier(field.name()), nested(field)?)));
             let fields = fields.collect::<Option<Vec<_>>>()?.join(", ");
             // After `>>` the parser would take `[]` for a part of the inner type.
-            return Some(format!("STRUCT<{fields}{}>", if fields.ends_with('>') { " " } else { "" }));
+            Some(format!("STRUCT<{fields}{}>", if fields.ends_with('>') { " " } else { "" }))
         }
-        _ => return None,
-    };
-    Some(name.to_owned())
+        _ => None,
+    }
 }
 
 pub(super) fn identifier(name: &str) -> String {
     let plain = name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
         && !ALL_KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(name));
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+    if plain { name.to_owned() } else { quoted_identifier(name) }
 }
 
 pub(super) fn identifiers(names: &[String]) -> String {

@@ -5,7 +5,7 @@ use ancho_common::{
     convert::find_name,
     error::{Error, ErrorKind, Result},
     source::Format,
-    sql_text::Scanner,
+    sql_text::{Scanner, quoted_identifier},
 };
 use ancho_scheduler::frontend::{edge::edge_type, ingest_options::TableLayout};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
@@ -39,7 +39,7 @@ pub(super) fn default_name(path: &Path) -> Option<String> {
 
 /// The columns of a table, if it exists.
 pub(super) async fn columns(connection: &mut Connection, table: &TableReference) -> Result<Option<Schema>> {
-    let parts: Vec<String> = table.to_vec().iter().map(|part| format!("\"{}\"", part.replace('"', "\"\""))).collect();
+    let parts: Vec<String> = table.to_vec().iter().map(|part| quoted_identifier(part)).collect();
     match result_columns(connection, format!("SELECT * FROM {}", parts.join("."))).await {
         Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
         other => other.map(Some),

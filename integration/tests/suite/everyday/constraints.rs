@@ -134,6 +134,12 @@ mod full {
             "CREATE TABLE whole (\n  a INT NOT NULL DEFAULT 1,\n  z INT,\n  CONSTRAINT by_b UNIQUE (z),\n  \
              CONSTRAINT c_check CHECK (a < \"z\")\n)\nWITH (indexes = 'z')",
         ),
+        ("CREATE INDEX \"By z\" ON whole (z)", "0"),
+        (
+            "SHOW CREATE TABLE whole",
+            "CREATE TABLE whole (\n  a INT NOT NULL DEFAULT 1,\n  z INT,\n  CONSTRAINT by_b UNIQUE (z),\n  \
+             CONSTRAINT c_check CHECK (a < \"z\")\n)\nWITH (indexes = 'z');\nCREATE INDEX \"By z\" ON whole (z)",
+        ),
         ("DROP INDEX by_b", "0"),
         ("DROP INDEX by_b", "!42P01 index by_b"),
         ("INSERT INTO c VALUES (0, 3)", "1"),

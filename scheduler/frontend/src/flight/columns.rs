@@ -1,6 +1,7 @@
 //! The metadata that Flight SQL defines for the columns of a listed table.
 use std::collections::HashMap;
 
+use ancho_core::convert;
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 
 use crate::{
@@ -38,22 +39,11 @@ fn described(table: &TableInfo, field: &Field) -> Field {
 /// As GetXdbcTypeInfo names it.
 fn type_name(data_type: &DataType) -> String {
     let name = match data_type {
-        DataType::Boolean => "BOOLEAN",
-        DataType::Int8 => "TINYINT",
-        DataType::Int16 => "SMALLINT",
         DataType::Int32 => "INTEGER",
-        DataType::Int64 => "BIGINT",
-        DataType::UInt8 => "TINYINT UNSIGNED",
-        DataType::UInt16 => "SMALLINT UNSIGNED",
         DataType::UInt32 => "INTEGER UNSIGNED",
-        DataType::UInt64 => "BIGINT UNSIGNED",
         DataType::Float16 | DataType::Float32 => "REAL",
-        DataType::Float64 => "DOUBLE",
         DataType::Decimal128(..) | DataType::Decimal256(..) => "DECIMAL",
-        DataType::Utf8 | DataType::LargeUtf8 => "VARCHAR",
-        DataType::Binary | DataType::LargeBinary | DataType::FixedSizeBinary(_) => "BYTEA",
-        DataType::Date32 | DataType::Date64 => "DATE",
-        DataType::Time32(_) | DataType::Time64(_) => "TIME",
+        DataType::FixedSizeBinary(_) => "BYTEA",
         DataType::Timestamp(_, None) => "TIMESTAMP",
         DataType::Timestamp(_, Some(_)) => "TIMESTAMP WITH TIME ZONE",
         DataType::Interval(_) | DataType::Duration(_) => "INTERVAL",
@@ -62,7 +52,7 @@ fn type_name(data_type: &DataType) -> String {
         DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
             return format!("{}[]", type_name(item.data_type()));
         }
-        other => return other.to_string().to_uppercase(),
+        other => return convert::type_name(other).to_uppercase(),
     };
     name.to_owned()
 }

@@ -10,10 +10,11 @@ mod settings;
 mod state;
 mod values;
 
+pub use ancho_core::sql_text::quoted_identifier as quoted;
+
 pub use self::{
     cookie::COOKIE_NAME,
     registry::{Lease, Sessions},
     settings::Settings,
     state::Session,
-    values::quoted,
 };

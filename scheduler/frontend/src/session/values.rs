@@ -1,6 +1,7 @@
 //! Parses and formats the values of settings: durations, time zones and lists of schemas.
 use std::time::Duration;
 
+use ancho_core::sql_text::quoted_identifier;
 use arrow::array::timezone::Tz;
 
 /// PostgreSQL's limit on timeouts.
@@ -91,15 +92,9 @@ fn unquoted(part: &str) -> Option<String> {
     (!name.is_empty()).then_some(name)
 }
 
-/// A name in double quotes, as SQL and `search_path` read it.
-#[must_use]
-pub fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 /// The inverse of [`names`].
 pub(super) fn names_text(names: &[String]) -> String {
     let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_');
-    let names: Vec<String> = names.iter().map(|n| if is_plain(n) { n.clone() } else { quoted(n) }).collect();
+    let names: Vec<String> = names.iter().map(|n| if is_plain(n) { n.clone() } else { quoted_identifier(n) }).collect();
     names.join(", ")
 }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, ops::ControlFlow};
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{folded, quoted},
     error::{Error, Result},
     walk::Walk,
 };
@@ -208,10 +208,6 @@ impl Names<'_> {
 #[must_use]
 pub fn of_parts(parts: &[&str]) -> ObjectName {
     ObjectName::from(parts.iter().copied().map(quoted).collect::<Vec<_>>())
-}
-
-fn quoted(name: &str) -> Ident {
-    Ident::with_quote('"', name)
 }
 
 fn prepend(name: &mut ObjectName, schema: &str) {

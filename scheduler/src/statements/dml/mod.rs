@@ -14,12 +14,13 @@ mod written;
 use std::sync::Arc;
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{folded, quoted},
     error::{Condition, Error, Result},
     plan::{
         changes::{NEW_COLUMN, WriteForm},
         row_ids,
     },
+    sql_text::quoted_identifier,
 };
 use ancho_control::state::{Table, TableName};
 use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
@@ -29,9 +30,9 @@ use datafusion::{
     logical_expr::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
-            Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Ident, Merge, ObjectName,
-            Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate, Update,
-            UpdateTableFromKind, Value, With,
+            Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Merge, ObjectName, Query,
+            Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate, Update, UpdateTableFromKind,
+            Value, With,
         },
     },
 };
@@ -144,7 +145,7 @@ impl Change {
 
 /// The update that gives a new column its default.
 pub(crate) fn backfill(table: &Table, column: &str) -> Result<Change> {
-    let (schema, name, column) = (quoted(&table.name.schema), quoted(&table.name.table), quoted(column));
+    let [schema, name, column] = [table.name.schema.as_str(), table.name.table.as_str(), column].map(quoted_identifier);
     match Statement::parse(&format!("UPDATE {schema}.{name} SET {column} = DEFAULT WHERE {column} IS NULL"))? {
         Statement::Change(change) => Ok(change),
         _ => Err(Error::internal("an UPDATE was parsed as something else")),
@@ -156,9 +157,9 @@ pub(crate) fn backfill(table: &Table, column: &str) -> Result<Change> {
 /// # Errors
 /// Only faults of this module.
 pub fn every_row(table: &Table) -> Result<Box<Query>> {
-    let names: Vec<String> = row_ids::fields().iter().map(|field| quoted(field.name()).to_string()).collect();
+    let names: Vec<String> = row_ids::fields().iter().map(|field| quoted_identifier(field.name())).collect();
     let schema = rows_schema(&table.name);
-    let relation = [CATALOG, &schema, &table.name.table].map(|part| quoted(part).to_string()).join(".");
+    let relation = [CATALOG, &schema, &table.name.table].map(quoted_identifier).join(".");
     parse_query(&format!("SELECT {} FROM {relation}", names.join(", ")))
 }
 
@@ -270,11 +271,6 @@ fn changed_rows(target: &Target<'_>, table: &Table, mut values: Vec<Option<SqlEx
         .chain(target.row_names())
         .chain([SelectItem::ExprWithAlias { expr: SqlExpr::value(Value::Boolean(adds)), alias: quoted(NEW_COLUMN) }])
         .collect()
-}
-
-/// An identifier as the planner is to take it.
-fn quoted(name: &str) -> Ident {
-    Ident::with_quote('"', name)
 }
 
 fn select_of(query: &mut Query) -> Result<&mut Select> {

@@ -16,7 +16,7 @@ mod wrapped;
 use std::ops::ControlFlow;
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{folded, quoted},
     error::{Error, Result},
     walk::Walk,
 };
@@ -31,7 +31,7 @@ use datafusion::{
 use futures::FutureExt;
 
 use self::{
-    refer::{Merged, Refer, Renamed, columns, quoted},
+    refer::{Merged, Refer, Renamed, columns},
     walk::{InExpressions, expressions},
 };
 use super::duplicate_columns::MARK;

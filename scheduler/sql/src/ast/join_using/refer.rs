@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{folded, quoted},
     error::{Error, Result},
 };
 use datafusion::logical_expr::sqlparser::ast::{
@@ -31,10 +31,6 @@ impl Renamed {
         let (before, now) = self.columns.iter().find(|(before, _)| *before == column)?;
         (before != now).then_some(now.as_str())
     }
-}
-
-pub(super) fn quoted(name: &str) -> Ident {
-    Ident::with_quote('"', name)
 }
 
 /// What the columns of a FROM clause have become.

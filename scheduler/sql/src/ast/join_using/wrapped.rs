@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{
-    dialect::folded,
+    dialect::{folded, quoted},
     error::{Condition, Error, Result},
     walk::Walk,
 };
@@ -15,7 +15,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use super::{
     Keeps, Separate, binary, not_told,
-    refer::{Merged, Refer, Renamed, quoted},
+    refer::{Merged, Refer, Renamed},
     set_on,
     walk::{InExpressions, conditions},
 };
