@@ -1,7 +1,7 @@
 //! One immutable data file of an open partition.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use datafusion::common::Statistics;
 use object_store::path::Path as ObjectPath;
@@ -32,7 +32,8 @@ pub(crate) struct DataFile {
     pub(crate) sums: Mutex<Option<BlockSums>>,
     /// Of all rows that the file holds, deleted or not; so are the statistics, which makes them fit for pruning.
     pub(crate) summary: DataSummary,
-    pub(crate) statistics: Arc<Statistics>,
+    /// Owned by the views that show the file: they are several times the summary, and replaced files stay for minutes.
+    statistics: Mutex<Weak<Statistics>>,
     /// The schema that it was written with; summary and statistics have its columns.
     pub(crate) schema: Arc<TableSchema>,
 }
@@ -50,7 +51,17 @@ impl DataFile {
             sha256: record.sha256,
             sums: Mutex::new(record.sums.clone()),
             summary: record.summary.clone(),
-            statistics: Arc::new(record.summary.statistics()),
+            statistics: Mutex::default(),
+        })
+    }
+
+    /// The summary in DataFusion's form.
+    pub(crate) fn statistics(&self) -> Arc<Statistics> {
+        let mut shared = self.statistics.lock();
+        shared.upgrade().unwrap_or_else(|| {
+            let statistics = Arc::new(self.summary.statistics());
+            *shared = Arc::downgrade(&statistics);
+            statistics
         })
     }
 

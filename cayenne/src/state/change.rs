@@ -9,6 +9,7 @@ use std::sync::Arc;
 use roaring::RoaringTreemap;
 use uuid::Uuid;
 
+use super::vectors::VectorHistory;
 use super::{CataloguedFile, Lifetime, State, VersionView, VisibleFile};
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
@@ -274,21 +275,22 @@ impl State {
                 if !goes && vector.is_none() {
                     continue;
                 }
-                for (_, lifetime) in entry.vectors.iter_mut().filter(|(_, lifetime)| lifetime.removed.is_none()) {
-                    lifetime.removed = Some(generation);
-                }
+                entry.vectors.end(generation);
                 if goes {
                     entry.lifetime.removed = Some(generation);
                 }
-                entry.vectors.extend(vector.map(|vector| (vector, Lifetime::from(generation))));
+                if let Some(vector) = vector {
+                    entry.vectors.push(vector, Lifetime::from(generation));
+                }
             }
         }
-        self.files.extend(change.added.into_iter().map(|file| CataloguedFile {
-            lifetime: Lifetime::from(generation),
-            sequence: change.sequence,
-            vectors: newer.remove(&file.id).map(|vector| (vector, Lifetime::from(generation))).into_iter().collect(),
-            file,
-        }));
+        for file in change.added {
+            let (lifetime, mut vectors) = (Lifetime::from(generation), VectorHistory::default());
+            if let Some(vector) = newer.remove(&file.id) {
+                vectors.push(vector, lifetime);
+            }
+            self.files.push(CataloguedFile { file, lifetime, sequence: change.sequence, vectors });
+        }
         self.current = change.view;
     }
 }

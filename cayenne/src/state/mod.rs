@@ -4,6 +4,7 @@ mod change;
 mod moved;
 pub(crate) mod records;
 mod transaction;
+mod vectors;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
@@ -13,6 +14,7 @@ use datafusion::common::Statistics;
 use uuid::Uuid;
 
 use self::records::{Loaded, WriteRecord};
+use self::vectors::VectorHistory;
 use crate::error::{Error, Place, Result};
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
@@ -49,19 +51,15 @@ struct CataloguedFile {
     file: Arc<DataFile>,
     lifetime: Lifetime,
     sequence: u64,
-    vectors: Vec<(Arc<DeletionVector>, Lifetime)>,
+    vectors: VectorHistory,
 }
 
 impl CataloguedFile {
     fn visible_in(&self, generation: u64, schema: &TableSchema) -> Option<VisibleFile> {
         self.lifetime.covers(generation).then(|| VisibleFile {
-            deleted: self.deleted_in(generation).cloned(),
+            deleted: self.vectors.at(generation),
             ..VisibleFile::new(&self.file, self.sequence, schema)
         })
-    }
-
-    fn deleted_in(&self, generation: u64) -> Option<&Arc<DeletionVector>> {
-        self.vectors.iter().find(|(_, lifetime)| lifetime.covers(generation)).map(|(vector, _)| vector)
     }
 }
 
@@ -72,6 +70,8 @@ pub(crate) struct VisibleFile {
     pub(crate) deleted: Option<Arc<DeletionVector>>,
     /// The generation whose deletes the file's rows have seen.
     pub(crate) sequence: u64,
+    /// In the file's own columns.
+    statistics: Arc<Statistics>,
     /// What is known about the file in the columns of the version, where those are not the file's own.
     adapted: Option<Arc<Adapted>>,
 }
@@ -85,7 +85,8 @@ struct Adapted {
 impl VisibleFile {
     /// A file without deleted rows, in a version with columns `schema`.
     pub(crate) fn new(file: &Arc<DataFile>, sequence: u64, schema: &TableSchema) -> Self {
-        let mut visible = Self { file: Arc::clone(file), deleted: None, sequence, adapted: None };
+        let statistics = file.statistics();
+        let mut visible = Self { file: Arc::clone(file), deleted: None, sequence, statistics, adapted: None };
         visible.adapt(schema);
         visible
     }
@@ -110,7 +111,7 @@ impl VisibleFile {
 
     /// The same in DataFusion's form.
     pub(crate) fn statistics(&self) -> &Arc<Statistics> {
-        self.adapted.as_ref().map_or(&self.file.statistics, |adapted| &adapted.statistics)
+        self.adapted.as_ref().map_or(&self.statistics, |adapted| &adapted.statistics)
     }
 
     pub(crate) fn deleted_rows(&self) -> u64 {
@@ -224,10 +225,10 @@ impl State {
         }) {
             return Err(damaged(format!("staged write {id} does not have all its deletes")));
         }
-        let mut vectors: HashMap<String, Vec<(Arc<DeletionVector>, Lifetime)>> = HashMap::new();
+        let mut vectors: HashMap<String, VectorHistory> = HashMap::new();
         for record in loaded.vectors {
             let lifetime = Lifetime { added: record.added, removed: record.removed };
-            vectors.entry(record.file).or_default().push((Arc::new(record.vector), lifetime));
+            vectors.entry(record.file).or_default().push(Arc::new(record.vector), lifetime);
         }
         let mut files = Vec::new();
         for record in &loaded.files {
@@ -237,7 +238,7 @@ impl State {
                 (Some(added), Some(sequence)) => {
                     let lifetime = Lifetime { added, removed: record.removed };
                     let vectors = vectors.remove(&record.path).unwrap_or_default();
-                    let newest = vectors.iter().map(|(vector, _)| vector.rows()).max().unwrap_or(0);
+                    let newest = vectors.newest_rows();
                     // Every vector holds all of the one before it. Emptied files keep their last one.
                     if newest != record.deleted_rows {
                         return Err(Error::VectorDamaged {
@@ -404,17 +405,9 @@ impl State {
                 expendable.files.push(Arc::clone(&entry.file));
                 return false;
             }
-            let last = entry.vectors.len().saturating_sub(1);
-            let mut index = 0;
-            entry.vectors.retain(|(_, lifetime)| {
-                // The last one stays with its file: what the file's row says is checked against it.
-                let needed = index == last || is_needed(*lifetime);
-                index += 1;
-                if !needed {
-                    expendable.vectors.push((Arc::clone(&entry.file), lifetime.added));
-                }
-                needed
-            });
+            for added in entry.vectors.expire(is_needed) {
+                expendable.vectors.push((Arc::clone(&entry.file), added));
+            }
             true
         });
         self.moved.keep_from(self.files.iter().map(|entry| entry.file.id).collect());
@@ -443,10 +436,7 @@ fn rows_in(files: &[CataloguedFile], generation: u64) -> u64 {
     files
         .iter()
         .filter(|entry| entry.lifetime.covers(generation))
-        .map(|entry| {
-            let deleted = entry.deleted_in(generation).map_or(0, |vector| vector.rows());
-            entry.file.summary.rows.saturating_sub(deleted)
-        })
+        .map(|entry| entry.file.summary.rows.saturating_sub(entry.vectors.rows_at(generation)))
         .sum()
 }
 

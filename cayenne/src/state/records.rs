@@ -66,6 +66,7 @@ pub(crate) struct Loaded {
     pub(crate) schemas: Schemas,
     pub(crate) versions: Vec<VersionRecord>,
     pub(crate) files: Vec<FileRecord>,
+    /// Those of one file oldest first.
     pub(crate) vectors: Vec<VectorRecord>,
     pub(crate) staged: Vec<WriteRecord>,
     pub(crate) staged_deletes: Vec<StagedDelete>,
