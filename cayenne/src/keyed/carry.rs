@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::reader::KeyReader;
 use crate::error::Result;
 use crate::format::deletion_vector::DeletionVector;
+use crate::format::session::cores;
 use crate::keys::encoder::Key;
 use crate::keys::memory::KeyMemory;
 use crate::keys::write_keys::{KeyRule, WriteKeys};
@@ -24,9 +25,8 @@ impl Partition {
     /// Whether rewrites of files follow deletes that come meanwhile, or give way to them.
     pub(crate) fn carries_deletes(&self) -> bool {
         let inner = &self.inner;
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         let (bytes, target) = (self.summary().bytes, inner.tuning().target_file_bytes);
-        inner.settings.deletion_mode.goes_by_key(inner.unique_key().is_some(), bytes, target, cpus)
+        inner.settings.deletion_mode.goes_by_key(inner.unique_key().is_some(), bytes, target, cores())
     }
 }
 

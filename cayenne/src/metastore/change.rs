@@ -277,8 +277,11 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
 /// Stamps files and deletion vectors with the generation of a change.
 fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[EncodedVector]) -> rusqlite::Result<()> {
     let generation = signed(change.view.generation);
+    // Only the newest vector of a file is open. Naming it saves a scan of those of all retained versions.
     let mut end_vector = tx.prepare_cached(
-        "UPDATE deletion_vectors SET removed_generation = ?2 WHERE file = ?1 AND removed_generation IS NULL",
+        "UPDATE deletion_vectors SET removed_generation = ?2
+         WHERE file = ?1 AND removed_generation IS NULL
+           AND added_generation = (SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1)",
     )?;
     let mut remove = tx.prepare_cached("UPDATE files SET removed_generation = ?2 WHERE path = ?1")?;
     for file in &change.removed {
