@@ -198,13 +198,8 @@ impl Partition {
             }
         }
         let replaced = replacement.commit().await?;
-        // Otherwise frequent small writes fill both caches with files that nobody reads again.
-        let cache = &self.inner.options.cache;
-        for entry in &picked {
-            cache.footers().remove(&entry.file.location(&self.inner.place));
-        }
-        let gone: Vec<Uuid> = picked.iter().map(|entry| entry.file.id).collect();
-        cache.segments().evict(&gone).await;
+        let gone: Vec<_> = picked.iter().map(|entry| Arc::clone(&entry.file)).collect();
+        self.evict_cached(&gone).await;
         Ok(CompactionReport {
             passes: 1,
             files_in: replaced.files_out,

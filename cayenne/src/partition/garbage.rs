@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use uuid::Uuid;
+
 use crate::error::Result;
 use crate::failpoint::Step;
+use crate::file::data_file::DataFile;
 use crate::format::layout;
 use crate::metastore::Expired;
 use crate::options::to_ms;
@@ -40,6 +43,17 @@ impl Partition {
             Ok(report)
         })
         .await
+    }
+
+    /// Evicts the cache entries of replaced files. Otherwise frequent small writes fill both caches with files that nobody
+    /// reads again.
+    pub(crate) async fn evict_cached(&self, files: &[Arc<DataFile>]) {
+        let cache = &self.inner.options.cache;
+        for file in files {
+            cache.footers().remove(&file.location(&self.inner.place));
+        }
+        let ids: Vec<Uuid> = files.iter().map(|file| file.id).collect();
+        cache.segments().evict(&ids).await;
     }
 }
 

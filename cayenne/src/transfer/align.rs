@@ -107,8 +107,8 @@ impl Alignment {
             None => None,
         };
         let manifest = manifest.clone();
-        let guard = partition
-            .blocking("aligning files", move |inner| swap(inner, &manifest, &here, created).map(|()| guard))
+        let (gone, guard) = partition
+            .blocking("aligning files", move |inner| swap(inner, &manifest, &here, created).map(|gone| (gone, guard)))
             .await?;
         // Not needed for what was asked: who needs the index takes in what it does not know.
         if let (Some(keyed), Some(guard)) = (keyed, guard) {
@@ -120,6 +120,7 @@ impl Alignment {
                 tracing::debug!(%error, "the keys of new files are not indexed yet");
             }
         }
+        partition.evict_cached(&gone).await;
         Ok(())
     }
 }
@@ -156,12 +157,13 @@ fn added(
     Ok((records, files))
 }
 
+/// Returns the files that were replaced.
 fn swap(
     inner: &Arc<Inner>,
     manifest: &PartitionManifest,
     fetched: &HashSet<Uuid>,
     mut created: CreatedFiles,
-) -> Result<()> {
+) -> Result<Vec<Arc<DataFile>>> {
     manifest.check()?;
     let mut deleted = Deletes::new();
     for file in &manifest.files {
@@ -185,7 +187,7 @@ fn swap(
     let planned = inner.state.lock().plan_alignment(manifest.version, manifest.rows, &named, files, &deleted);
     let change = planned.map_err(|detail| changed(inner, detail))?;
     if change.removed.is_empty() && change.added.is_empty() && change.vectors.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     if let Err(error) = metastore.replace(&records, &change) {
         // If the outcome of the commit is unknown the files must stay; start-up removes them if nothing names them.
@@ -196,6 +198,8 @@ fn swap(
         return Err(error);
     }
     created.keep_only_others(&records.iter().map(|record| record.path.as_str()).collect());
+    let gone = change.removed.clone();
     inner.state.lock().replace(change);
-    inner.step(Step::Replaced)
+    inner.step(Step::Replaced)?;
+    Ok(gone)
 }
