@@ -258,7 +258,7 @@ impl QueryEngine {
             self.writer.write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
-            self.hide_values(&mut failure.error, &table.name);
+            self.hide_values(&mut failure.error, &table.name, matches!(kind, WriteKind::Change(_)));
         }
         written
     }

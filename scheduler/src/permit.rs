@@ -1,7 +1,7 @@
 //! What the statement of a request needs, kept so that each attempt checks it on the state that it reads.
 use std::collections::BTreeSet;
 
-use ancho_common::{error::Result, identity::Role};
+use ancho_common::{error::Result, identity::Role, spec::settings::keeps_repeats};
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
 
 /// One condition for running a statement. Reading what does not exist passes, so the statement reports it as missing.
@@ -17,6 +17,8 @@ pub(crate) enum Need {
     Definition(TableName),
     /// `SELECT` on a table if one of the names is that of a column of it.
     Columns(TableName, BTreeSet<String>),
+    /// `UPDATE` on a table if a row that is added to it replaces the stored one of its key.
+    Upsert(TableName),
     /// To create a table or view of this name.
     Create(TableName),
 }
@@ -50,6 +52,13 @@ impl Need {
                     false => Ok(()),
                 }
             }
+            Self::Upsert(name) => match state.table(name) {
+                Some(table) if !table.primary_key.is_empty() && !keeps_repeats(&table.params) => {
+                    let why = "a new row replaces the stored one of its key, unless INSERT says ON CONFLICT DO NOTHING";
+                    access.require(Privilege::Update, name).map_err(|error| error.context(why))
+                }
+                _ => Ok(()),
+            },
             Self::Create(name) if name.is_temporary() => {
                 access.unless(access.may_create(), || "CREATE on a schema for temporary tables and views".to_owned())
             }

@@ -14,7 +14,7 @@ mod statements;
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Condition, Error, ErrorKind, Result},
     identity::Role,
 };
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
@@ -103,7 +103,7 @@ impl QueryEngine {
 
     /// Authorizes bulk ingestion into a table that exists in `state`.
     pub(crate) fn admit_append(&self, name: &TableName, state: &ClusterState) -> Result<()> {
-        self.check(&[Need::Table(Privilege::Insert, name.clone())], state)
+        self.check(&statements::to_append(name), state)
     }
 
     /// Authorizes bulk ingestion that creates a table.
@@ -118,13 +118,27 @@ impl QueryEngine {
         if self.is_authenticated() { self.check(&self.permit.lock().needs, state) } else { Ok(()) }
     }
 
-    /// Takes the values out of a duplicate-key error unless the user may read the table.
-    pub(crate) fn hide_values(&self, error: &mut Error, table: &TableName) {
-        if error.condition == Some(Condition::DuplicateKey)
-            && self.check(&[Need::Table(Privilege::Select, table.clone())], &self.node().state()).is_err()
-        {
-            error.message =
-                format!("a duplicate value violates the primary key or a unique constraint of table {table}");
+    /// Replaces the message of a write's error that may quote stored values, unless the user may read the table.
+    /// With `reads_rows`, casts, checks and partition expressions ran over stored rows, and any of them may quote one.
+    pub(crate) fn hide_values(&self, error: &mut Error, table: &TableName, reads_rows: bool) {
+        let is_of_values = matches!(
+            error.kind,
+            ErrorKind::Invalid | ErrorKind::OutOfRange | ErrorKind::Unsupported | ErrorKind::Internal
+        );
+        let message = match error.condition {
+            Some(Condition::DuplicateKey) => {
+                format!("a duplicate value violates the primary key or a unique constraint of table {table}")
+            }
+            // These name only the constraint or the column.
+            Some(Condition::CheckViolation | Condition::NotNull) => return,
+            _ if reads_rows && is_of_values => format!(
+                "a value or a constraint could not be evaluated for a row of table {table}; the cause may quote \
+                 stored values, so it is shown only with SELECT on the table"
+            ),
+            _ => return,
+        };
+        if self.check(&[Need::Table(Privilege::Select, table.clone())], &self.node().state()).is_err() {
+            error.message = message;
         }
     }
 

@@ -39,7 +39,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Change(change) => of_change(change)?,
         Statement::CreateTable(create) => of_create_table(create)?,
         Statement::Copy(copy) => match copy.loaded_table() {
-            Some(name) => vec![on(Privilege::Insert, name)?],
+            Some(name) => to_append(&object_name(name)?),
             // That role reads every table.
             None => vec![Need::Role(Role::Write, "COPY … TO")],
         },
@@ -113,6 +113,10 @@ pub(super) fn target(statement: &Statement) -> Result<Option<TableName>> {
 pub(super) fn to_create(name: &TableName, may_replace: bool) -> Vec<Need> {
     let replace = may_replace.then(|| Need::Table(Privilege::Drop, name.clone()));
     [Need::Create(name.clone())].into_iter().chain(replace).collect()
+}
+
+pub(super) fn to_append(name: &TableName) -> Vec<Need> {
+    vec![Need::Table(Privilege::Insert, name.clone()), Need::Upsert(name.clone())]
 }
 
 /// In another schema a table comes under that schema's grants, so moving it needs every privilege.
@@ -204,6 +208,10 @@ fn of_insert(statement: &DfStatement) -> Result<Vec<Need>> {
     let mut needs = Vec::new();
     for (_, privilege) in privileges.into_iter().filter(|(is_needed, _)| *is_needed) {
         needs.extend(names.iter().map(|name| Need::Table(privilege, name.clone())));
+    }
+    // The other forms say what becomes of stored rows, and need the privilege for that.
+    if insert.on.is_none() && insert.or.is_none() && !insert.ignore && !insert.overwrite {
+        needs.extend(names.into_iter().map(Need::Upsert));
     }
     needs.extend(reads(statement, Some(&name))?);
     Ok(needs)

@@ -36,7 +36,10 @@ impl QueryEngine {
         match (state.table(&name).is_some(), ingest.there, ingest.missing) {
             (true, WhereThere::Append, _) => {
                 self.admit_append(&name, &state)?;
-                self.append_rows(&name, ingest, caller).await
+                self.append_rows(&name, ingest, caller).await.map_err(|mut error| {
+                    self.hide_values(&mut error, &name, false);
+                    error
+                })
             }
             (true, WhereThere::Replace, _) | (false, _, WhereMissing::Create) => {
                 self.admit_load(&name, ingest.there == WhereThere::Replace).await?;

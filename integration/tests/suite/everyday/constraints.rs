@@ -176,6 +176,30 @@ mod full {
         ),
     ];
 
+    /// The rows are DuckDB's.
+    const MERGES: &[(&str, &str)] = &[
+        ("CREATE TABLE m (k INT PRIMARY KEY, v INT) PARTITION BY (bucket(2, k))", "0"),
+        ("INSERT INTO m VALUES (1, 10), (2, 20), (4, 40)", "3"),
+        (
+            "MERGE INTO m AS t USING (VALUES (1, 0), (2, 5), (3, 7)) AS s(k, d) ON t.k = s.k \
+             WHEN MATCHED AND s.d = 0 THEN DELETE WHEN MATCHED THEN UPDATE SET v = t.v + s.d \
+             WHEN NOT MATCHED THEN INSERT VALUES (s.k, s.d) RETURNING *",
+            "1 10, 2 25, 3 7",
+        ),
+        (
+            "MERGE INTO m USING (SELECT 2 AS j) s ON k = j WHEN MATCHED THEN DELETE RETURNING 1 / (v - 25)",
+            "!22012 division by zero",
+        ),
+        ("MERGE INTO m USING (SELECT 2 AS j) s ON k = j WHEN MATCHED THEN DELETE RETURNING j", "!42703 FROM or USING"),
+        ("UPDATE m SET v = 0 FROM (SELECT 2 AS j) s WHERE k = j RETURNING s.j", "!42703 FROM or USING"),
+        ("DELETE FROM m USING (SELECT 2 AS j) s WHERE k = j RETURNING j", "!42703 FROM or USING"),
+        // What a statement leaves whose scheduler crashes before the rows are filled.
+        ("ALTER TABLE m ADD COLUMN c__incomplete_0123456789abcdef0123456789abcdef INT", "0"),
+        ("ALTER TABLE m ADD COLUMN IF NOT EXISTS c INT DEFAULT 9", "0"),
+        ("INSERT INTO m (k) VALUES (5)", "1"),
+        ("SELECT * FROM m", "2 25 9, 3 7 9, 4 40 9, 5 NULL 9"),
+    ];
+
     fn keys(values: &[i32]) -> Result<RecordBatch> {
         Ok(RecordBatch::try_from_iter([("k", Arc::new(Int32Array::from(values.to_vec())) as ArrayRef)])?)
     }
@@ -186,7 +210,7 @@ mod full {
             let _turn = turns::shared().await?;
             let cluster = ClusterBuilder::default().executors(2).start().await?;
             let (client, files) = (cluster.client()?, cluster.dir().join("files"));
-            check(&client, &[DEFAULTS, DEFINITIONS, UPSERTS].concat()).await?;
+            check(&client, &[DEFAULTS, DEFINITIONS, UPSERTS, MERGES].concat()).await?;
 
             client.update("CREATE TABLE l (k INT UNIQUE CHECK (k > 0), token TEXT NOT NULL DEFAULT uuid())").await?;
             ensure!(client.append("l", keys(&[1, 2])?).await? == 2);

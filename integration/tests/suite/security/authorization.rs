@@ -184,6 +184,8 @@ mod full {
             owners_and_views(&cluster).await?;
             transactions(&cluster).await?;
             constraints(&cluster).await?;
+            failed_checks(&cluster).await?;
+            upserts(&cluster).await?;
             cluster.stop().await;
             Ok(())
         });
@@ -256,6 +258,50 @@ mod full {
             "CREATE UNIQUE INDEX ON pairs (a)",
         ];
         expect(&bob, &["ALTER TABLE pairs ADD COLUMN c INT"], &denied).await
+    }
+
+    async fn failed_checks(cluster: &Guarded) -> Result<()> {
+        let create = "CREATE TABLE codes (id INT PRIMARY KEY, code VARCHAR, n INT, \
+                      CHECK (CASE WHEN n = 0 THEN TRUE ELSE code::int > 0 END))";
+        cluster.admin.update(create).await?;
+        cluster.admin.update("INSERT INTO codes VALUES (1, 'hidden', 0)").await?;
+        let cleo = cluster.user("cleo", &["INSERT, UPDATE ON codes"]).await?;
+        for sql in ["UPDATE codes SET n = 1", "INSERT OR REPLACE INTO codes (id, n) VALUES (1, 1)"] {
+            let whole = cluster.admin.update(sql).await.unwrap_err();
+            assert!(whole.to_string().contains("hidden"), "{sql}: {whole}");
+            let hidden = cleo.update(sql).await.unwrap_err();
+            assert!(!hidden.to_string().contains("hidden"), "{sql}: {hidden}");
+            assert_eq!(hidden.error.sqlstate(), whole.error.sqlstate(), "{sql}");
+        }
+        let own = cleo.update("INSERT INTO codes VALUES (2, 'mine', 1)").await.unwrap_err();
+        assert!(own.to_string().contains("mine"), "{own}");
+        let violation = cleo.update("UPDATE codes SET n = 1, code = '0'").await.unwrap_err();
+        assert!(violation.to_string().contains("violates constraint"), "{violation}");
+        Ok(())
+    }
+
+    async fn upserts(cluster: &Guarded) -> Result<()> {
+        cluster.admin.update("CREATE TABLE keyed (k BIGINT PRIMARY KEY, v TEXT)").await?;
+        cluster.admin.update("INSERT INTO keyed VALUES (1, 'kept')").await?;
+        fs::write(cluster.path("files/keyed.csv"), "k,v\n1,copied\n")?;
+        let copy = format!("COPY keyed FROM '{}'", cluster.path("files/keyed.csv").display());
+        let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as ArrayRef)])?;
+        let ida = cluster.user("ida", &["INSERT ON keyed"]).await?;
+        let skipping = [
+            "INSERT INTO keyed VALUES (1, 'x'), (2, 'new') ON CONFLICT DO NOTHING",
+            "INSERT OR IGNORE INTO keyed VALUES (1, 'x')",
+        ];
+        let replacing =
+            ["INSERT INTO keyed VALUES (1, 'x')", "INSERT OR REPLACE INTO keyed VALUES (1, 'x')", copy.as_str()];
+        expect(&ida, &skipping, &replacing).await?;
+        assert_eq!(ida.append("keyed", row.clone()).await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+        assert_eq!(column(&cluster.admin, "SELECT v FROM keyed ORDER BY k").await?, ["kept", "new"]);
+
+        cluster.admin.update("GRANT UPDATE ON keyed TO ida").await?;
+        assert_eq!(ida.append("keyed", row).await?, 1);
+        expect(&ida, &replacing, &[]).await?;
+        assert_eq!(column(&cluster.admin, "SELECT v FROM keyed ORDER BY k").await?, ["copied", "new"]);
+        Ok(())
     }
 
     async fn roles(cluster: &Guarded) -> Result<()> {

@@ -7,8 +7,8 @@ use ancho_control::state::Table;
 use ancho_sql::parse::parse_query;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::sqlparser::ast::{
-    Expr as SqlExpr, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, Query,
-    TableFactor,
+    Expr as SqlExpr, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, OutputClause,
+    Query, TableFactor,
 };
 
 use super::{assigned, check_clauses, column_index, quoted, target::Target};
@@ -21,7 +21,8 @@ const SOURCE_COLUMN: &str = "__ancho_source";
 
 /// Refuses forms that are not offered.
 pub(super) fn check(merge: &Merge) -> Result<()> {
-    check_clauses("MERGE", &[(merge.output.is_some(), "OUTPUT or RETURNING")])?;
+    let has_output = matches!(merge.output, Some(OutputClause::Output { .. }));
+    check_clauses("MERGE", &[(has_output, "OUTPUT; write RETURNING; this form")])?;
     for MergeClause { clause_kind, action, .. } in &merge.clauses {
         let inserts = matches!(action, MergeAction::Insert(_));
         match clause_kind {

@@ -30,9 +30,9 @@ use datafusion::{
     logical_expr::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
-            Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Merge, ObjectName, Query,
-            Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate, Update, UpdateTableFromKind,
-            Value, With,
+            Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Merge, ObjectName,
+            OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate, Update,
+            UpdateTableFromKind, Value, With,
         },
     },
 };
@@ -130,9 +130,13 @@ impl Change {
     /// The query of its `RETURNING` clause, if it has one.
     pub(crate) fn returning(&self, table: &Table) -> Result<Option<Box<Query>>> {
         let (relation, items) = match &self.form {
-            Form::Delete(delete) => (&delete_target(delete)?.relation, &delete.returning),
-            Form::Update(update) => (&update.table.relation, &update.returning),
-            Form::Merge(_) | Form::Truncate(_) => return Ok(None),
+            Form::Delete(delete) => (&delete_target(delete)?.relation, delete.returning.as_ref()),
+            Form::Update(update) => (&update.table.relation, update.returning.as_ref()),
+            Form::Merge(merge) => match &merge.output {
+                Some(OutputClause::Returning { select_items, .. }) => (&merge.table, Some(select_items)),
+                _ => return Ok(None),
+            },
+            Form::Truncate(_) => return Ok(None),
         };
         let Some(items) = items else { return Ok(None) };
         let query = returning::query(&Target::of(relation, table)?, items.clone())?;

@@ -20,6 +20,16 @@ pub(super) fn query(target: &Target<'_>, items: Vec<SelectItem>) -> Result<Box<Q
     Ok(query)
 }
 
+/// An unknown column may be one of the statement's other tables, which PostgreSQL would return.
+fn explained(error: Error) -> Error {
+    match error.condition {
+        Some(Condition::UnknownColumn) => {
+            error.context("RETURNING supports only the columns of the changed table, not those of FROM or USING")
+        }
+        _ => error,
+    }
+}
+
 /// Its plan over rows in the table's columns.
 pub(super) async fn plan(
     attempt: &Attempt,
@@ -27,7 +37,7 @@ pub(super) async fn plan(
     rows: RecordBatch,
     parameters: Option<&RecordBatch>,
 ) -> Result<LogicalPlan> {
-    let plan = plan_over(attempt.session(), Box::new(query.clone()), rows, parameters).await?;
+    let plan = plan_over(attempt.session(), Box::new(query.clone()), rows, parameters).await.map_err(explained)?;
     let mut below = &plan;
     while let LogicalPlan::Projection(projection) = below {
         below = projection.input.as_ref();
