@@ -62,7 +62,7 @@ impl<'a> Applier<'a> {
     /// # Errors
     /// `Invalid` with every problem of the spec.
     pub async fn apply(&self, yaml: &str) -> Result<Value> {
-        let (spec, mut warnings) = ClusterSpec::parse_with_warnings(yaml).map_err(|problems| {
+        let (mut spec, mut warnings) = ClusterSpec::parse_with_warnings(yaml).map_err(|problems| {
             let lines: Vec<String> = problems.iter().map(ToString::to_string).collect();
             Error::invalid(format!("the spec cannot be applied: {}", lines.join("; ")))
         })?;
@@ -76,6 +76,7 @@ impl<'a> Applier<'a> {
             }
         }
         let state = self.engine.node().linearizable().await?;
+        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         drop(state);
         for warning in &warnings {

@@ -49,6 +49,8 @@ pub struct DatasetSpec {
 /// Longest name, in bytes.
 const MAX_NAME: usize = 200;
 
+const SYNC_ALL_COLUMNS: &str = "sync_all_columns";
+
 /// Keys that the format knows and Ancho does not offer yet.
 const NOT_YET: &[&str] = &[
     "access",
@@ -142,6 +144,20 @@ impl DatasetSpec {
         if self.is_new_style() { ClusterVersion::V2 } else { self.source.since() }
     }
 
+    /// Makes the definition one that a cluster of this version can store, where that only loses a setting that release
+    /// 0.1.0 accepted and did not store. Returns a warning if it does.
+    pub fn fit_to(&mut self, version: ClusterVersion) -> Option<String> {
+        if version >= ClusterVersion::V2 || self.is_new_style() || !self.refresh().sync_columns {
+            return None;
+        }
+        stored::set(&mut self.acceleration.params, ON_SCHEMA_CHANGE, None);
+        Some(format!(
+            "dataset {}: `on_schema_change: {SYNC_ALL_COLUMNS}` has no effect on refreshes at cluster version 1; apply \
+             the dataset again after the upgrade is finalized",
+            self.name
+        ))
+    }
+
     /// Whether it has a remote source, or a setting that release 0.1.0 refused.
     fn is_new_style(&self) -> bool {
         let acceleration = &self.acceleration;
@@ -149,7 +165,7 @@ impl DatasetSpec {
         let option = |name: &str| acceleration.snapshots.get(name).map(String::as_str);
         let uses_time = self.appends() || acceleration.retention.is_some() || !acceleration.primary_key.is_empty();
         self.source.remote().is_some()
-            || acceleration.params.keys().any(|name| stored::is_reserved(name))
+            || acceleration.params.keys().any(|name| stored::is_new(name))
             || [CACHING_MODE, DISABLED_MODE].contains(&mode)
             || (acceleration.refresh_check_interval.is_some() && mode != SNAPSHOT_MODE)
             || (self.time_column.is_some() && !uses_time && mode != SNAPSHOT_MODE)
@@ -259,8 +275,8 @@ impl DatasetSpec {
         if let Some(Err(problem)) = spec.refresh_sql().map(|sql| check_refresh_sql(sql, &spec)) {
             problems.add(&path.key("acceleration").key(REFRESH_SQL), problem);
         }
-        // Release 0.1.0 did not store it, and its definitions must stay as they are.
-        if spec.is_new_style() {
+        // Release 0.1.0 did not store it. A refresh blocks by default, so its definitions with `block` can stay as they are.
+        if spec.is_new_style() || (on_schema_change == Some(SYNC_ALL_COLUMNS) && !declared.published) {
             stored::set(&mut spec.acceleration.params, ON_SCHEMA_CHANGE, on_schema_change);
         }
         Some(spec)
@@ -313,7 +329,7 @@ fn complete(
 
 fn read_on_schema_change<'a>(fields: &mut Fields<'a>, published: bool, problems: &mut Problems) -> Option<&'a str> {
     let (path, action) = fields.text(ON_SCHEMA_CHANGE, problems)?;
-    if action == "sync_all_columns" || (action == "block" && !published) {
+    if action == SYNC_ALL_COLUMNS || (action == "block" && !published) {
         return Some(action);
     }
     problems.add(

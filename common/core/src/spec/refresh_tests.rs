@@ -111,6 +111,27 @@ fn a_definition_of_the_first_release_is_unchanged_and_new_keys_need_version_2() 
 }
 
 #[test]
+fn sync_all_columns_is_stored_from_version_2_on_and_warned_of_before() {
+    let mut spec = quiet("on_schema_change: sync_all_columns", "");
+    assert_eq!((spec.fit_to(ClusterVersion::V2), spec.since()), (None, ClusterVersion::V1));
+    assert!(DatasetSpec::from_definition(&spec.definition()).unwrap().refresh().sync_columns);
+    assert!(spec.fit_to(ClusterVersion::V1).unwrap().contains("has no effect on refreshes"));
+    assert_eq!(spec.definition(), quiet("", "").definition());
+    assert_eq!(spec.fit_to(ClusterVersion::V1), None);
+}
+
+#[test]
+fn a_streamed_dataset_has_a_larger_tail_that_is_not_in_its_definition() {
+    const TAIL: &str = "cayenne_tail_max_bytes";
+    let spec = |keys: &str| read(&yaml("postgres:orders", "", keys)).0;
+    let streamed = spec("refresh_mode: changes");
+    assert_eq!(streamed.table_params()[TAIL], "65536");
+    assert!(!streamed.definition().contains(TAIL));
+    assert_eq!(spec("refresh_mode: changes, params: {cayenne_tail_max_bytes: 1024}").table_params()[TAIL], "1024");
+    assert!(!spec("refresh_mode: full").table_params().contains_key(TAIL));
+}
+
+#[test]
 fn only_keys_that_choose_rows_need_a_new_load() {
     let base = quiet("time_column: at", "");
     let alike = |dataset, keys| base.loads_alike(&quiet(&format!("time_column: at, {dataset}"), keys));

@@ -38,6 +38,11 @@ pub(super) fn is_reserved(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
+/// Whether the name is of a setting that release 0.1.0 refused.
+pub(super) fn is_new(name: &str) -> bool {
+    name.strip_prefix(PREFIX).is_some_and(|key| key != ON_SCHEMA_CHANGE)
+}
+
 pub(super) fn get<'a>(params: &'a Params, key: &str) -> Option<&'a str> {
     params.get(&format!("{PREFIX}{key}")).map(String::as_str)
 }

@@ -229,6 +229,13 @@ fn the_cli_shows_failures_cancels_retries_and_takes_new_columns() {
         fs::write(dir.join("a.csv"), "v,w,x\n1,5,7\n")?;
         ensure!(ancho(&cluster, "refresh a").await?.starts_with("replaced a "));
         ensure!(integer(&client, "SELECT sum(x) FROM a").await? == 7);
+
+        // The same with only the keys of release 0.1.0.
+        write_source(dir, "b", 3)?;
+        client.apply(&spec(dir, "b", "").replace("name: b,", "name: b, on_schema_change: sync_all_columns,")).await?;
+        fs::write(dir.join("b.csv"), "v,w\n1,5\n")?;
+        ensure!(ancho(&cluster, "refresh b").await?.starts_with("replaced b "));
+        ensure!(integer(&client, "SELECT sum(w) FROM b").await? == 5);
         cluster.stop().await
     });
 }
