@@ -48,7 +48,7 @@ async fn check_rows(client: &Client, table: &str, last: i64) -> anyhow::Result<(
 }
 
 /// Runs `ancho cluster restore`. Returns whether it succeeded, and what it printed.
-async fn restore(cluster: &Processes, flags: &str) -> anyhow::Result<(bool, String)> {
+pub(crate) async fn restore(cluster: &Processes, flags: &str) -> anyhow::Result<(bool, String)> {
     let mut process = Command::new(binary()?);
     process.args(["cluster", "restore", "--url", &cluster.flight_url(0)]).args(flags.split_whitespace());
     let output = tokio::task::spawn_blocking(move || process.output()).await??;
@@ -60,7 +60,7 @@ fn backup_of(cluster: &Processes, scheduler: usize) -> PathBuf {
 }
 
 /// Copies the directories of the stopped schedulers, and starts them again.
-async fn back_up(cluster: &mut Processes) -> anyhow::Result<()> {
+pub(crate) async fn back_up(cluster: &mut Processes) -> anyhow::Result<()> {
     for scheduler in 0..cluster.scheduler_count() {
         cluster.kill_scheduler(scheduler)?;
     }
@@ -73,7 +73,7 @@ async fn back_up(cluster: &mut Processes) -> anyhow::Result<()> {
 }
 
 /// Replaces all schedulers by their backups, or by empty ones, and waits until they have a leader.
-async fn lose_schedulers(cluster: &mut Processes, from_backup: bool) -> anyhow::Result<()> {
+pub(crate) async fn lose_schedulers(cluster: &mut Processes, from_backup: bool) -> anyhow::Result<()> {
     for scheduler in 0..cluster.scheduler_count() {
         cluster.kill_scheduler(scheduler)?;
     }
@@ -94,7 +94,7 @@ async fn lose_schedulers(cluster: &mut Processes, from_backup: bool) -> anyhow::
 }
 
 /// Waits until the status says that executors wait for a restore.
-async fn wait_for_advice(client: &Client) -> anyhow::Result<()> {
+pub(crate) async fn wait_for_advice(client: &Client) -> anyhow::Result<()> {
     wait_until("the advice to restore", PATIENCE, || async {
         Ok(client.status().await?["unserved"].to_string().contains("ancho cluster restore").then_some(()))
     })

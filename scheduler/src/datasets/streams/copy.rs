@@ -27,6 +27,9 @@ use crate::{
 pub(super) async fn copy(engine: &QueryEngine, spec: &DatasetSpec, former: Option<&Table>) -> Result<u64> {
     let source = ancho_sources::changes(remote_of(spec)?)?;
     let source = source.as_ref();
+    if let Some(former) = former {
+        Box::pin(subscription::adopt(engine.node(), former)).await?;
+    }
     let table = Box::pin(new_table(engine, spec, source, former)).await?;
     let (applier, mut created) = (Applier::new(engine), None);
     let loaded = applier.create(table, former.map(|table| table.id), |id| {

@@ -12,7 +12,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{ClusterState, Command, Subscription},
+    state::{ClusterState, Command, Subscription, Table},
 };
 use tokio::time::sleep;
 
@@ -44,6 +44,18 @@ pub(super) async fn record(node: &RaftNode, subscriber: &str, spec: &DatasetSpec
     let source = serde_json::to_string(remote_of(spec)?).map_err(|e| Error::internal(e.to_string()))?;
     let command = Command::Subscribe { subscriber: subscriber.to_owned(), dataset: spec.name.clone(), source };
     propose(node, command).await.map(drop)
+}
+
+/// Records the subscription of a table that a cluster restore found on the executors alone, so that it is released too.
+pub(super) async fn adopt(node: &RaftNode, table: &Table) -> Result<()> {
+    let Some(dataset) = table.dataset.as_ref().filter(|_| table.version > 0 && table.is_streamed()) else {
+        return Ok(());
+    };
+    let subscriber = name(&node.state().cluster_id, table.id);
+    if node.state().subscriptions().contains_key(&subscriber) {
+        return Ok(());
+    }
+    record(node, &subscriber, &dataset.spec()?).await
 }
 
 /// Releases a subscription, and tries until that works.

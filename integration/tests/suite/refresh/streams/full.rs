@@ -20,6 +20,7 @@ use anyhow::ensure;
 use serde_json::Value;
 
 use super::{DEADLINE, apply, compare, converge, dataset, in_source, refresh, wait_for_slots};
+use crate::disaster::{back_up, lose_schedulers, restore, wait_for_advice};
 
 /// The tables of pgbench, with their columns.
 const PGBENCH: [(&str, &str); 4] = [
@@ -84,6 +85,14 @@ async fn wait_for_metric(cluster: &Processes, name: &str, wanted: RangeInclusive
     .await
 }
 
+/// Waits until every slot is at the present end of the source's log.
+async fn wait_for_slots_to_advance(postgres: &Postgres) -> anyhow::Result<()> {
+    let end = in_source(postgres, "SELECT pg_current_wal_flush_lsn()").await?.remove(0);
+    let behind = format!("SELECT slot_name FROM pg_replication_slots WHERE confirmed_flush_lsn < '{end}'");
+    wait_until("idle slots advance", DEADLINE, || async { Ok(postgres.rows(&behind).await?.is_empty().then_some(())) })
+        .await
+}
+
 fn has_apply_threads(pid: u32) -> anyhow::Result<bool> {
     let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
     // Linux keeps 15 characters of a name.
@@ -140,12 +149,7 @@ fn transactions_become_visible_whole_however_large_and_over_tables() {
 
         // Changes of other tables must not pile up in the source.
         postgres.execute("CREATE TABLE other AS SELECT generate_series(1, 1000) i").await?;
-        let end = in_source(&postgres, "SELECT pg_current_wal_flush_lsn()").await?.remove(0);
-        let behind = format!("SELECT slot_name FROM pg_replication_slots WHERE confirmed_flush_lsn < '{end}'");
-        wait_until("idle slots advance", DEADLINE, || async {
-            Ok(postgres.rows(&behind).await?.is_empty().then_some(()))
-        })
-        .await?;
+        wait_for_slots_to_advance(&postgres).await?;
         cluster.stop().await
     });
 }
@@ -284,6 +288,52 @@ fn a_stream_on_the_threads_of_queries_has_metrics_and_is_copied_after_an_accepte
         postgres.kill();
         wait_for_metric(&cluster, "ancho_dataset_cdc_failures_total", failures + 1.0..=f64::MAX).await?;
         wait_for_metric(&cluster, "ancho_dataset_cdc_lag_seconds", 1.0..=f64::MAX).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn streams_are_copied_again_after_a_cluster_restore_and_their_old_slots_are_released() {
+    // After the backup the first changes, the second does not, and the third is applied.
+    const TABLES: [&str; 3] = ["busy", "idle", "late"];
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, mut cluster) =
+            tokio::try_join!(Postgres::start(), ProcessBuilder::default().executors(1).start())?;
+        let create = "CREATE TABLE @ (id int PRIMARY KEY, n int); INSERT INTO @ SELECT generate_series(1, 100), 0";
+        for table in TABLES {
+            postgres.execute(&create.replace('@', table)).await?;
+        }
+        let spec = TABLES.map(|table| dataset(&postgres, table, "", "partition_by: ['bucket(2, id)'],"));
+        let rows = |table: &str| format!("SELECT concat(id, ' ', n) FROM {table}");
+        apply(&cluster.client(0)?, &spec[..2]).await?;
+        back_up(&mut cluster).await?;
+
+        let client = cluster.client(0)?;
+        ensure!(apply(&client, &spec).await? == ["unchanged", "unchanged", "created"]);
+        postgres.execute("UPDATE busy SET n = 1 WHERE id <= 50").await?;
+        converge(&client, &postgres, &rows("busy")).await?;
+        wait_for_slots_to_advance(&postgres).await?;
+        let slots = "SELECT slot_name FROM pg_replication_slots";
+        let old_slots = in_source(&postgres, slots).await?;
+
+        lose_schedulers(&mut cluster, true).await?;
+        let client = cluster.client(0)?;
+        wait_for_advice(&client).await?;
+        for table in TABLES {
+            postgres.execute(&format!("DELETE FROM {table} WHERE id <= 20")).await?;
+        }
+        let (restored, report) = restore(&cluster, "").await?;
+        ensure!(restored, "{report}");
+        for table in TABLES {
+            converge(&client, &postgres, &rows(table)).await?;
+            postgres.execute(&format!("UPDATE {table} SET n = n + 10 WHERE id % 2 = 0")).await?;
+            converge(&client, &postgres, &rows(table)).await?;
+            wait_for_error(&client, table, None).await?;
+        }
+        wait_for_slots(&postgres, 3).await?;
+        let new_slots = in_source(&postgres, slots).await?;
+        ensure!(new_slots.iter().all(|slot| !old_slots.contains(slot)), "{old_slots:?}, then {new_slots:?}");
         cluster.stop().await
     });
 }

@@ -12,13 +12,14 @@ use ancho_core::{
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
     recovery::{Inventory, Seen, Timeline},
+    source::remote::RemoteKind,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{
     catalog::Catalog,
-    cluster::{ClusterState, Executor, Liveness},
+    cluster::{ClusterState, Executor, Liveness, Table},
     refreshes::Refreshes,
     written::Written,
 };
@@ -91,6 +92,9 @@ impl ClusterState {
         let rejoining: BTreeSet<&ExecutorId> = inventories.iter().filter(diverged).map(|disk| &disk.executor).collect();
         inventories.iter().for_each(|inventory| self.admit(inventory, rejoining.contains(&inventory.executor)));
         adopt::reconcile(self, &inventories, rejoining, trusts_journals, now_ms, &mut report);
+        // A slot moves on also while its table is idle, so it may be past the restored position. The leader copies again.
+        let tables = &self.tables;
+        self.positions.retain(|id, _| !tables.get(id).is_some_and(|table| follows_slot(table)));
         if let Some(timeline) = next_timeline {
             self.recovery.history.begin(timeline);
         }
@@ -184,4 +188,10 @@ impl ClusterState {
         });
         executor.stopped |= executor.liveness == Liveness::Down;
     }
+}
+
+/// Whether a table follows a replication slot of PostgreSQL.
+fn follows_slot(table: &Table) -> bool {
+    let spec = table.dataset.as_ref().filter(|_| table.is_streamed()).and_then(|dataset| dataset.spec().ok());
+    spec.is_some_and(|spec| spec.source.remote().is_some_and(|remote| remote.kind == RemoteKind::Postgres))
 }
