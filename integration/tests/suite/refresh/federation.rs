@@ -122,8 +122,11 @@ mod full {
                      CREATE VIEW v AS SELECT id, 10 / divisor AS n FROM base",
                 )
                 .await?;
-            client.apply(&spec("early", "v", "ready_state: on_registration, acceleration: {enabled: true}")).await?;
-            check(&client, "SELECT n FROM early WHERE id = 1", &["10"]).await?;
+            for (name, state) in [("early", "on_registration"), ("resolved", "on_schema_resolved")] {
+                let keys = format!("ready_state: {state}, acceleration: {{enabled: true}}");
+                client.apply(&spec(name, "v", &keys)).await?;
+                check(&client, &format!("SELECT n FROM {name} WHERE id = 1"), &["10"]).await?;
+            }
             postgres.execute("UPDATE base SET divisor = 5").await?;
             check(&client, "SELECT n FROM early WHERE id = 1", &["2"]).await?;
             client.apply(&spec("loaded", "v", "ready_state: on_registration, acceleration: {enabled: true}")).await?;

@@ -298,6 +298,7 @@ mod full {
             upload(&server, &staged, "remote").await?;
             upload(&server, &iceberg.dir.path().join("log"), "moved").await?;
             let builder = ProcessBuilder::default().env("LAKE_SECRET", S3Server::SECRET).env("CLIENT", "id:secret");
+            let builder = builder.env("AWS_ENDPOINT_URL_S3", &server.endpoint()).env("AWS_ALLOW_HTTP", "false");
             let cluster = builder.env("RIGHT", "right").env("WRONG", "wrong").start().await?;
             let client = cluster.client(0)?;
             let (endpoint, region, key) = (server.endpoint(), S3Server::REGION, S3Server::KEY);
@@ -336,6 +337,15 @@ mod full {
             refused(&client, &table("t"), &token("WRONG"), "401").await?;
             refused(&client, &table("other"), &token("RIGHT"), "404").await?;
             catalog.abort();
+
+            // A stated `http://` endpoint implies `aws_allow_http`; the one of the environment needs it.
+            let unstated = |more: &str| {
+                keys("delta_lake_aws", more).replace(&format!("delta_lake_aws_endpoint: '{endpoint}', "), "")
+            };
+            let from = "delta_lake:s3://lake/changed/";
+            client.apply(&spec("plain", from, &unstated(", delta_lake_aws_allow_http: true"))).await?;
+            delta.compare(&client, "plain", "changed", "true").await?;
+            refused(&client, from, &unstated(""), "the Delta log cannot be read").await?;
             cluster.stop().await
         });
     }
