@@ -3,6 +3,9 @@
 //! A statement takes a *general* slot if one is free, and otherwise waits in a bounded queue. A few *reserved* slots
 //! serve that queue in short turns, so that short queries pass long ones without any estimate. A query that outlasts its
 //! turn goes back into the queue. A statement that waits for its client holds no slot.
+//!
+//! Prepares have slots and a queue of their own, so a prepare and a running statement never wait for each other's slot.
+mod budget;
 mod class;
 mod slots;
 
@@ -17,7 +20,10 @@ use std::{
     time::Duration,
 };
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    error::{Condition, Error, Result},
+    limits::memory::process_memory,
+};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use tokio::{
@@ -26,12 +32,19 @@ use tokio::{
 };
 
 pub(crate) use self::class::{Class, next_word};
-use self::slots::{Claim, Id, Slot, Slots};
+use self::{
+    budget::{Budget, Share},
+    slots::{Claim, Id, Slot, Slots},
+};
 
 /// A query's first turn in a reserved slot. Each further one is twice as long.
 const FIRST_TURN: Duration = Duration::from_secs(1);
 /// How long a statement keeps its slot while it waits for its client.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
+/// The least size of each budget.
+const MIN_BUDGET: usize = 256 << 20;
+/// About how many copies of a request, or batches of a result, lie between the socket and the plan.
+const COPIES: usize = 4;
 
 const GAUGES: [&str; 3] = ["ancho_admission_running", "ancho_admission_queued", "ancho_admission_idle"];
 const REFUSED: &str = "ancho_admission_refused_total";
@@ -71,6 +84,11 @@ pub(crate) struct Admission {
     options: AdmissionOptions,
     next_id: AtomicU64,
     state: Mutex<State>,
+    /// For the texts and parameters of statements.
+    requests: Arc<Budget>,
+    /// For the rows that wait for idle clients.
+    results: Budget,
+    has_gauges: bool,
 }
 
 #[derive(Debug)]
@@ -84,10 +102,21 @@ struct State {
 
 impl Admission {
     pub(crate) fn new(options: AdmissionOptions) -> Arc<Self> {
+        let half = usize::try_from(process_memory() / 2).unwrap_or(usize::MAX);
+        let bytes = if options.max_concurrent == 0 { usize::MAX } else { half.max(MIN_BUDGET) };
+        Self::with(options, Arc::new(Budget::new(bytes)), Budget::new(bytes), true)
+    }
+
+    /// As many slots again, for prepares. They share the budget for requests, and have no results.
+    pub(crate) fn for_prepares(&self) -> Arc<Self> {
+        Self::with(self.options, Arc::clone(&self.requests), Budget::new(0), false)
+    }
+
+    fn with(options: AdmissionOptions, requests: Arc<Budget>, results: Budget, has_gauges: bool) -> Arc<Self> {
         let general = if options.max_concurrent == 0 { usize::MAX } else { options.max_concurrent };
         let slots = Slots::new(general, options.max_queued);
         let state = Mutex::new(State { slots, grants: HashMap::new(), evictions: HashMap::new() });
-        Arc::new(Self { options, next_id: AtomicU64::new(0), state })
+        Arc::new(Self { options, next_id: AtomicU64::new(0), state, requests, results, has_gauges })
     }
 
     /// A ticket for a new statement. It holds no slot yet.
@@ -98,6 +127,7 @@ impl Admission {
             claim: Claim { preemptible: true, turns: 0 },
             turn_ends: None,
             waited: Duration::ZERO,
+            request: None,
         }
     }
 
@@ -111,8 +141,10 @@ impl Admission {
                 let _ = grant.send(slot);
             }
         }
-        for (name, count) in GAUGES.into_iter().zip(state.slots.counts()) {
-            gauge!(name).set(count as f64);
+        if self.has_gauges {
+            for (name, count) in GAUGES.into_iter().zip(state.slots.counts()) {
+                gauge!(name).set(count as f64);
+            }
         }
         outcome
     }
@@ -136,9 +168,22 @@ pub(crate) struct Ticket {
     claim: Claim,
     turn_ends: Option<Instant>,
     waited: Duration,
+    request: Option<Share>,
 }
 
 impl Ticket {
+    /// Counts the bytes of the statement's text and parameters, for as long as the ticket lives.
+    ///
+    /// # Errors
+    /// `Exhausted` if other statements hold too many.
+    pub(crate) fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.request = self.admission.requests.take(COPIES * bytes);
+        if self.request.is_none() {
+            return Err(overloaded("the memory for the texts and parameters of statements is full (--memory)"));
+        }
+        Ok(())
+    }
+
     /// Takes a general slot, if one is free.
     pub(crate) fn try_enter(&self) -> bool {
         self.admission.change(|state| state.slots.enter(self.id))
@@ -197,15 +242,23 @@ impl Ticket {
         (self.claim.preemptible, self.turn_ends) = (false, None);
     }
 
-    /// Waits for the client, without a slot if that takes long.
+    /// Waits for the client, without a slot if that takes long. `batch_bytes` tells the size of the waiting batch.
     ///
     /// # Errors
-    /// `Exhausted` if too many statements wait for their clients, and this one has done so longest.
-    pub(crate) async fn await_client<T>(&mut self, client: impl Future<Output = T>) -> Result<T> {
+    /// `Exhausted` if too many statements wait for their clients, and this one has done so longest; or if their
+    /// rows take too much memory.
+    pub(crate) async fn await_client<T>(
+        &mut self,
+        client: impl Future<Output = T>,
+        batch_bytes: impl FnOnce() -> usize,
+    ) -> Result<T> {
         let (id, mut client) = (self.id, pin!(client));
         if let Ok(outcome) = timeout(IDLE_AFTER, &mut client).await {
             return Ok(outcome);
         }
+        let Some(_rows) = self.admission.results.take(COPIES * batch_bytes()) else {
+            return Err(overloaded("the memory for rows that clients have not read is full (--memory)"));
+        };
         let (evict, evicted) = oneshot::channel();
         self.admission.change(|state| {
             state.evictions.insert(id, evict);
@@ -274,9 +327,25 @@ mod tests {
 
         third.pin();
         // The first one's client goes on only once the third has a slot.
-        first.await_client(third.resume()).await.unwrap();
+        first.await_client(third.resume(), || 0).await.unwrap();
         drop((first, second, third));
         let state = admission.state.lock();
         assert_eq!((state.slots.counts(), state.grants.len(), state.evictions.len()), ([0; 3], 0, 0));
+    }
+
+    #[tokio::test]
+    async fn prepares_have_their_own_slots_and_all_bytes_are_limited() {
+        let options = AdmissionOptions { max_concurrent: 1, ..AdmissionOptions::default() };
+        let admission = Admission::with(options, Arc::new(Budget::new(1 << 20)), Budget::new(1 << 20), false);
+        let prepares = admission.for_prepares();
+        let (mut statement, mut prepare) = (admission.ticket(), prepares.ticket());
+        assert!(statement.try_enter() && prepare.try_enter() && !prepares.ticket().try_enter());
+
+        statement.hold(1 << 20).unwrap();
+        assert_eq!(prepare.hold(1 << 20).unwrap_err().sqlstate(), "53300");
+        let _unread = admission.results.take(1 << 20).unwrap();
+        assert_eq!(statement.await_client(pending::<()>(), || 1 << 20).await.unwrap_err().sqlstate(), "53300");
+        drop(statement);
+        prepare.hold(1 << 20).unwrap();
     }
 }

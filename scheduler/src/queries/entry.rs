@@ -196,7 +196,7 @@ impl Entry {
             let end = self.timeout.and_then(|timeout| Some((self.started.checked_add(timeout)?, timeout)));
             let Some((end, timeout)) = end else { return pending::<()>().await };
             sleep_until(end).await;
-            self.stop(Error::new(ErrorKind::Deadline, format!("the statement timeout of {timeout:?} has passed")));
+            self.stop(timeout_passed(timeout));
         };
         self.stop.run_until_cancelled(timed_out).await;
         self.stop_reason().cloned().unwrap_or_else(|| Error::internal("a statement was stopped without a reason"))
@@ -253,6 +253,10 @@ impl Entry {
             plans: None,
         }
     }
+}
+
+pub(super) fn timeout_passed(timeout: Duration) -> Error {
+    Error::new(ErrorKind::Deadline, format!("the statement timeout of {timeout:?} has passed"))
 }
 
 /// A long text is cut between words: half a URL might not be recognized as holding a password.

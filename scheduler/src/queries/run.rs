@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     trace,
 };
-use ancho_frontend::{request::RequestContext, service::SharedService};
+use ancho_frontend::{request::RequestContext, service::SharedService, split::encoded_bytes};
 use arrow::array::RecordBatch;
 use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
@@ -40,6 +40,16 @@ pub(super) struct Within {
     pub(super) turn: Arc<tokio::sync::Mutex<()>>,
 }
 
+impl Within {
+    /// Rolls the transaction back because of an error, which then says so.
+    pub(super) async fn abort(&self, context: &RequestContext, error: Error) -> Error {
+        match self.service.roll_back_with(context, &self.id).await {
+            Ok(()) => Error { message: format!("{}; the transaction was rolled back", error.message), ..error },
+            Err(_) => error,
+        }
+    }
+}
+
 /// A registered statement. If it is dropped before [`end`](Self::end), its client has gone.
 pub(super) struct Run {
     pub(super) entry: Arc<Entry>,
@@ -71,12 +81,15 @@ impl Run {
     }
 
     /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and for a slot.
+    /// `bytes` is the size of its text and parameters.
     pub(super) async fn admit(
         &self,
         ticket: &mut Ticket,
         sql: &str,
+        bytes: usize,
         is_query: bool,
     ) -> Result<Option<tokio::sync::OwnedMutexGuard<()>>> {
+        ticket.hold(bytes)?;
         let _queue = self.trace.context().child("queue");
         let turn = match &self.within {
             Some(within) => Some(Arc::clone(&within.turn).lock_owned().await),
@@ -96,10 +109,7 @@ impl Run {
         let Err(error) = outcome else { return outcome };
         let is_ours = error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some();
         let Some(within) = self.within.as_ref().filter(|_| is_ours) else { return Err(error) };
-        match within.service.roll_back_with(&self.context, &within.id).await {
-            Ok(()) => Err(Error { message: format!("{}; the transaction was rolled back", error.message), ..error }),
-            Err(_) => Err(error),
-        }
+        Err(within.abort(&self.context, error).await)
     }
 
     fn note(&self, error: Option<&Error>) {
@@ -165,7 +175,8 @@ async fn forward(
         };
         let Some(batch) = next.transpose()? else { return Ok(()) };
         let count = batch.num_rows() as u64;
-        ticket.await_client(client.send(batch)).await?.map_err(|_| client_gone())?;
+        let room = ticket.await_client(client.reserve(), || encoded_bytes(&batch)).await?;
+        room.map_err(|_| client_gone())?.send(batch);
         entry.add_rows(count);
     }
 }

@@ -2,15 +2,17 @@
 //! compute threads are.
 use std::{
     collections::HashMap,
+    future::pending,
     sync::{Arc, Weak},
     time::Duration,
 };
 
-use ancho_common::error::{Error, Result};
+use ancho_common::error::{Condition, Error, Result};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
     service::{CatalogListing, Ingest, PreparedStatement, QueryStream, Readiness, SharedService},
+    split::encoded_bytes,
     sql_service,
 };
 use arrow::array::RecordBatch;
@@ -24,11 +26,11 @@ use tracing::Instrument;
 
 use super::{
     KILL_ACTION, Queries,
-    entry::{Entry, State},
+    entry::{Entry, State, timeout_passed},
     run::{Run, Within},
 };
 use crate::{
-    admission::{Admission, AdmissionOptions, Ticket},
+    admission::{Admission, AdmissionOptions, Class, Ticket},
     audit::AuditLog,
 };
 
@@ -42,6 +44,7 @@ pub(crate) struct Supervised {
 struct Shared {
     queries: Queries,
     admission: Arc<Admission>,
+    prepares: Arc<Admission>,
     audit: AuditLog,
     /// For sessions that set none.
     statement_timeout: Duration,
@@ -58,7 +61,9 @@ impl Supervised {
         timeout: Duration,
     ) -> Self {
         let admission = Admission::new(admission);
-        let shared = Shared { queries, admission, audit, statement_timeout: timeout, turns: Mutex::default() };
+        let prepares = admission.for_prepares();
+        let shared =
+            Shared { queries, admission, prepares, audit, statement_timeout: timeout, turns: Mutex::default() };
         Self { inner, shared: Arc::new(shared), within: None }
     }
 
@@ -73,6 +78,34 @@ impl Supervised {
         (run, self.shared.admission.ticket())
     }
 
+    /// Plans a statement in a slot for prepares. It starts again if it is preempted.
+    async fn plan(
+        &self,
+        context: &RequestContext,
+        sql: &str,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<PreparedStatement> {
+        let mut ticket = self.shared.prepares.ticket();
+        ticket.hold(request_bytes(sql, parameters))?;
+        let _turn = match &self.within {
+            Some(within) => Some(within.turn.lock().await),
+            None => None,
+        };
+        if !ticket.try_enter() {
+            // Planning a write has no effects.
+            let class = Class::of(sql, true);
+            ticket.enter(if class == Class::Write { Class::Read } else { class }).await?;
+        }
+        loop {
+            tokio::select! {
+                biased;
+                planned = self.inner.prepare_with(context, sql, parameters) => return planned,
+                () = ticket.preempted() => {}
+            }
+            ticket.restart().await?;
+        }
+    }
+
     /// Runs a query up to its first rows. It starts again if it is preempted before.
     async fn start(
         &self,
@@ -81,7 +114,8 @@ impl Supervised {
         sql: &str,
         parameters: Option<RecordBatch>,
     ) -> Result<QueryStream> {
-        let _turn = run.context.before_deadline(run.admit(ticket, sql, true)).await?;
+        let bytes = request_bytes(sql, parameters.as_ref());
+        let _turn = run.context.before_deadline(run.admit(ticket, sql, bytes, true)).await?;
         loop {
             let query = run.trace.context().scope(self.inner.query_with(&run.context, sql, parameters.clone()));
             tokio::select! {
@@ -100,6 +134,7 @@ impl Supervised {
     async fn write<T>(
         &self,
         sql: &str,
+        bytes: usize,
         caller: &Caller,
         work: impl FnOnce(Caller, &mut Option<Ticket>, &Arc<Entry>) -> BoxFuture<'static, Result<T>>,
     ) -> Result<T> {
@@ -107,7 +142,7 @@ impl Supervised {
         let (caller, stop) = caller.clone().with_context(run.context.clone()).stoppable();
         let admitted = tokio::select! {
             biased;
-            admitted = caller.unless_gone(run.admit(&mut ticket, sql, false)) => admitted,
+            admitted = caller.unless_gone(run.admit(&mut ticket, sql, bytes, false)) => admitted,
             reason = run.entry.stopped() => Err(Error { message: format!("{}; nothing was changed", reason.message), ..reason }),
         };
         ticket.pin();
@@ -139,7 +174,20 @@ impl Supervised {
         sql: &str,
         parameters: Option<&RecordBatch>,
     ) -> Result<PreparedStatement> {
-        context.trace.child("prepare").run(self.inner.prepare_with(&self.with_defaults(context), sql, parameters)).await
+        let context = &self.with_defaults(context);
+        let plan = Box::pin(context.before_deadline(self.plan(context, sql, parameters)));
+        let error = tokio::select! {
+            biased;
+            planned = context.trace.child("prepare").run(plan) => match planned {
+                Err(error) if error.condition == Some(Condition::Overloaded) => error,
+                planned => return planned,
+            },
+            error = timed_out(context, sql) => error,
+        };
+        Err(match &self.within {
+            Some(within) => within.abort(context, error).await,
+            None => error,
+        })
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
@@ -159,7 +207,8 @@ impl Supervised {
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        self.write(sql, caller, |caller, _, entry| {
+        let bytes = request_bytes(sql, parameters.as_ref());
+        self.write(sql, bytes, caller, |caller, _, entry| {
             let (inner, sql, entry) = (Arc::clone(&self.inner), sql.to_owned(), Arc::clone(entry));
             Box::pin(async move { counted(&entry, inner.update(&sql, parameters, &caller).await) })
         })
@@ -167,7 +216,8 @@ impl Supervised {
     }
 
     async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        self.write(sql, caller, |caller, _, entry| {
+        let bytes = request_bytes(sql, Some(&parameters));
+        self.write(sql, bytes, caller, |caller, _, entry| {
             let (inner, sql, entry) = (Arc::clone(&self.inner), sql.to_owned(), Arc::clone(entry));
             Box::pin(async move { counted(&entry, inner.update_many(&sql, parameters, &caller).await) })
         })
@@ -177,7 +227,7 @@ impl Supervised {
     async fn ingest(&self, mut ingest: Ingest, caller: &Caller) -> Result<i64> {
         let schema = ingest.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
         let text = format!("INGEST INTO {schema}{}", ingest.table);
-        self.write(&text, caller, |caller, ticket, entry| {
+        self.write(&text, 0, caller, |caller, ticket, entry| {
             if let Some(ticket) = ticket.take() {
                 ingest.rows = received(ingest.rows, ticket, Arc::clone(entry));
             }
@@ -233,6 +283,21 @@ sql_service!(
     Supervised: prepare, query, update, update_many, ingest, begin, commit, roll_back, within, catalog, action, ready
 );
 
+fn request_bytes(sql: &str, parameters: Option<&RecordBatch>) -> usize {
+    sql.len() + parameters.map_or(0, encoded_bytes)
+}
+
+/// Returns when a prepare has outlasted the statement timeout. A `SET` never does: it may be meant to raise the timeout.
+async fn timed_out(context: &RequestContext, sql: &str) -> Error {
+    if let Some(timeout) = context.settings.statement_timeout.filter(|timeout| !timeout.is_zero()) {
+        tokio::time::sleep(timeout).await;
+        if Class::of(sql, true) != Class::Control {
+            return timeout_passed(timeout);
+        }
+    }
+    pending().await
+}
+
 fn counted(entry: &Entry, changed: Result<i64>) -> Result<i64> {
     changed.inspect(|rows| entry.add_rows(rows.unsigned_abs()))
 }
@@ -241,7 +306,7 @@ fn counted(entry: &Entry, changed: Result<i64>) -> Result<i64> {
 fn received(rows: SendableRecordBatchStream, ticket: Ticket, entry: Arc<Entry>) -> SendableRecordBatchStream {
     let schema = rows.schema();
     let rows = stream::try_unfold((rows, ticket, entry), |(mut rows, mut ticket, entry)| async move {
-        let Some(batch) = ticket.await_client(rows.next()).await?.transpose()? else { return Ok(None) };
+        let Some(batch) = ticket.await_client(rows.next(), || 0).await?.transpose()? else { return Ok(None) };
         entry.add_rows(batch.num_rows() as u64);
         Ok::<_, DataFusionError>(Some((batch, (rows, ticket, entry))))
     });

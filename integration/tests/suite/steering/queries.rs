@@ -96,7 +96,10 @@ fn statements_are_seen_and_stopped_from_another_scheduler() {
 }
 
 mod full {
+    use std::sync::Arc;
+
     use ancho_integration::cluster::processes::{ProcessBuilder, Processes};
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
     use arrow_flight::{error::FlightError, sql::client::FlightSqlServiceClient};
     use futures::{TryStreamExt, future::join_all};
     use tokio::{
@@ -150,6 +153,81 @@ mod full {
         socket.read_to_string(&mut response).await?;
         ensure!(response.starts_with("HTTP/1.1 429") && response.contains("retry-after: 1"), "{response}");
         Ok(())
+    }
+
+    /// A size in the status of the first scheduler's process.
+    fn scheduler_mib(cluster: &Processes, field: &str) -> anyhow::Result<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pids()[0]))?;
+        let size = status.lines().find_map(|line| line.strip_prefix(field)).context("no such size")?;
+        Ok(size.trim().trim_end_matches(" kB").parse::<u64>()? >> 10)
+    }
+
+    #[test]
+    fn a_burst_of_large_statements_stays_within_its_memory() {
+        run(async {
+            let _turn = turns::alone().await?;
+            let flags = "--memory 256MiB --max-concurrent-statements 1 --queue-timeout 10m";
+            let cluster = ProcessBuilder::default().executors(1).scheduler_flags(flags).start().await?;
+            let client = cluster.client(0)?;
+            create_table(&client).await?;
+            let mut statements = Vec::new();
+            for id in ["w1", "w2"] {
+                statements.push((id.to_owned(), start(&client, id, &format!("INSERT INTO t {ENDLESS}"))));
+                wait_for_state(&client, id, "running").await?;
+            }
+            let before = scheduler_mib(&cluster, "VmHWM:")?;
+
+            // The queue has places for all 200. Each counts as 8 MiB, of 256.
+            let mut large = "INSERT INTO t VALUES (1) -- ".to_owned();
+            large.push_str(&"x".repeat((2 << 20) - large.len()));
+            for number in 0..32 {
+                let id = format!("large{number}");
+                statements.push((id.clone(), start(&client, &id, &large)));
+                wait_for_state(&client, &id, "queued").await?;
+            }
+            for _ in 0..21 {
+                for outcome in join_all((0..8).map(|_| client.update(&large))).await {
+                    ensure!(outcome.as_ref().is_err_and(|failure| failure.error.sqlstate() == "53300"), "{outcome:?}");
+                }
+            }
+            ensure!(single_integer(&client.query("SELECT 1").await?)? == 1);
+            // The pool and the budget for requests.
+            let growth = scheduler_mib(&cluster, "VmHWM:")? - before;
+            ensure!(growth <= 256 + 256, "the scheduler grew by {growth} MiB");
+
+            for (id, statement) in statements.into_iter().rev() {
+                kill(&client, &id, statement).await?;
+            }
+            ensure!(client.update(&large).await? == 1);
+            cluster.stop().await
+        });
+    }
+
+    #[test]
+    fn prepares_count_unused_parameters_and_time_out() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ClusterBuilder::default().executors(1).start().await?;
+            let client = cluster.client()?;
+            client.update("CREATE TABLE t (k BIGINT)").await?;
+            let mut connection = flight(client.url().to_owned()).await?;
+            let column = |value: i64| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
+            let row = RecordBatch::try_from_iter([("a", column(1)), ("b", column(2))])?;
+            let query = "WITH unused AS (SELECT ? AS a) SELECT CAST(? AS BIGINT) AS k";
+            for sql in [query.to_owned(), format!("INSERT INTO t {query}")] {
+                let mut prepared = connection.prepare(sql.clone(), None).await?;
+                ensure!(prepared.parameter_schema()?.fields().len() == 2, "{sql}");
+                prepared.set_parameters(row.clone())?;
+                prepared.execute().await?;
+            }
+            ensure!(single_integer(&client.query("SELECT k FROM t").await?)? == 2);
+
+            connection.execute_update("SET statement_timeout = '1ms'".to_owned(), None).await?;
+            let late = connection.execute(["SELECT k + 1 FROM t"; 300].join(" UNION ALL "), None).await;
+            let error = late.err().context("it was planned in time")?;
+            ensure!(error.to_string().contains("statement timeout"), "{error}");
+            cluster.stop().await
+        });
     }
 
     #[test]
