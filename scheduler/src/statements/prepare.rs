@@ -1,7 +1,10 @@
 //! Plans a statement for its columns and parameters, without running it.
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use ancho_common::error::Result;
+use ancho_common::{
+    error::Result,
+    sql_text::{Kind, Scanner},
+};
 use ancho_control::state::lookup::existing;
 use ancho_frontend::{
     binding::as_operand,
@@ -53,7 +56,7 @@ impl QueryEngine {
             Statement::Query(written) => {
                 let statement = &super::show_create::resolved(written, &state)?;
                 let unbound = attempt.logical(statement.clone(), None).await?;
-                let wanted = parameter_schema(&unbound)?;
+                let wanted = with_unused(parameter_schema(&unbound)?, sql);
                 let plan =
                     match parameters.is_some() && parameters_in_values::rewrite(&mut statement.clone(), parameters) {
                         true => attempt.logical(statement.clone(), parameters).await?,
@@ -111,8 +114,37 @@ impl QueryEngine {
             | Statement::Grant(_)
             | Statement::AlterTable(_) => (Arc::clone(&none), none),
         };
+        let parameters = match statement {
+            Statement::Explain { .. } | Statement::Insert(_) | Statement::CreateTable(_) | Statement::Change(_) => {
+                with_unused(parameters, sql)
+            }
+            _ => parameters,
+        };
         Ok(PreparedStatement { schema, parameters, kind })
     }
+}
+
+/// Adds the parameters that are in the text but not in the plan, like those of an unused `WITH` query. They take any value.
+fn with_unused(planned: SchemaRef, sql: &str) -> SchemaRef {
+    if !sql.contains('$') {
+        return planned;
+    }
+    let number = |name: &str| name.trim_start_matches('$').parse::<usize>().unwrap_or(0);
+    let (mut unused, mut after_dollar) = (BTreeSet::new(), false);
+    for token in Scanner::DEFAULT.tokens(sql) {
+        if after_dollar {
+            unused.insert(number(token.text));
+        }
+        after_dollar = token.kind == Kind::Parameter;
+    }
+    unused.remove(&0);
+    for field in planned.fields() {
+        unused.remove(&number(field.name()));
+    }
+    let unused = unused.into_iter().map(|number| Arc::new(Field::new(format!("${number}"), DataType::Null, true)));
+    let mut fields: Vec<_> = planned.fields().iter().cloned().chain(unused).collect();
+    fields.sort_by_key(|field| number(field.name()));
+    Arc::new(Schema::new(fields))
 }
 
 pub(super) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
@@ -132,4 +164,17 @@ pub(super) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
     });
     let fields: Vec<Field> = fields.collect();
     Ok(Arc::new(Schema::new(fields)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parameters_that_the_plan_lacks_are_added_in_order() {
+        let planned = Arc::new(Schema::new(vec![Field::new("$2", DataType::Int64, true)]));
+        let all = with_unused(planned, "WITH u AS (SELECT $10, $1, '$3', a$4) SELECT $2 + 1 -- $5");
+        let all: Vec<String> = all.fields().iter().map(|f| format!("{} {}", f.name(), f.data_type())).collect();
+        assert_eq!(all, ["$1 Null", "$2 Int64", "$10 Null"]);
+    }
 }
