@@ -2,7 +2,7 @@
 mod api;
 mod dataset;
 mod finalize;
-mod fixture;
+pub(crate) mod fixture;
 mod upgrade;
 
 use std::{

@@ -2,6 +2,7 @@
 //! credentials. Each part compares its cases with what the product has, so a new entry fails here until it has a case.
 mod calls;
 mod flight;
+mod full;
 mod internal;
 mod routes;
 mod statements;
@@ -45,6 +46,8 @@ enum Allowed {
 struct Matrix {
     connections: Connections,
     callers: Vec<Caller>,
+    /// Callers who are only tried where they must be refused: many calls can succeed only once.
+    only_refused: Vec<Caller>,
     failures: Vec<String>,
 }
 
@@ -82,12 +85,12 @@ impl Matrix {
             })
             .await?;
         }
-        Ok(Self { connections, callers, failures: Vec::new() })
+        Ok(Self { connections, callers, only_refused: Vec::new(), failures: Vec::new() })
     }
 
     /// Every caller below `needs` is refused, for the right reason.
     async fn refuses(&mut self, call: &Call, needs: Level) -> Result<()> {
-        for caller in self.callers.iter().filter(|caller| caller.level < needs) {
+        for caller in self.callers.iter().chain(&self.only_refused).filter(|caller| caller.level < needs) {
             let expected =
                 if caller.level == Level::Public { ErrorKind::Unauthenticated } else { ErrorKind::PermissionDenied };
             let outcome = self.connections.send(call, caller.authorization.as_deref()).await?;

@@ -2,6 +2,8 @@
 mod authentication;
 mod authorization;
 mod clients;
+mod jwt;
+mod lifecycle;
 mod matrix;
 mod openapi;
 mod server;

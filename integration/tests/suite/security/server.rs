@@ -14,6 +14,8 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use tempfile::TempDir;
 
+use super::jwt::Provider;
+
 pub(super) const ADMIN_PASSWORD: &str = "correct-horse";
 /// The user `admin` with that password.
 pub(super) const ADMIN_AUTHORIZATION: &str = "Basic YWRtaW46Y29ycmVjdC1ob3JzZQ==";
@@ -24,6 +26,8 @@ pub(super) struct Server {
     pub(super) executors: Vec<ExecutorHandle>,
     /// The directory of `--local-files`.
     pub(super) files: PathBuf,
+    /// The schedulers accept its JWTs.
+    pub(super) provider: Provider,
     _dir: TempDir,
 }
 
@@ -36,6 +40,8 @@ impl Server {
         auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
         auth.token_lifetime = token_lifetime;
         auth.login_failures = u16::MAX;
+        let provider = Provider::new()?;
+        auth.jwt = Some(provider.publish(&dir.path().join("jwks.json"))?);
         let mut more = StartOptions::default();
         more.auth = Some(auth);
         more.audit_log = Some(dir.path().join("audit.log"));
@@ -64,7 +70,7 @@ impl Server {
             let options = ExecutorOptions::new(dir.path().join(format!("executor-{number}")), urls);
             started.push(Executor::start(options).await?);
         }
-        let server = Self { schedulers, executors: started, files, _dir: dir };
+        let server = Self { schedulers, executors: started, files, provider, _dir: dir };
         server.wait_for_executors().await?;
         Ok(server)
     }

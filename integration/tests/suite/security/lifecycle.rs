@@ -1,0 +1,119 @@
+//! Users, grants, views and constraints before an upgrade is finalized, and after a restore.
+mod full {
+    use std::{fs, process::Command, time::Duration};
+
+    use ancho_common::error::ErrorKind;
+    use ancho_integration::{
+        client::{first_column, single_integer},
+        cluster::processes::{ADMIN_PASSWORD, ProcessBuilder, Processes, binary},
+        run, turns, wait_until,
+    };
+    use anyhow::{Context, Result, ensure};
+
+    use crate::released::fixture::Fixture;
+
+    const WAIT: Duration = Duration::from_secs(90);
+
+    /// Whether a command succeeded, and all that it printed.
+    async fn output(mut command: Command) -> Result<(bool, String)> {
+        let done = tokio::task::spawn_blocking(move || command.output()).await??;
+        Ok((done.status.success(), String::from_utf8([done.stdout, done.stderr].concat())?))
+    }
+
+    async fn ancho(fixture: &Fixture, arguments: &[&str]) -> Result<(bool, String)> {
+        let mut command = Command::new(binary()?);
+        command.args(arguments).arg("--data-dir").arg(fixture.dir());
+        output(command).await
+    }
+
+    async fn restore(cluster: &Processes, flags: &[&str]) -> Result<(bool, String)> {
+        let mut command = Command::new(binary()?);
+        command.args(["cluster", "restore", "--url", &cluster.flight_url(0)]).args(flags);
+        command.env("ANCHO_TLS_CA", cluster.ca_path()).env("ANCHO_TOKEN", cluster.admin_token().context("no token")?);
+        output(command).await
+    }
+
+    #[test]
+    fn at_version_1_the_admin_logs_in_and_new_statements_are_refused_by_name() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let fixture = Fixture::unpack()?;
+            let (is_up, text) = ancho(&fixture, &["up", "--secure", "--schedulers", "1", "--executors", "2"]).await?;
+            ensure!(is_up, "{text}");
+            let (_, user) = ancho(&fixture, &["sql", "--format", "csv", "-c", "SELECT current_user AS u"]).await?;
+            ensure!(user.lines().eq(["u", "admin"]), "{user}");
+            for (sql, name) in [
+                ("CREATE USER ann PASSWORD 'x'", "CREATE USER"),
+                ("CREATE API KEY k", "CREATE API KEY"),
+                ("GRANT SELECT ON int_key TO ann", "GRANT"),
+                ("CREATE VIEW v AS SELECT 1 AS a", "CREATE VIEW"),
+                ("CREATE SCHEMA s", "CREATE SCHEMA"),
+                ("COMMENT ON TABLE int_key IS 'x'", "COMMENT ON"),
+                ("CREATE TABLE c (a INT CHECK (a > 0))", "CHECK or UNIQUE constraint"),
+            ] {
+                let (is_done, text) = ancho(&fixture, &["sql", "-c", sql]).await?;
+                ensure!(!is_done && text.contains(&format!("{name} needs cluster version 2")), "{sql}: {text}");
+            }
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn users_keys_grants_views_and_constraints_survive_a_restore() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let store = tempfile::tempdir()?;
+            let location = format!("file://{}", store.path().display());
+            let mut cluster = ProcessBuilder::default().executors(2).secure().partition_wait(WAIT).start().await?;
+            let admin = cluster.client(0)?;
+            admin.apply(&format!("runtime:\n  state:\n    location: {location}\ndatasets: []\n")).await?;
+            for sql in [
+                "CREATE TABLE t (k BIGINT UNIQUE, v BIGINT DEFAULT 7 CHECK (v > 0))",
+                "CREATE VIEW total AS SELECT sum(v) AS v FROM t",
+                "CREATE USER ann PASSWORD 'first' ROLE none",
+                "GRANT SELECT ON total TO ann",
+            ] {
+                admin.update(sql).await.context(sql)?;
+            }
+            let key = first_column(&admin.query("CREATE API KEY etl FOR ann").await?)?.remove(0);
+            // It is acknowledged only when the store has the catalog, and so all of the above.
+            admin.update("INSERT INTO t VALUES (1, 10)").await?;
+
+            cluster.kill_scheduler(0)?;
+            fs::remove_dir_all(cluster.scheduler_dir(0))?;
+            cluster.start_scheduler(0)?;
+            wait_until("a new scheduler", WAIT, || async {
+                let admin = cluster.anonymous_client(0)?.with_password("admin", ADMIN_PASSWORD);
+                let status = admin.action("ancho.upgrade_status", "").await?;
+                let status: serde_json::Value = serde_json::from_slice(&status)?;
+                Ok((status["cluster_version"].as_u64() >= Some(2)).then_some(()))
+            })
+            .await?;
+            cluster.log_in().await?;
+            let by_key = cluster.anonymous_client(0)?.with_token(&key);
+            ensure!(by_key.query("SELECT 1").await.is_err_and(|failure| failure.kind() == ErrorKind::Unauthenticated));
+            wait_until("a dry run with both executors", WAIT, || async {
+                let (_, report) = restore(&cluster, &["--dry-run", "--from", &location]).await?;
+                ensure!(report.contains("would restore") && report.contains("and 2 executors"), "{report}");
+                Ok(Some(()))
+            })
+            .await?;
+            let (is_restored, report) = restore(&cluster, &["--from", &location]).await?;
+            ensure!(is_restored, "{report}");
+
+            cluster.log_in().await?;
+            let admin = cluster.client(0)?;
+            admin.update("INSERT INTO t (k) VALUES (2)").await?;
+            for (row, sqlstate) in [("(1, 1)", "23505"), ("(3, 0)", "23514")] {
+                let outcome = admin.update(&format!("INSERT INTO t VALUES {row}")).await;
+                ensure!(outcome.as_ref().is_err_and(|failure| failure.error.sqlstate() == sqlstate), "{outcome:?}");
+            }
+            for ann in [by_key, cluster.anonymous_client(0)?.with_password("ann", "first")] {
+                ensure!(single_integer(&ann.query("SELECT v FROM total").await?)? == 17);
+                let refused = ann.query("SELECT * FROM t").await;
+                ensure!(refused.is_err_and(|failure| failure.kind() == ErrorKind::PermissionDenied));
+            }
+            cluster.stop().await
+        });
+    }
+}
