@@ -5,8 +5,10 @@ usage: driver_sessions.py URL OTHER_URL
 
 import sys
 from collections.abc import Callable
+from datetime import date, datetime
 from typing import Any
 from urllib.parse import urlsplit
+from uuid import UUID
 
 import adbc_driver_flightsql.dbapi as adbc
 import flightsql.sqlalchemy
@@ -19,9 +21,9 @@ URL, OTHER_URL = sys.argv[1:3]
 OPTION = "adbc.flight.sql.session.option."
 
 
-def value(connection: Any, sql: str) -> Any:
+def value(connection: Any, sql: str, *parameters: object) -> Any:
     with connection.cursor() as cursor:
-        cursor.execute(sql)
+        cursor.execute(sql, parameters or None)
         return cursor.fetchone()[0]
 
 
@@ -43,6 +45,33 @@ def adbc_settings_belong_to_the_connection() -> None:
             same(value(other, "SHOW timezone"), "UTC", "time zone of another connection")
             value(one, "RESET timezone")
             same(value(one, "SHOW timezone"), "UTC", "time zone after RESET")
+
+
+def adbc_parameters_use_the_time_zone() -> None:
+    local, instant = datetime.fromisoformat("2020-01-01T00:00"), datetime.fromisoformat("2020-01-01T20:00+00:00")
+    midnight = datetime.fromisoformat("2020-01-01T00:00+09:00")
+    with connect(URL) as connection:
+        value(connection, "CREATE TABLE d_times (ts TIMESTAMPTZ, n TIMESTAMP, d DATE)")
+        value(connection, "SET TIME ZONE 'Asia/Tokyo'")
+        value(connection, "INSERT INTO d_times VALUES (?, ?, ?)", local, instant, instant)
+        same(value(connection, "SELECT ts FROM d_times"), midnight, "a local time as an instant")
+        same(value(connection, "SELECT n FROM d_times").isoformat(), "2020-01-02T05:00:00", "an instant as local time")
+        same(value(connection, "SELECT d FROM d_times"), date(2020, 1, 2), "an instant as a date")
+        same(value(connection, "SELECT count(*) FROM d_times WHERE n = ? AND ts = ?", instant, local), 1, "rows")
+        for day in [local, local.date(), "2020-01-01 00:00:00"]:
+            value(connection, "UPDATE d_times SET ts = ?", day)
+            same(value(connection, "SELECT ts FROM d_times"), midnight, f"the instant of {day!r}")
+
+
+def adbc_binds_uuids() -> None:
+    key = UUID(int=0xABC)
+    with connect(URL) as connection:
+        value(connection, "CREATE TABLE d_uuids (k INT, u UUID)")
+        value(connection, "INSERT INTO d_uuids VALUES (?, ?)", 1, key)
+        same(value(connection, "SELECT u FROM d_uuids WHERE u = ?", key), str(key), "stored value")
+        same(value(connection, "SELECT CAST(? AS UUID)", key), str(key), "cast")
+        value(connection, "DELETE FROM d_uuids WHERE u = ?", key)
+        same(value(connection, "SELECT count(*) FROM d_uuids"), 0, "rows")
 
 
 def adbc_session_options() -> None:
@@ -145,6 +174,8 @@ run(
     [
         setup,
         adbc_settings_belong_to_the_connection,
+        adbc_parameters_use_the_time_zone,
+        adbc_binds_uuids,
         adbc_session_options,
         adbc_polls,
         adbc_ingests_categories_of_polars,

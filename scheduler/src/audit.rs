@@ -11,6 +11,7 @@ use std::{
 use ancho_common::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
+    redact::tokens,
 };
 use ancho_frontend::request::RequestContext;
 use chrono::{DateTime, SecondsFormat};
@@ -65,11 +66,11 @@ impl AuditLog {
         let line = json!({
             "time": time.map(|time| time.to_rfc3339_opts(SecondsFormat::Millis, true)),
             "event": event,
-            "user": cut(user),
+            "user": shown(user),
             "peer": peer.map(|peer| peer.to_string()),
-            "object": cut(object),
+            "object": shown(object),
             "outcome": result,
-            "error": outcome.err().map(|error| cut(&error.message)),
+            "error": outcome.err().map(|error| shown(&error.message)),
         })
         .to_string();
         match self.file.as_ref().map(|file| file.lock().append(&line)) {
@@ -78,6 +79,11 @@ impl AuditLog {
             None => tracing::info!(target: "audit", "{line}"),
         }
     }
+}
+
+/// A client may put its key anywhere, also in the place of its name.
+fn shown(text: &str) -> String {
+    tokens(cut(text)).into_owned()
 }
 
 fn cut(text: &str) -> &str {

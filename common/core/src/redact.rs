@@ -1,4 +1,4 @@
-//! Hides the credentials in URLs, for errors, plans, logs and listings.
+//! Hides the credentials in URLs, API keys and tokens, for errors, plans, logs and listings.
 use std::{borrow::Cow, ops::Range};
 
 /// What stands in place of a secret.
@@ -53,6 +53,41 @@ pub fn urls_in(text: String) -> String {
         Cow::Owned(shown) => shown,
         Cow::Borrowed(_) => text,
     }
+}
+
+/// The text without anything that has the shape of an API key, a login token or a JWT.
+#[must_use]
+pub fn tokens(text: &str) -> Cow<'_, str> {
+    let (mut spans, mut start) = (Vec::new(), 0);
+    // SQL folds the case of what is not quoted.
+    let folded = text.to_ascii_lowercase();
+    for word in folded.as_bytes().split(|byte| !byte.is_ascii_alphanumeric() && !b"_.-".contains(byte)) {
+        if !word.is_empty() {
+            // A full stop ends the sentence around it.
+            let word = folded[start..start + word.len()].trim_end_matches('.');
+            spans.extend(token_start(word).map(|from| start + from..start + word.len()));
+        }
+        start += word.len() + 1;
+    }
+    hide(text, spans)
+}
+
+/// Where the secret begins in a lower-case word.
+fn token_start(word: &str) -> Option<usize> {
+    /// Shorter ones are names.
+    const MIN_BYTES: usize = 16;
+    /// How a JSON object begins in Base64.
+    const OBJECT: &str = "eyj";
+    let after = |prefix: &'static str| word.match_indices(prefix).map(move |(at, _)| at + prefix.len());
+    let is_hex =
+        |from: &usize| word[*from..].bytes().take(MIN_BYTES).filter(u8::is_ascii_hexdigit).count() == MIN_BYTES;
+    let key = after("ancho_key_").find(is_hex);
+    let token = after("ancho_token_").find(|from| word[*from..].starts_with(OBJECT));
+    let jwt = word.find(OBJECT).filter(|from| {
+        let parts: Vec<&str> = word[*from..].splitn(3, '.').collect();
+        matches!(parts[..], [header, claims, _] if header.len() >= MIN_BYTES && claims.starts_with(OBJECT))
+    });
+    [key, token, jwt].into_iter().flatten().min()
 }
 
 /// The text with [`HIDDEN`] in place of each span that holds more than references. The spans are in order and apart.
@@ -124,6 +159,21 @@ mod tests {
         ] {
             assert_eq!(urls(text), shown);
             assert_eq!(urls(shown), shown);
+        }
+    }
+
+    #[test]
+    fn keys_and_tokens_are_hidden_by_their_shape() {
+        for (text, shown) in [
+            ("é 'ancho_key_0123456789abcdef01' é", "é 'ancho_key_***' é"),
+            ("no table public.ANCHO_KEY_0123456789ABCDEF.", "no table public.ANCHO_KEY_***."),
+            ("Bearer ancho_token_eyJ1c2Vy.a-b_c, twice", "Bearer ancho_token_***, twice"),
+            ("-- eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJhIn0.c2ln", "-- ***"),
+            ("__ancho_key_1 ancho_key_of_the_nightly_report", "__ancho_key_1 ancho_key_of_the_nightly_report"),
+            ("ancho_token_count eyjafjallajokull_ash.a.b", "ancho_token_count eyjafjallajokull_ash.a.b"),
+        ] {
+            assert_eq!(tokens(text), shown);
+            assert_eq!(tokens(shown), shown);
         }
     }
 

@@ -7,15 +7,18 @@
 //! and the planner compares in a type that holds both (`id = 1.5` finds nothing); an update refuses it.
 //!
 //! An operand of arithmetic differs: its type decides what the operator does, so `x / 4.0` must not become `x / 4`.
+//!
+//! Between local times and instants only the plan converts, in the session's time zone, as it does for a literal.
 use std::sync::Arc;
 
 use ancho_core::error::{Error, Result};
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, new_null_array},
+    array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray, new_null_array},
     compute::{CastOptions, cast, cast_with_options, concat},
     datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, Schema, SchemaRef, TimeUnit},
     error::ArrowError,
 };
+use uuid::Uuid;
 
 use super::{edge::edge_schema, service::StatementKind};
 
@@ -51,11 +54,37 @@ fn parameters_with(wanted: &Schema, unknown: &DataType) -> SchemaRef {
     edge_schema(&Schema::new(fields.collect::<Vec<_>>()))
 }
 
+/// The parameters with the session's time zone, unless that is UTC, in each timestamp that has a zone.
+pub(crate) fn parameters_in_zone(wanted: SchemaRef, zone: Option<&str>) -> SchemaRef {
+    if zone.is_none() {
+        return wanted;
+    }
+    let fields = wanted.fields().iter().map(|f| f.as_ref().clone().with_data_type(in_zone(f.data_type(), zone)));
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+fn in_zone(data_type: &DataType, zone: Option<&str>) -> DataType {
+    match (data_type, zone) {
+        (DataType::Timestamp(unit, Some(_)), Some(zone)) => DataType::Timestamp(*unit, Some(zone.into())),
+        _ => data_type.clone(),
+    }
+}
+
 /// The bound rows in the wanted types; the i-th column is parameter `$i`.
 ///
 /// # Errors
 /// The number of columns is not that of the parameters, or a value does not fit an update's parameter.
 pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind) -> Result<RecordBatch> {
+    fit_in_zone(given, wanted, kind, None)
+}
+
+/// As [`fit_parameters`], in a session's time zone; `None` is UTC.
+pub(crate) fn fit_in_zone(
+    given: &RecordBatch,
+    wanted: &Schema,
+    kind: StatementKind,
+    zone: Option<&str>,
+) -> Result<RecordBatch> {
     if given.num_columns() != wanted.fields().len() {
         return Err(Error::invalid(format!(
             "the statement has {} parameters, {} were bound",
@@ -66,8 +95,16 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let mut fields = Vec::with_capacity(given.num_columns());
     let mut columns = Vec::with_capacity(given.num_columns());
     for (index, (column, field)) in given.columns().iter().zip(wanted.fields()).enumerate() {
-        let column = without_union(column).map_err(|e| Error::invalid(format!("parameter ${}: {e}", index + 1)))?;
-        let column = &without_loss(&column, field.data_type());
+        let invalid = |reason: ArrowError| Error::invalid(format!("parameter ${}: {reason}", index + 1));
+        // The zone may have been set after the statement was prepared.
+        let target = &in_zone(field.data_type(), zone);
+        let column = without_union(column).map_err(invalid)?;
+        let column = uuids_as_text(&column, given.schema_ref().field(index), target).unwrap_or(column);
+        let mut column = without_loss(&column, target);
+        if zone.is_some() && matches!(column.data_type(), DataType::Timestamp(_, Some(_))) {
+            column = cast(&column, &in_zone(column.data_type(), zone)).map_err(invalid)?;
+        }
+        let column = &column;
         // A number compared with text stays a number: which side gives way is the planner's to say.
         let keep = kind == StatementKind::Query && is_text(field.data_type()) && !is_text(column.data_type());
         let operator = field.metadata().get(OPERAND).filter(|_| column.data_type().is_numeric());
@@ -78,17 +115,15 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
         let are_decimals = column.data_type().is_decimal() && field.data_type().is_decimal();
         // In `date - ?` a number is a number of days, not the date so many days after 1970.
         let is_amount = operator.is_some() && field.data_type().is_temporal();
-        let fitted = match (fit(column, field.data_type()), kind) {
-            _ if is_fraction || is_amount => Arc::clone(column),
+        let fitted = match (fit(column, target), kind) {
+            _ if is_fraction || is_amount || depends_on_zone(column.data_type(), target) => Arc::clone(column),
             (Err(_), _) if operator.is_some() || are_decimals => Arc::clone(column),
             (Ok(fitted), _) if !keep => fitted,
             (_, StatementKind::Query) => Arc::clone(column),
             (Ok(fitted), StatementKind::Update) => fitted,
             // 9999-12-31 can be compared with a TIMESTAMP; storing it there fails later.
-            (Err(_), StatementKind::Update) if fits_microseconds(column, field.data_type()) => Arc::clone(column),
-            (Err(reason), StatementKind::Update) => {
-                return Err(Error::invalid(format!("parameter ${}: {reason}", index + 1)));
-            }
+            (Err(_), StatementKind::Update) if fits_microseconds(column, target) => Arc::clone(column),
+            (Err(reason), StatementKind::Update) => return Err(invalid(reason)),
         };
         fields.push(Field::new(format!("${}", index + 1), fitted.data_type().clone(), true));
         columns.push(fitted);
@@ -96,6 +131,22 @@ pub fn fit_parameters(given: &RecordBatch, wanted: &Schema, kind: StatementKind)
     let options = RecordBatchOptions::new().with_row_count(Some(given.num_rows()));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
+}
+
+/// Whether one type is a date or a local time, and the other an instant in another zone than UTC.
+fn depends_on_zone(a: &DataType, b: &DataType) -> bool {
+    let is_local = |of: &DataType| matches!(of, DataType::Timestamp(_, None) | DataType::Date32 | DataType::Date64);
+    let is_zoned =
+        |of: &DataType| matches!(of, DataType::Timestamp(_, Some(zone)) if !["+00:00", "UTC"].contains(&&**zone));
+    (is_local(a) && is_zoned(b)) || (is_zoned(a) && is_local(b))
+}
+
+/// UUIDs of 16 bytes as the text that SQL has for them. Where any type will do, the client must have marked them as UUIDs.
+fn uuids_as_text(given: &ArrayRef, field: &Field, wanted: &DataType) -> Option<ArrayRef> {
+    let is_meant = is_text(wanted) || (wanted.is_null() && field.extension_type_name() == Some("arrow.uuid"));
+    let values = given.as_fixed_size_binary_opt().filter(|values| is_meant && values.value_length() == 16)?;
+    let texts: StringArray = values.iter().map(|bytes| Some(Uuid::from_slice(bytes?).ok()?.to_string())).collect();
+    Some(Arc::new(texts))
 }
 
 /// The values of a union in their own type. flightsql-dbapi binds every value as a union.
@@ -175,7 +226,7 @@ fn is_text(data_type: &DataType) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Date32Array, Float64Array, Int64Array, NullArray, StringArray, TimestampMicrosecondArray};
+    use arrow::array::{Date32Array, Float64Array, Int64Array, NullArray, TimestampMicrosecondArray};
     use arrow::datatypes::TimeUnit;
 
     use super::*;
@@ -240,6 +291,44 @@ mod tests {
             let wanted = Field::new("$1", DataType::Timestamp(TimeUnit::Microsecond, None), true);
             let row = fit_parameters(&given, &Schema::new(vec![wanted]), kind).unwrap();
             assert_eq!(row.column(0).to_data(), TimestampMicrosecondArray::from(vec![7]).to_data());
+        }
+    }
+
+    #[test]
+    fn the_plan_converts_between_local_times_and_instants() {
+        let micros = |zone: Option<&str>| DataType::Timestamp(TimeUnit::Microsecond, zone.map(Arc::from));
+        let time =
+            |zone: Option<&str>| Arc::new(TimestampMicrosecondArray::from(vec![0]).with_timezone_opt(zone)) as ArrayRef;
+        let (tokyo, utc) = (Some("+09:00"), Some("+00:00"));
+        let date: ArrayRef = Arc::new(Date32Array::from(vec![0]));
+        let cases = [
+            (time(utc), micros(None), time(tokyo)),
+            (time(utc), DataType::Date32, time(tokyo)),
+            (time(utc), DataType::Null, time(tokyo)),
+            (time(None), micros(utc), time(None)),
+            (Arc::clone(&date), micros(tokyo), date),
+            (Arc::new(StringArray::from(vec!["1970-01-01 09:00:00"])) as ArrayRef, micros(utc), time(tokyo)),
+        ];
+        for (column, wanted, expected) in cases {
+            let given = RecordBatch::try_from_iter([("x", column)]).unwrap();
+            let wanted = Schema::new(vec![Field::new("$1", wanted, true)]);
+            for kind in [StatementKind::Query, StatementKind::Update] {
+                assert_eq!(fit_in_zone(&given, &wanted, kind, tokyo).unwrap().column(0).to_data(), expected.to_data());
+            }
+        }
+    }
+
+    #[test]
+    fn a_uuid_is_bound_as_its_text() {
+        let values = [Some([0xab_u8; 16]), None].into_iter();
+        let bytes = arrow::array::FixedSizeBinaryArray::try_from_sparse_iter_with_size(values, 16).unwrap();
+        let bytes: ArrayRef = Arc::new(bytes);
+        let given = RecordBatch::try_from_iter([("x", Arc::clone(&bytes))]).unwrap();
+        let wanted = Schema::new(vec![Field::new("$1", DataType::Utf8, true)]);
+        let expected = StringArray::from(vec![Some("abababab-abab-abab-abab-abababababab"), None]);
+        for kind in [StatementKind::Query, StatementKind::Update] {
+            assert_eq!(fit_parameters(&given, &wanted, kind).unwrap().column(0).to_data(), expected.to_data());
+            assert_eq!(fitted(Arc::clone(&bytes), &DataType::Null, kind).unwrap(), DataType::FixedSizeBinary(16));
         }
     }
 

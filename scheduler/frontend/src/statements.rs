@@ -13,7 +13,7 @@ use futures::{
 use tokio_util::sync::DropGuard;
 
 use super::{
-    binding::{announced_parameters, fit_parameters},
+    binding::{announced_parameters, fit_in_zone, parameters_in_zone},
     caller::{Caller, RequestId},
     edge::{announced_schema, edge_stream},
     handle::StatementHandle,
@@ -100,7 +100,8 @@ impl Statements {
             StatementKind::Update => Arc::new(Schema::empty()),
         };
         let plain = StatementHandle::plain(sql, prepared.kind);
-        let handle = StatementHandle { wanted: prepared.parameters, transaction, ..plain };
+        let wanted = parameters_in_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
+        let handle = StatementHandle { wanted, transaction, ..plain };
         Ok(Prepared { schema, parameters: announced_parameters(&handle.wanted), handle })
     }
 
@@ -110,9 +111,22 @@ impl Statements {
     /// # Errors
     /// The batch has another number of columns than the statement has parameters, or a value does not fit the column
     /// that an update puts it in.
-    pub fn bind(mut handle: StatementHandle, parameters: &RecordBatch) -> Result<StatementHandle> {
+    pub fn bind(handle: StatementHandle, parameters: &RecordBatch) -> Result<StatementHandle> {
+        Self::bind_in_zone(handle, parameters, None)
+    }
+
+    /// As [`Statements::bind`], in the time zone of the session.
+    pub(crate) fn bind_in_session(&self, handle: StatementHandle, parameters: &RecordBatch) -> Result<StatementHandle> {
+        Self::bind_in_zone(handle, parameters, self.context.settings.time_zone.as_deref())
+    }
+
+    fn bind_in_zone(
+        mut handle: StatementHandle,
+        parameters: &RecordBatch,
+        zone: Option<&str>,
+    ) -> Result<StatementHandle> {
         if parameters.num_columns() > 0 {
-            handle.parameters = Some(fit_parameters(parameters, &handle.wanted, handle.kind)?);
+            handle.parameters = Some(fit_in_zone(parameters, &handle.wanted, handle.kind, zone)?);
         }
         Ok(handle)
     }

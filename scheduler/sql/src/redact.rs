@@ -3,7 +3,7 @@ use std::ops::Range;
 
 use ancho_common::{
     error::Error,
-    redact::{HIDDEN, hide, is_secret_name, urls},
+    redact::{HIDDEN, hide, is_secret_name, tokens, urls},
     table_options::SNAPSHOTS_PARAMS,
 };
 
@@ -12,10 +12,10 @@ const DISTINCT_BYTES: usize = 12;
 /// Secrets of one statement that are looked for in a message.
 const MAX_SEARCHED: usize = 64;
 
-/// The text with `***` in place of passwords, values of secret options and credentials in URLs.
+/// The text with `***` in place of passwords, API keys, tokens, values of secret options and credentials in URLs.
 #[must_use]
 pub fn redacted(sql: &str) -> String {
-    urls(&hide(sql, secrets(sql))).into_owned()
+    tokens(&urls(&hide(sql, secrets(sql)))).into_owned()
 }
 
 /// The error of a statement without the secrets of that statement, which parsers quote.
@@ -36,6 +36,7 @@ pub fn redacted_error(mut error: Error, sql: &str) -> Error {
             }
         }
     }
+    error.message = tokens(&error.message).into_owned();
     error
 }
 
@@ -160,6 +161,7 @@ mod tests {
                 "COPY t TO 's3://b/k' ('s3_secret' '***', s3_key ***)",
             ),
             ("FROM read_csv('s3://a:b@c/d', s3_secret => 'x')", "FROM read_csv('s3://a:***@c/d', s3_secret => '***')"),
+            ("DROP API KEY 'ancho_key_0123456789abcdef'", "DROP API KEY 'ancho_key_***'"),
             ("ALTER TABLE t SET (snapshots_params = '{}')", "ALTER TABLE t SET (snapshots_params = '***')"),
         ] {
             assert_eq!(redacted(sql), shown);
@@ -188,6 +190,7 @@ mod tests {
             "Expected: end, found: '***'"
         );
         assert_eq!(shown("Expected: text, found: abc", "CREATE USER u PASSWORD abc"), "Expected: text, found: ***");
+        assert_eq!(shown("no number: ancho_key_0123456789abcdef", "SELECT $1 + 1"), "no number: ancho_key_***");
         assert_eq!(shown("the password is short", "CREATE USER u PASSWORD 'short'"), "the password is short");
     }
 }

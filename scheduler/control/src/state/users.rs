@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{ADMIN, Credential, Identity, Role, Secret},
+    redact,
 };
 use serde::{Deserialize, Serialize};
 
@@ -306,7 +307,9 @@ impl ClusterState {
         let is_meant = |key: &ApiKey| key.name == name && only_of.is_none_or(|user| key.user == user);
         let existed = self.api_keys().any(is_meant);
         if !existed && !if_exists {
-            return Err(Error::not_found(format!("API key {name} does not exist")));
+            let shown = redact::tokens(name);
+            let hint = if shown == name { "" } else { "; give its name, not the key itself" };
+            return Err(Error::not_found(format!("API key {shown} does not exist{hint}")));
         }
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| !is_meant(key));
         Ok(Outcome::Dropped { existed })
@@ -337,6 +340,10 @@ fn check_name(of: &str, name: &str) -> Result<()> {
         return Err(Error::invalid(format!(
             "the name of {of} must have 1 to {MAX_USER_NAME_BYTES} bytes, without colons or control characters"
         )));
+    }
+    // Names are listed in system tables.
+    if redact::tokens(name) != name {
+        return Err(Error::invalid(format!("the name of {of} cannot be an API key or a token")));
     }
     Ok(())
 }

@@ -61,7 +61,7 @@ impl Call {
             Command::CommandPreparedStatementUpdate(update) => {
                 let handle = StatementHandle::decode_for(self.owner(), &update.prepared_statement_handle)?;
                 // JDBC and Go drivers send the rows along with the update instead of binding them first.
-                let handle = bind(handle, first, messages).await?;
+                let handle = bind(&self.statements, handle, first, messages).await?;
                 self.statements.update(handle, request).await.map(updated)
             }
             Command::CommandStatementIngest(command) => {
@@ -80,7 +80,7 @@ impl Call {
         let may_keep_first_handle = handle.parameters.is_none();
         // If this binding fails, the last one must not run in its place.
         self.forget_binding(given);
-        let bound = bind(handle, first, rest).await.and_then(|handle| self.encode(&handle));
+        let bound = bind(&self.statements, handle, first, rest).await.and_then(|handle| self.encode(&handle));
         let Some(id) = statement_id(given) else { return bound };
         if may_keep_first_handle {
             self.shared.bindings.remember(self.lease.session().id(), id, bound.clone());
@@ -143,9 +143,14 @@ fn updated(rows: i64) -> (Bytes, i64) {
     (DoPutUpdateResult { record_count: rows }.encode_to_vec().into(), rows)
 }
 
-async fn bind(handle: StatementHandle, first: FlightData, rest: Streaming<FlightData>) -> Result<StatementHandle> {
+async fn bind(
+    statements: &Statements,
+    handle: StatementHandle,
+    first: FlightData,
+    rest: Streaming<FlightData>,
+) -> Result<StatementHandle> {
     match read_rows(first, rest).await? {
-        Some(parameters) => Statements::bind(handle, &parameters),
+        Some(parameters) => statements.bind_in_session(handle, &parameters),
         None => Ok(handle),
     }
 }

@@ -79,7 +79,7 @@ impl SqlRequest {
         let mut prepared = statements.prepare(&self.sql, None).await?;
         if !self.parameters.is_empty() {
             let parameters = parameters::to_row(&self.parameters, &prepared.parameters)?;
-            prepared.handle = Statements::bind(prepared.handle, &parameters)?;
+            prepared.handle = statements.bind_in_session(prepared.handle, &parameters)?;
         }
         let work = match prepared.handle.kind {
             StatementKind::Query => Work::Query(prepared.handle),

@@ -391,6 +391,7 @@ mod tests {
             "SELECT w.x, u.x, z.x, x FROM w FULL JOIN u USING (x) FULL JOIN z USING (x, y) WHERE x > 1 ORDER BY z.v",
             "SELECT v, w.*, u.y FROM w JOIN u ON w.x = u.x NATURAL RIGHT JOIN (SELECT x AS k, v FROM z) q",
             "SELECT j.x, k, y FROM (w FULL JOIN u USING (x)) AS j",
+            r#"SELECT "a""""b" FROM (SELECT 1 AS "a""""b") l FULL JOIN (SELECT 2 AS "a""""b") r USING ("a""""b")"#,
         ] {
             let separate = separated(sql).await.unwrap();
             assert!(!separate.contains("USING") && !separate.contains("NATURAL"), "{separate}");

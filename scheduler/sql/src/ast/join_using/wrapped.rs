@@ -10,7 +10,7 @@ use ancho_common::{
     walk::Walk,
 };
 use datafusion::logical_expr::sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, SetExpr, TableAlias, TableFactor, TableWithJoins,
+    BinaryOperator, Expr, JoinConstraint, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
 };
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
     set_on,
     walk::{InExpressions, conditions},
 };
-use crate::{ast::duplicate_columns::MARK, parse::parse_query};
+use crate::{ast::duplicate_columns::MARK, parse::parse_query, syntax::function};
 
 /// What a subquery that stands for joins is called.
 const NAME: &str = "__ancho_joined_";
@@ -131,16 +131,16 @@ impl Separate<'_> {
             let key = keys.pairs.iter().find(|(left, right)| left == column || right == column);
             let taken = times.get(name.as_str()).is_some_and(|times| *times > 1) && !name.contains(MARK);
             let name_now = if key.is_some() || taken { self.marked(name) } else { name.clone() };
-            let item = format!("{} AS {}", named(column), quoted(&name_now));
+            let item = SelectItem::ExprWithAlias { expr: named(column), alias: quoted(&name_now) };
             match key {
                 None => shown.push(item),
                 Some((left, right)) => {
                     if left == column {
-                        let merged = match keys.keeps {
-                            Keeps::Right => named(right).to_string(),
-                            _ => format!("coalesce({}, {})", named(left), named(right)),
+                        let expr = match keys.keeps {
+                            Keeps::Right => named(right),
+                            _ => function("coalesce", vec![named(left), named(right)]),
                         };
-                        shown.push(format!("{merged} AS {}", quoted(name)));
+                        shown.push(SelectItem::ExprWithAlias { expr, alias: quoted(name) });
                     }
                     hidden.push(item);
                     merged.hidden.push(name_now.clone());
@@ -152,8 +152,9 @@ impl Separate<'_> {
         let name = format!("{NAME}{}", self.marks);
         self.note_all(&inner, &columns, &now, &name, merged);
         shown.append(&mut hidden);
-        let mut query = parse_query(&format!("SELECT {} FROM t", shown.join(", ")))?;
+        let mut query = parse_query("SELECT 1 FROM t")?;
         if let SetExpr::Select(select) = query.body.as_mut() {
+            select.projection = shown;
             select.from = vec![inner];
         }
         let alias = TableAlias { explicit: true, name: quoted(&name), columns: Vec::new(), at: None };
