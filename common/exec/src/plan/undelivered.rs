@@ -75,9 +75,11 @@ mod tests {
     use datafusion::{
         execution::TaskContext,
         physical_plan::{metrics::ExecutionPlanMetricsSet, placeholder_row::PlaceholderRowExec},
+        prelude::SessionConfig,
     };
     use datafusion_distributed::{
-        ChannelResolver, ExecuteTaskRequest, MaybeEncoded, ProducerHead, SetPlanRequest, TaskKey, Worker,
+        ChannelResolver, DistributedConfig, ExecuteTaskRequest, MaybeEncoded, ProducerHead, SetPlanRequest, TaskKey,
+        Worker,
     };
     use futures::{TryStreamExt, stream};
     use http::HeaderMap;
@@ -99,7 +101,9 @@ mod tests {
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let refusing = format!("http://{}", socket.local_addr().unwrap());
 
-        let (calls, context) = (WorkerCalls(Channels::default()), Arc::<TaskContext>::default());
+        let config = SessionConfig::new().with_option_extension(DistributedConfig::default());
+        let context = Arc::new(TaskContext::default().with_session_config(config));
+        let calls = WorkerCalls(Channels::default());
         let task_key = TaskKey { query_id: Uuid::new_v4(), stage_id: 1, task_number: 0 };
         let read = async {
             let producer_head = ProducerHead::None;
