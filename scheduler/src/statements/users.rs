@@ -7,6 +7,7 @@ use ancho_common::{
     clock::now_ms,
     error::{Error, Result},
     identity::{Credential, Role, Secret},
+    redact,
     release::ClusterVersion,
 };
 use ancho_control::{
@@ -135,6 +136,10 @@ impl UserStatement {
                 UserChange::Alter { name, password_hash: hashed(password, parameters).await?, role }
             }
             Self::Drop { name, if_exists } => UserChange::Drop { name, if_exists },
+            // The key must not reach the Raft log, and `IF EXISTS` would leave it valid without a word.
+            Self::DropKey { name, .. } if redact::tokens(&name) != name.as_str() => {
+                return Err(Error::invalid("DROP API KEY takes the name of the key, not the key itself"));
+            }
             Self::DropKey { name, if_exists } => {
                 let only_of = match principal {
                     Principal::User(user) if state.current_role(user)? != Some(Role::Admin) => Some(user.name.clone()),

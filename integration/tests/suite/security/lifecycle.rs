@@ -76,6 +76,9 @@ mod full {
                 admin.update(sql).await.context(sql)?;
             }
             let key = first_column(&admin.query("CREATE API KEY etl FOR ann").await?)?.remove(0);
+            let by_value = admin.update(&format!("DROP API KEY IF EXISTS '{key}'")).await;
+            let refusal = by_value.err().context("a key is accepted in place of its name")?.to_string();
+            ensure!(refusal.contains("not the key itself") && !refusal.contains(&key), "{refusal}");
             // It is acknowledged only when the store has the catalog, and so all of the above.
             admin.update("INSERT INTO t VALUES (1, 10)").await?;
 

@@ -307,9 +307,7 @@ impl ClusterState {
         let is_meant = |key: &ApiKey| key.name == name && only_of.is_none_or(|user| key.user == user);
         let existed = self.api_keys().any(is_meant);
         if !existed && !if_exists {
-            let shown = redact::tokens(name);
-            let hint = if shown == name { "" } else { "; give its name, not the key itself" };
-            return Err(Error::not_found(format!("API key {shown} does not exist{hint}")));
+            return Err(Error::not_found(format!("API key {name} does not exist")));
         }
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| !is_meant(key));
         Ok(Outcome::Dropped { existed })
