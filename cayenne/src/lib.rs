@@ -26,7 +26,7 @@
 //! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
-//! | `keyed` | reads rows by primary key, and resolves a write against the stored keys |
+//! | `keyed` | reads rows by primary key or index, and resolves a write against the stored keys |
 //! | `scan` | pinned versions as a DataFusion plan |
 //! | `partition` | the open partition: pins, the key index, garbage collection, verification |
 //! | `metastore` | SQLite, and so the commit point |
@@ -36,6 +36,7 @@
 //! | `keys`, `lookup_index`, `row_order`, `cache` | data structures for primary keys, secondary indexes, sorting and reads |
 //! | `schema` | the columns of a table over time |
 //! | `format` | file names, checksums, encodings and the setup of Vortex |
+//! | `descriptors` | the limit of open files, and the locks of directories |
 //! | `error` | the one error type |
 //! | `stats`, `failpoint` | summaries of rows; hooks for tests |
 //!
@@ -45,6 +46,7 @@
 mod analyze;
 mod cache;
 mod compaction;
+mod descriptors;
 mod error;
 mod failpoint;
 mod file;
@@ -76,11 +78,15 @@ pub use compaction::{
     CompactionReport, CompactionResources, CompactionRunner, CompactionRunnerOptions, CompactionStats,
     CompactionTrigger, DEFAULT_MEMORY_FRACTION,
 };
+pub use descriptors::directory_lock::DirectoryLock;
+pub use descriptors::limit::{descriptor_limit, is_out_of_descriptors};
 pub use error::{Error, Place, Result};
 pub use failpoint::{Failpoints, Outcome, Step};
 pub use format::session::{Compression, use_refresh_encoders};
+pub use keyed::get::{GetOutcome, GetRequest};
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 pub use keys::write_keys::KeyRule;
+pub use metastore::{MetastoreUsage, metastore_usage};
 pub use options::compaction::CompactionOptions;
 pub use options::disk_space::{DiskLimit, DiskSpace};
 pub use options::metastore::MetastoreTuning;

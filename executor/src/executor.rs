@@ -25,9 +25,10 @@ use crate::{
     copy::TransferService,
     disk::{DiskSpace, network_file_system},
     error::{Error, Result},
-    host::{HostOptions, PartitionHost, PartitionInfo, Told},
+    host::{HostOptions, Mailbox, PartitionHost, PartitionInfo},
     identity::DataDir,
     ingest::Ingest,
+    lookup::LookupService,
     measure, metrics_server,
     options::ExecutorOptions,
     recovery::RecoveryService,
@@ -135,7 +136,7 @@ impl Executor {
         let transfer = TransferService::new(Arc::clone(&host));
 
         let (status, status_receiver) = watch::channel(SessionStatus::default());
-        let (assignments, assignments_receiver) = watch::channel(None);
+        let assignments = Arc::new(Mailbox::default());
         let (stop_session, stop_receiver) = watch::channel(false);
         let disk = Arc::new(DiskGauge::default());
         let links = SessionLinks {
@@ -145,7 +146,8 @@ impl Executor {
             hindered: host.hindered(),
             seen: Arc::clone(host.seen()),
             copies: host.copies().clone(),
-            assignments,
+            served: host.served(),
+            assignments: Arc::clone(&assignments),
             status,
             disk: Arc::clone(&disk),
         };
@@ -184,7 +186,7 @@ impl Executor {
         let upkeep = [
             tokio::spawn(Arc::clone(&running.host).replace_damaged()),
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
-            tokio::spawn(reconcile_loop(Arc::clone(&running.host), assignments_receiver)),
+            tokio::spawn(Arc::clone(&running.host).follow_assignments(assignments)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
             tokio::spawn(measure::follow(
                 running.id.0.clone(),
@@ -209,12 +211,13 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let scans = scans.tracked_by(running.task_calls.clone());
     let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
     let statistics = OnCompute::new(statistics, compute.clone());
+    let lookups = LookupService::server(Arc::clone(&running.host), compute.clone());
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
-    let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls);
+    let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 
@@ -272,20 +275,10 @@ fn warn_of_disk(data_dir: &DataDir) {
     }
 }
 
-/// Applies each new set of assignments; one that was overtaken while another was applied is skipped.
-async fn reconcile_loop(host: Arc<PartitionHost>, mut assignments: watch::Receiver<Option<Arc<Told>>>) {
-    while assignments.changed().await.is_ok() {
-        let newest = assignments.borrow_and_update().clone();
-        if let Some(message) = newest {
-            host.apply(&message).await;
-        }
-    }
-}
-
 async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<DiskGauge>, pool: Arc<dyn MemoryPool>) {
     let mut ticker = tokio::time::interval(SWEEP_EVERY);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
+    for round in 0_usize.. {
         ticker.tick().await;
         let dir = Arc::clone(&data_dir);
         if let Ok(Ok(space)) = tokio::task::spawn_blocking(move || DiskSpace::of(dir.path())).await {
@@ -295,7 +288,7 @@ async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<Dis
         running.transfer.reap();
         running.host.sweep().await;
         measure::measure_engine(&running.host, pool.reserved()).await;
-        if running.metrics_address.is_some() {
+        if running.metrics_address.is_some() && measure::directories_are_due(&running.host, round) {
             let host = Arc::clone(&running.host);
             // A disk that cannot be measured shows elsewhere.
             let _ = tokio::task::spawn_blocking(move || measure::measure_directories(&host)).await;

@@ -22,6 +22,7 @@
 //! | | [`ingest`] | writes: stage, seal, publish, discard |
 //! | | [`copy`] | serves partitions to other executors |
 //! | | [`worker`] | runs tasks of distributed plans |
+//! | | `lookup` | serves rows by key, without a plan |
 //! | | `statistics` | serves the sketches and samples of partitions |
 //! | | `resources` | divides memory and disk between queries and partitions |
 //! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
@@ -51,6 +52,7 @@ mod failpoint;
 mod fetch;
 mod ids;
 mod lease;
+mod lookup;
 mod measure;
 mod metric;
 mod metrics_server;

@@ -1,12 +1,13 @@
 //! Pieces of data files in memory, under one bound: segments as they were read, the files of the tail, decoded columns, and
-//! decoded blocks of rows that were asked for by key. Data files never change, so nothing here is ever out of date.
+//! the blocks of rows and runs of indexes that gets use. Data files never change, so nothing here is ever out of date.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
-use arrow::array::RecordBatch;
+use arrow::array::ArrayRef;
+use bytes::Bytes;
 use moka::future::Cache;
 use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
@@ -33,23 +34,30 @@ pub(crate) enum Key {
     Block(Uuid, u64),
     /// A decoded block of one of the file's columns.
     Column { file: Uuid, modified: Option<SystemTime>, column: usize, block: u64 },
+    /// A whole run of one of the file's secondary indexes, by its ID.
+    Run(Uuid, u64),
 }
 
 impl Key {
     fn file(&self) -> Uuid {
         match *self {
             Key::Range { file, .. } | Key::Tail(file) | Key::Block(file, _) | Key::Column { file, .. } => file,
+            Key::Run(file, _) => file,
         }
     }
 }
+
+/// The columns of a block of rows, as far as they were decoded.
+pub(crate) type RowBlock = Arc<[Option<ArrayRef>]>;
 
 /// Its content.
 #[derive(Clone)]
 pub(crate) enum Piece {
     Bytes(ByteBuffer),
     /// In the columns of this schema.
-    Rows(Arc<TableSchema>, Arc<RecordBatch>),
+    Rows(Arc<TableSchema>, RowBlock),
     Column(Arc<ColumnBlock>),
+    Run(Bytes),
 }
 
 /// How the segment cache stands.
@@ -79,8 +87,12 @@ impl Segments {
         let weight = |_: &Key, piece: &Piece| {
             let bytes = match piece {
                 Piece::Bytes(bytes) => bytes.len(),
-                Piece::Rows(_, rows) => rows.get_array_memory_size(),
+                Piece::Rows(_, block) => {
+                    let decoded: usize = block.iter().flatten().map(|values| values.get_array_memory_size()).sum();
+                    decoded + block.len() * size_of::<Option<ArrayRef>>()
+                }
                 Piece::Column(values) => values.bytes(),
+                Piece::Run(bytes) => bytes.len(),
             };
             u32::try_from(bytes + OVERHEAD).unwrap_or(u32::MAX)
         };

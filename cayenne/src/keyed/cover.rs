@@ -40,7 +40,10 @@ impl Keyed {
             }
             self.with_index(|indexed| indexed.covered.insert(entry.file.id));
         }
-        self.with_index(|indexed| indexed.generation = Some(pin.generation()));
+        self.with_index(|indexed| {
+            indexed.generation = Some(pin.generation());
+            indexed.index.mark_complete(pin.generation());
+        });
         Ok(())
     }
 }

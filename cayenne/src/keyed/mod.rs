@@ -15,11 +15,16 @@
 //! * [`rows`]: the keys of a write while it is written;
 //! * [`resolve`]: a write against the stored rows;
 //! * [`carry`]: deletes of rows that are being rewritten;
-//! * [`lookup`]: rows by key.
+//! * [`lookup`]: rows by key, as a plan;
+//! * [`get`]: rows without a plan. `by_key` and `by_index` find their positions and `blocks` reads them, within an `effort`.
 
+mod blocks;
+mod by_index;
+mod by_key;
 pub(crate) mod carry;
 pub(crate) mod cover;
-mod get;
+mod effort;
+pub(crate) mod get;
 pub(crate) mod lookup;
 pub(crate) mod reader;
 pub(crate) mod resolve;

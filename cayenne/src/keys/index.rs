@@ -13,13 +13,14 @@ use uuid::Uuid;
 
 use super::bloom::BloomFilter;
 use super::encoder::{Key, KeyEncoding};
+use super::history::History;
 use super::map::KeyMap;
 use super::memory::KeyMemory;
 use super::position::Position;
 use super::times::Times;
 use super::write_keys::StoredRow;
 
-/// The keys of the newest version of a partition.
+/// The keys of the newest version of a partition and, while it is exact, of recent ones.
 #[derive(Debug)]
 pub(crate) struct KeyIndex {
     account: KeyMemory,
@@ -27,6 +28,7 @@ pub(crate) struct KeyIndex {
     files: Vec<IndexedFile>,
     numbers: HashMap<Uuid, u32>,
     content: Content,
+    history: History,
 }
 
 #[derive(Debug)]
@@ -61,7 +63,7 @@ impl KeyIndex {
     /// An empty index that holds about as many bytes as it may.
     pub(crate) fn new(encoding: KeyEncoding, timed: bool, account: KeyMemory) -> Self {
         let content = Content::Exact { map: KeyMap::new(encoding), rows: Vec::new(), times: Times::default() };
-        Self { account, timed, files: Vec::new(), numbers: HashMap::new(), content }
+        Self { account, timed, files: Vec::new(), numbers: HashMap::new(), content, history: History::default() }
     }
 
     /// The number of a file in positions. A file must be here before its keys.
@@ -102,6 +104,7 @@ impl KeyIndex {
                         self.become_filtered();
                     }
                 } else {
+                    self.history.moved(number, rows[number], map.len());
                     rows[number] = at;
                     if self.timed {
                         times.set(number, time);
@@ -126,6 +129,25 @@ impl KeyIndex {
                 if filters.iter().any(|filter| filter.may_contain(hash)) { Found::Unknown } else { Found::Absent }
             }
         }
+    }
+
+    /// All visible rows of this generation are in it now.
+    pub(crate) fn mark_complete(&mut self, generation: u64) {
+        if self.is_exact() {
+            self.history.mark(generation);
+        }
+    }
+
+    /// Whether [`position_in`](Self::position_in) finds every visible row of a generation.
+    pub(crate) fn knows(&self, generation: u64) -> bool {
+        self.history.knows(generation)
+    }
+
+    /// A row that has the key, visible or not: the one of that generation if it is known, otherwise the newest.
+    pub(crate) fn position_in(&self, generation: u64, key: Key<'_>) -> Option<Position> {
+        let Content::Exact { map, rows, .. } = &self.content else { return None };
+        let number = map.get(key)?;
+        Some(self.history.position(generation, number).unwrap_or(rows[number]))
     }
 
     /// Whether a file may hold a key.
@@ -172,6 +194,7 @@ impl KeyIndex {
             }
         }
         self.content = Content::Filtered(filters);
+        self.history = History::default();
         self.fit();
     }
 

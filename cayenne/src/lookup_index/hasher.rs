@@ -7,7 +7,7 @@ use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{ArrowPrimitiveType, DataType, Float16Type, Float32Type, Float64Type};
 use arrow::error::ArrowError;
-use arrow::row::{RowConverter, SortField};
+use arrow::row::{RowConverter, Rows, SortField};
 use xxhash_rust::xxh64::xxh64;
 
 use crate::error::{Error, Result};
@@ -45,20 +45,26 @@ impl Hasher {
 
     /// The hash of each row. None for rows with a NULL, which equal nothing.
     pub(crate) fn hash(&self, columns: &[ArrayRef]) -> Result<Vec<Option<u64>>> {
+        let nulls = columns.iter().fold(None, |all: Option<NullBuffer>, column| {
+            NullBuffer::union(all.as_ref(), column.logical_nulls().as_ref())
+        });
+        let rows = self.encode(columns)?;
+        let is_null = |row: usize| nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
+        Ok((0..rows.num_rows()).map(|row| (!is_null(row)).then(|| xxh64(rows.row(row).data(), SEED))).collect())
+    }
+
+    /// The bytes that are hashed. They are equal exactly for equal values.
+    pub(crate) fn encode(&self, columns: &[ArrayRef]) -> Result<Rows> {
         let mut plain = Vec::with_capacity(columns.len());
-        let mut nulls: Option<NullBuffer> = None;
         for (column, data_type) in columns.iter().zip(&self.types) {
             let values = if column.data_type() == data_type {
                 Arc::clone(column)
             } else {
                 cast(column, data_type).map_err(failed)?
             };
-            nulls = NullBuffer::union(nulls.as_ref(), values.logical_nulls().as_ref());
             plain.push(one_zero(&values));
         }
-        let rows = self.converter.convert_columns(&plain).map_err(failed)?;
-        let is_null = |row: usize| nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
-        Ok((0..rows.num_rows()).map(|row| (!is_null(row)).then(|| xxh64(rows.row(row).data(), SEED))).collect())
+        self.converter.convert_columns(&plain).map_err(failed)
     }
 }
 

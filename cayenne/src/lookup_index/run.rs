@@ -15,6 +15,7 @@ mod writer;
 use std::io;
 use std::path::PathBuf;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use datafusion::execution::memory_pool::MemoryReservation;
@@ -34,6 +35,8 @@ const ENTRY: usize = 12;
 const NAMED: usize = 32;
 /// Bytes behind the directory.
 const TRAILER: usize = 8 + 8 + 8 + 8 + MAGIC.len();
+
+static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 /// A row: the hash of its values, and its position.
 pub(crate) type Entry = (u64, u32);
@@ -59,6 +62,7 @@ impl Place {
 /// A run that can be searched.
 #[derive(Debug)]
 pub(crate) struct Run {
+    id: u64,
     place: Place,
     /// Rows of the data file.
     rows: u64,
@@ -90,7 +94,13 @@ impl Run {
             // It is there already, and small.
             memory.grow(bytes.len());
         }
-        Self { place, rows, directory: OnceLock::new(), sha256: OnceLock::new(), memory }
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        Self { id, place, rows, directory: OnceLock::new(), sha256: OnceLock::new(), memory }
+    }
+
+    /// Unique in this process: a run that is built again has another.
+    pub(crate) fn id(&self) -> u64 {
+        self.id
     }
 
     pub(crate) fn place(&self) -> &Place {
@@ -138,8 +148,16 @@ impl Run {
     ///
     /// # Errors
     /// The run is missing or damaged. Nothing that was found before counts then.
-    pub(crate) fn find(&self, hashes: &[u64], mut found: impl FnMut(u32)) -> io::Result<()> {
-        let reader = Reader::open(&self.place)?;
+    pub(crate) fn find(&self, hashes: &[u64], found: impl FnMut(u32)) -> io::Result<()> {
+        self.search(&Reader::open(&self.place)?, hashes, found)
+    }
+
+    /// As [`find`](Self::find), in a copy of its bytes.
+    pub(crate) fn find_in(&self, bytes: &[u8], hashes: &[u64], found: impl FnMut(u32)) -> io::Result<()> {
+        self.search(&Reader::Inline(bytes), hashes, found)
+    }
+
+    fn search(&self, reader: &Reader<'_>, hashes: &[u64], mut found: impl FnMut(u32)) -> io::Result<()> {
         let directory = match self.directory.get() {
             Some(directory) => Kept::Always(directory),
             None => self.keep(reader.directory(self.rows)?),

@@ -10,7 +10,7 @@ use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use super::vectors::VectorHistory;
-use super::{CataloguedFile, Lifetime, State, VersionView, VisibleFile};
+use super::{CataloguedFile, Lifetime, RECENT_VIEWS, State, VersionView, VisibleFile};
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::layout;
@@ -247,6 +247,8 @@ impl State {
         if let Some(superseded) = self.versions.get_mut(&self.current.version) {
             superseded.superseded_ms = Some(now_ms);
         }
+        self.recent.truncate(RECENT_VIEWS - 1);
+        self.recent.push_front(self.current.clone());
         self.advance(change);
         let VersionView { version, generation, .. } = self.current;
         let schema = Arc::clone(&self.current.schema);

@@ -6,7 +6,7 @@ pub(crate) mod records;
 mod transaction;
 mod vectors;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -27,6 +27,9 @@ use crate::schema::TableSchema;
 use crate::stats::{DataSummary, KeyCounts, WriteSummary};
 
 pub(crate) use change::{Change, Deletes};
+
+/// So many superseded versions keep their views, for readers that a commit has just overtaken.
+const RECENT_VIEWS: usize = 8;
 
 /// The generations that something is part of.
 #[derive(Debug, Clone, Copy)]
@@ -198,6 +201,8 @@ pub(crate) struct State {
     pub(crate) writing: HashSet<Uuid>,
     pub(crate) moved: moved::MovedRows,
     current: VersionView,
+    /// Making a view again visits every retained file.
+    recent: VecDeque<VersionView>,
 }
 
 impl State {
@@ -280,6 +285,7 @@ impl State {
             writing: HashSet::new(),
             moved: moved::MovedRows::default(),
             current,
+            recent: VecDeque::new(),
         })
     }
 
@@ -343,7 +349,8 @@ impl State {
         let view = if version == current {
             self.current.clone()
         } else if let Some(entry) = self.versions.get(&version) {
-            view(&self.files, version, entry)
+            let recent = self.recent.iter().find(|recent| recent.generation == entry.generation);
+            recent.cloned().unwrap_or_else(|| view(&self.files, version, entry))
         } else if version > current {
             return Err(NoSuchVersion::NotYetHere { current });
         } else {
@@ -377,6 +384,18 @@ impl State {
             .ok_or_else(|| self.versions.first_key_value().map_or(0, |(_, entry)| entry.published_ms))
     }
 
+    /// Whether [`expire`](Self::expire) would drop a version or a file.
+    pub(crate) fn has_garbage(&self, keep: impl Fn(u64, u64) -> bool) -> bool {
+        let is_pinned = |version: u64| self.pins.keys().any(|(pinned, _)| *pinned == version);
+        let is_needed = |lifetime: Lifetime| {
+            self.versions.values().any(|entry| lifetime.covers(entry.generation))
+                || self.pins.keys().any(|(_, generation)| lifetime.covers(*generation))
+        };
+        self.versions.iter().rev().enumerate().any(|(age, (version, entry))| {
+            entry.superseded_ms.is_some_and(|at| !keep(age as u64, at)) && !is_pinned(*version)
+        }) || self.files.iter().any(|entry| entry.lifetime.removed.is_some() && !is_needed(entry.lifetime))
+    }
+
     /// Takes away the versions that nobody pins and that `keep(age rank, superseded at)` lets go, and the files and
     /// deletion vectors that neither the others nor pinned generations need. From now on none of them can be pinned.
     pub(crate) fn expire(&mut self, keep: impl Fn(u64, u64) -> bool) -> Expendable {
@@ -393,6 +412,7 @@ impl State {
         for version in &expendable.versions {
             self.versions.remove(version);
         }
+        self.recent.retain(|recent| self.versions.contains_key(&recent.version));
         let mut needed: Vec<u64> = self.versions.values().map(|entry| entry.generation).collect();
         needed.extend(self.pins.keys().map(|(_, generation)| *generation));
         needed.sort_unstable();

@@ -17,6 +17,7 @@ pub mod identity;
 pub mod ids;
 pub mod ipc;
 pub mod limits;
+pub mod lookup;
 pub mod machine;
 pub mod node_calls;
 pub mod object_stores;

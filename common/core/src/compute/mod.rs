@@ -5,20 +5,25 @@
 //! each process has two runtimes:
 //!
 //! * the *network* runtime, on which the process was started: listeners, connections, sessions, the log;
-//! * the *compute* runtime: planning, tasks of plans, the streams between them.
+//! * the *compute* runtime: planning, tasks of plans, the streams between them. Its threads have a lower priority.
 //!
 //! What computes needs the network, too: connections that are made on a compute thread are driven by the network
 //! runtime, which [`network`] finds. Bulk refreshes of datasets have a third runtime, [`refresh`].
+mod priority;
 pub mod refresh;
 mod service;
 
 use std::{cell::RefCell, fmt, future::poll_fn, pin::pin, sync::Arc};
 
+use futures::future::BoxFuture;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::refresh::Pool;
-pub use self::service::{OnCompute, end_of_call};
+pub use self::{
+    priority::{expect_short_calls, give_way},
+    service::{OnCompute, end_of_call},
+};
 use crate::{
     error::{Error, Result},
     trace::TraceContext,
@@ -104,7 +109,10 @@ impl Compute {
     fn start_with(thread_name: &str, on_refresh_thread: fn()) -> Result<Self> {
         let refresh = Pool::new(network(), on_refresh_thread);
         let pool = Arc::downgrade(&refresh);
-        let (handle, runtime) = start_runtime(thread_name, network(), move || Pool::attach(pool.clone()))?;
+        let (handle, runtime) = start_runtime(thread_name, network(), move || {
+            priority::lower(priority::NICE);
+            Pool::attach(pool.clone());
+        })?;
         Ok(Self { handle, refresh, _runtime: Arc::new(runtime) })
     }
 
@@ -151,7 +159,14 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T>> + Send + 'static,
 {
-    let task = AbortOnDropHandle::new(handle.spawn(TraceContext::current().scope(Box::pin(work))));
+    let trace = TraceContext::current();
+    let task = AbortOnDropHandle::new(if trace == TraceContext::default() {
+        handle.spawn(work)
+    } else {
+        // Without its type, so that the code of a task is not compiled twice for each kind of work.
+        let work: BoxFuture<'static, Result<T>> = Box::pin(work);
+        handle.spawn(trace.scope(work))
+    });
     async move {
         match task.await {
             Ok(outcome) => outcome,

@@ -9,15 +9,14 @@ use std::{
 
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue};
-use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::Handle;
 
-use super::{Owned, run_on, start_runtime};
+use super::{Owned, priority, run_on, start_runtime};
 use crate::error::Result;
 
 /// The name of its threads.
 pub const THREAD_NAME: &str = "refresh-worker";
-/// What is added to their nice value. Such a thread gets a third of the CPU time of a query thread beside it, so a
+/// Their nice value is so far above that of query threads. Such a thread gets a third of the CPU time of one beside it, so a
 /// refresh goes on under any load, and soon releases a lock that a query needs.
 pub const NICE: i32 = 5;
 
@@ -52,14 +51,10 @@ impl Pool {
     }
 
     fn start(&self) -> Option<(Handle, Owned)> {
-        // Only Linux has a nice value per thread. It is set absolutely, since a new thread inherits that of its creator.
-        let nice = getpriority_process(None).ok().filter(|_| cfg!(target_os = "linux")).map(|own| own + NICE);
         let hook = self.on_thread_start;
         let started = start_runtime(THREAD_NAME, self.network.clone(), move || {
             IS_WORKER.set(true);
-            if let Some(Err(error)) = nice.map(|nice| setpriority_process(None, nice)) {
-                tracing::debug!(%error, "a refresh thread keeps its priority");
-            }
+            priority::lower(priority::NICE + NICE);
             hook();
         });
         started.inspect_err(|error| tracing::warn!(%error, "refreshes share the threads of queries")).ok()
@@ -91,6 +86,8 @@ pub(super) fn is_marked(headers: &HeaderMap) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rustix::process::getpriority_process;
+
     use super::*;
     use crate::compute::{Compute, network};
 
@@ -103,9 +100,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_pool_starts_with_the_first_refresh_and_only_it_has_a_lower_priority() {
+    async fn the_pool_starts_with_the_first_refresh_and_ranks_below_queries_as_they_do_below_the_network() {
         let (compute, own) = (Compute::start().unwrap(), getpriority_process(None).unwrap());
-        let lowered = if cfg!(target_os = "linux") { (own + NICE).min(19) } else { own };
+        let lowered = |by: i32| if cfg!(target_os = "linux") { (own + by).min(19) } else { own };
         assert!(compute.refresh.runtime.get().is_none());
 
         let refresh = run(Box::pin(async {
@@ -113,10 +110,11 @@ mod tests {
             Ok((this_thread(), blocking, network().unwrap().id()))
         }));
         let (worker, blocking, its_network) = compute.run(refresh).await.unwrap();
-        assert_eq!(worker, (THREAD_NAME.to_owned(), lowered, true));
+        assert_eq!(worker, (THREAD_NAME.to_owned(), lowered(priority::NICE + NICE), true));
         assert_eq!((blocking, its_network), (worker, Handle::current().id()));
 
         let query = compute.run(async { Ok(this_thread()) }).await.unwrap();
-        assert_eq!(query, ("ancho-compute".to_owned(), own, false));
+        assert_eq!(query, ("ancho-compute".to_owned(), lowered(priority::NICE), false));
+        assert_eq!(getpriority_process(None).unwrap(), own);
     }
 }

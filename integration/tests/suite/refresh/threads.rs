@@ -55,7 +55,9 @@ fn loads_run_on_low_priority_threads_of_each_node_unless_the_pool_is_disabled() 
                 for (name, nice) in &found {
                     match name.as_str() {
                         THREAD_NAME | "refresh-encoder" => ensure!(*nice == (normal + NICE).min(19), "{found:?}"),
-                        "ancho-compute" | "encoder" => ensure!(*nice == normal, "{found:?}"),
+                        "ancho-compute" => ensure!(*nice == normal, "{found:?}"),
+                        // They inherit the priority of a network thread or of a compute thread.
+                        "encoder" => ensure!(*nice <= normal, "{found:?}"),
                         _ => {}
                     }
                 }

@@ -1,0 +1,131 @@
+//! Serves look-ups: rows by key from a pinned version, without a plan.
+//!
+//! What is in memory is answered on the network thread that took the call. Only reads of files go to the compute runtime.
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
+
+use ancho_common::{
+    compute::{self, Compute},
+    error::{Error, Result},
+    lookup::{MAX_LOOKUPS, MAX_REPLY_BYTES, MAX_ROWS, Target, Wanted, encode_rows},
+    plan::host::{ScanHost, ScanPartition},
+};
+use ancho_proto::v1::{
+    GetLookup, GetReply, GetRequest, GetResult,
+    lookup_server::{Lookup, LookupServer},
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use cayenne::{GetOutcome, PinnedVersion};
+use futures::future::join_all;
+use metrics::{Counter, counter};
+use tokio::sync::Semaphore;
+use tonic::{Request, Response, Status};
+
+use crate::{
+    host::PartitionHost,
+    metric,
+    storage::{failure, from_storage},
+};
+
+/// Look-ups that read files at once: the blocks that they decode are charged to no memory pool.
+const MAX_READS: usize = 8;
+
+/// See the module.
+pub(crate) struct LookupService {
+    host: Arc<PartitionHost>,
+    compute: Compute,
+    reads: Semaphore,
+    from_memory: Counter,
+    after_read: Counter,
+    declined: Counter,
+    failed: Counter,
+}
+
+impl LookupService {
+    /// The server for the partitions of `host`.
+    pub(crate) fn server(host: Arc<PartitionHost>, compute: Compute) -> LookupServer<Self> {
+        let counted = |outcome: &'static str| counter!(metric::LOOKUPS, "outcome" => outcome);
+        LookupServer::new(Self {
+            host,
+            compute,
+            reads: Semaphore::new(MAX_READS),
+            from_memory: counted("memory"),
+            after_read: counted("read"),
+            declined: counted("declined"),
+            failed: counted("failed"),
+        })
+    }
+
+    /// `room` is what the reply has left, in bytes.
+    async fn answer(&self, lookup: GetLookup, room: &AtomicUsize) -> GetResult {
+        let take = |bytes: usize| room.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes));
+        let (result, outcome) = match self.find(&lookup).await {
+            Ok(Some((rows, outcome))) if take(rows.len()).is_ok() => {
+                (GetResult { rows: Some(rows), error: None }, outcome)
+            }
+            Ok(_) => (GetResult::default(), &self.declined),
+            Err(error) => (GetResult { rows: None, error: Some(self.host.excuse(error).to_string()) }, &self.failed),
+        };
+        outcome.increment(1);
+        result
+    }
+
+    /// The encoded rows, and the counter of how they were found. The host checks lease, epoch and version as for a scan.
+    async fn find(&self, lookup: &GetLookup) -> Result<Option<(Bytes, &Counter)>> {
+        let Target { partition, epoch, version, write_id } = Target::of(lookup)?;
+        let pin = self.host.pin(&ScanPartition { partition, epoch, version, write_id, staged: None }).await?;
+        let Some(wanted) = Wanted::decode(lookup, &pin.schema())? else { return Ok(None) };
+        let cached = pin.get_cached(request_of(&wanted)).await.map_err(|error| unreadable(&pin, error))?;
+        match cached {
+            GetOutcome::Rows(rows) => Ok(encode_rows(&rows)?.map(|rows| (rows, &self.from_memory))),
+            GetOutcome::Declined => Ok(None),
+            GetOutcome::NeedsRead => {
+                let _turn = self.reads.acquire().await;
+                Ok(self.compute.run(read(pin, wanted)).await?.map(|rows| (rows, &self.after_read)))
+            }
+        }
+    }
+}
+
+async fn read(pin: PinnedVersion, wanted: Wanted) -> Result<Option<Bytes>> {
+    let found = pin.get(request_of(&wanted)).await.map_err(|error| unreadable(&pin, error))?;
+    found.map_or(Ok(None), |rows| encode_rows(&rows))
+}
+
+fn request_of(wanted: &Wanted) -> cayenne::GetRequest<'_> {
+    let Wanted { key_columns, keys, columns } = wanted;
+    cayenne::GetRequest { key_columns, keys, columns, max_rows: MAX_ROWS }
+}
+
+fn unreadable(pin: &PinnedVersion, error: cayenne::Error) -> Error {
+    let table = pin.partition().identity().table.clone();
+    match error {
+        cayenne::Error::DataFusion(error) => failure(&table, error).into(),
+        other => from_storage(&format!("reading table {table}"), other),
+    }
+}
+
+#[async_trait]
+impl Lookup for LookupService {
+    async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetReply>, Status> {
+        let GetRequest { executor_id, mut lookups } = request.into_inner();
+        let own = self.host.executor_id();
+        if executor_id != own {
+            let message = format!("a look-up meant for executor {executor_id} reached executor {own}");
+            return Err(Error::stale_route(message).into());
+        }
+        compute::expect_short_calls();
+        let (count, room) = (lookups.len(), AtomicUsize::new(MAX_REPLY_BYTES));
+        lookups.truncate(MAX_LOOKUPS);
+        let mut answers = Vec::with_capacity(lookups.len());
+        for lookup in lookups {
+            answers.push(self.answer(lookup, &room));
+        }
+        let mut results = join_all(answers).await;
+        results.resize(count, GetResult::default());
+        Ok(Response::new(GetReply { results }))
+    }
+}
