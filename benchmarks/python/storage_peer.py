@@ -74,7 +74,7 @@ def query(request):
 
 
 def inserts(request):
-    connection.execute("CREATE TABLE singles (client INTEGER, number BIGINT, text VARCHAR)")
+    connection.execute("CREATE OR REPLACE TABLE singles (client INTEGER, number BIGINT, text VARCHAR)")
     counts = [0] * request["clients"]
     start = time.perf_counter()
     end = start + request["seconds"]

@@ -9,6 +9,8 @@
 //! * [`runner`]: engines behind one trait and [`runner::run_suite`];
 //! * [`scale_out`]: CPU time by the number of executors;
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
+//! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
+//! * [`findings`]: the figures and failures of a run in sections;
 //! * [`load`]: how fast files load, next to DuckDB;
 //! * [`refresh`]: how fast and how fresh a dataset's copy of its source is;
 //! * [`postgres`]: a PostgreSQL server of one's own, also used by the end-to-end tests;
@@ -17,6 +19,7 @@
 pub mod compare;
 pub mod dataset;
 pub mod events;
+pub mod findings;
 mod generator;
 pub mod load;
 mod peer;
@@ -25,6 +28,7 @@ pub mod python;
 pub mod refresh;
 pub mod runner;
 pub mod scale_out;
+pub mod short;
 pub mod storage;
 pub mod tpcds;
 pub mod tpch;

@@ -1,13 +1,18 @@
-//! `ancho bench events`, `scale-out` and `refresh` from the outside, on clusters of processes.
+//! The commands of `ancho bench` from the outside, on clusters of processes.
 use std::{fs, path::Path, process::Command};
 
 use serde_json::Value;
 
 /// Runs a benchmark at the smallest scale in `dir`, and gives what it printed and its JSON report.
 fn bench(dir: &Path, arguments: &str) -> (String, Value) {
+    bench_with(dir, &format!("{arguments} --scale 0.001 --buckets 2 --repeat 1 --data-dir data"))
+}
+
+/// The same with no further arguments than that for the report.
+fn bench_with(dir: &Path, arguments: &str) -> (String, Value) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ancho"));
     command.arg("bench").args(arguments.split(' '));
-    command.args("--scale 0.001 --buckets 2 --repeat 1 --json report.json --data-dir data".split(' '));
+    command.args(["--json", "report.json"]);
     let output = command.current_dir(dir).env_remove("RUST_LOG").output().expect("the binary starts");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -67,8 +72,41 @@ fn refresh_measures_copies_lag_and_idle_appends() {
     assert!(stream["lag_p99_ms"].is_number(), "{report}");
     assert_eq!(stream["memory"][2]["name"], "scheduler-1");
     assert_eq!(report["appends_without_reads"], serde_json::json!(["parquet", "csv"]));
-    let measures = report["measures"].as_array().expect("measures");
-    let aims: Vec<f64> = measures.iter().filter_map(|measure| measure["aim"].as_f64()).collect();
-    assert_eq!(aims, [0.7, 0.7, 0.95, 1.0, 1.1]);
+    assert_eq!(aims(&report), [0.7, 0.7, 0.95, 1.0, 1.1]);
     assert_eq!(fs::read_dir(dir.path().join("data")).expect("the data directory").count(), 0);
+}
+
+/// The aims of a report's figures, in their order.
+fn aims(report: &Value) -> Vec<f64> {
+    report["measures"].as_array().expect("measures").iter().filter_map(|measure| measure["aim"].as_f64()).collect()
+}
+
+#[test]
+fn short_measures_each_target_and_its_peers() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench_with(dir.path(), "short --rows 1000 --duration 300ms --scale 0.001 --data-dir data");
+    assert!(text.ends_with("failures: 0\n"), "{text}");
+    assert_eq!(aims(&report), [3.0, 8.0, 8.0, 1.5, 2.0, 2.0, 10.0], "{text}");
+    assert_eq!(text.matches("postgres, pgbench").count(), 4, "{text}");
+    assert_eq!(text.matches("short_paths off").count(), 4, "{text}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn partitions_measures_small_statements_and_each_operation() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench_with(dir.path(), "partitions --partitions 40 --duration 300ms --data-dir data");
+    assert!(text.ends_with("failures: 0\n"), "{text}");
+    assert_eq!(aims(&report), [1.3; 4], "{text}");
+    for line in ["\nload ", "\nsnapshot ", "\nrestart ", "\nmove ", "most open files, executor-2"] {
+        assert!(text.contains(line), "no {line:?} in {text}");
+    }
+}
+
+#[test]
+fn control_reports_a_small_cluster_and_the_chosen_one() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (text, report) = bench_with(dir.path(), "control --executors 6 --partitions 300 --partitions-per-table 100");
+    assert_eq!(report[1]["size"]["executors"], 6, "{text}");
+    assert_eq!(report[1]["size"]["partitions"], 300, "{text}");
 }

@@ -14,8 +14,10 @@ use arrow::{
 };
 use arrow_flight::{
     Action, FlightData, FlightDescriptor, HandshakeRequest,
+    encode::FlightDataEncoderBuilder,
     error::FlightError,
     sql::{
+        ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult, Any, CommandPreparedStatementUpdate,
         CommandStatementIngest, CommandStatementUpdate, DoPutUpdateResult, EndTransaction, ProstMessageExt,
         TableDefinitionOptions, TableExistsOption, TableNotExistOption, client::FlightSqlServiceClient,
     },
@@ -249,9 +251,31 @@ impl Client {
     pub async fn update(&self, sql: &str) -> Result<i64> {
         let command = CommandStatementUpdate { query: sql.to_owned(), transaction_id: self.transaction.clone() };
         let descriptor = FlightDescriptor::new_cmd(command.as_any().encode_to_vec());
-        let request = stream::iter([FlightData { flight_descriptor: Some(descriptor), ..FlightData::default() }]);
+        self.put(vec![FlightData { flight_descriptor: Some(descriptor), ..FlightData::default() }]).await
+    }
+
+    /// Prepares an update and runs it for all `rows` of parameters, as a driver's `executemany` does.
+    ///
+    /// # Errors
+    /// The server's error or a broken connection.
+    pub async fn update_bound(&self, sql: &str, rows: RecordBatch) -> Result<i64> {
+        let request =
+            ActionCreatePreparedStatementRequest { query: sql.to_owned(), transaction_id: self.transaction.clone() };
+        let reply = self.action("CreatePreparedStatement", request.as_any().encode_to_vec()).await?;
+        let prepared =
+            Any::decode(reply).ok().and_then(|any| any.unpack::<ActionCreatePreparedStatementResult>().ok()?);
+        let prepared =
+            prepared.ok_or_else(|| Failure::local(Error::internal("the prepared statement is unreadable")))?;
+        let command = CommandPreparedStatementUpdate { prepared_statement_handle: prepared.prepared_statement_handle };
+        let descriptor = FlightDescriptor::new_cmd(command.as_any().encode_to_vec());
+        let encoder = FlightDataEncoderBuilder::new().with_flight_descriptor(Some(descriptor));
+        let messages: Vec<FlightData> = encoder.build(stream::iter([Ok(rows)])).try_collect().await?;
+        self.put(messages).await
+    }
+
+    async fn put(&self, messages: Vec<FlightData>) -> Result<i64> {
         let mut client = self.inner.clone();
-        let mut replies = client.do_put(request).await?;
+        let mut replies = client.do_put(stream::iter(messages)).await?;
         let Some(reply) = replies.message().await? else {
             return Err(Failure::local(Error::unavailable("the server ended an update without a reply")));
         };
@@ -415,4 +439,23 @@ pub fn first_column(answer: &Answer) -> anyhow::Result<Vec<String>> {
         }
     }
     Ok(values)
+}
+
+/// All rows as text, in the order of their texts; nulls as `NULL`.
+///
+/// # Errors
+/// A column's type cannot be shown.
+pub fn sorted_rows(answer: &Answer) -> anyhow::Result<Vec<Vec<String>>> {
+    let options = FormatOptions::default().with_null("NULL");
+    let mut rows = Vec::new();
+    for batch in &answer.batches {
+        let formatters = batch.columns().iter().map(|column| ArrayFormatter::try_new(column.as_ref(), &options));
+        let formatters = formatters.collect::<std::result::Result<Vec<_>, _>>()?;
+        for row in 0..batch.num_rows() {
+            let values = formatters.iter().map(|formatter| formatter.value(row).try_to_string());
+            rows.push(values.collect::<std::result::Result<Vec<String>, _>>()?);
+        }
+    }
+    rows.sort();
+    Ok(rows)
 }

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::workload::Observed;
 use crate::{
+    findings::percentile,
     load::FileFormat,
     storage::{Better, Measure},
 };
@@ -125,13 +126,6 @@ fn quarters_mib(bytes: &[f64]) -> [f64; 4] {
         let samples = &bytes[bytes.len() * quarter / 4..(bytes.len() * (quarter + 1)).div_ceil(4)];
         percentile(samples, 50) / 1_048_576.0
     })
-}
-
-/// By nearest rank; NaN without values.
-fn percentile(values: &[f64], percent: usize) -> f64 {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    sorted.get((sorted.len() * percent).div_ceil(100).saturating_sub(1)).copied().unwrap_or(f64::NAN)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::lookups::Numbers;
 use super::peer::{Done, StoragePeer};
 use super::report::{Better, Measure, StorageReport};
+use super::tables::{self, CLIENTS, LOOKUPS_BY_SCAN, NUMBERS};
 use crate::python::PythonEnv;
 use crate::runner::{FlightSqlEngine, SqlEngine};
 use crate::tpch::{GeneratedData, Table};
@@ -16,14 +17,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Clients that insert at the same time.
-const CLIENTS: usize = 16;
-/// Rows of the table in which rows are looked up by key.
-const NUMBERS: i64 = 1_000_000;
 /// Look-ups of each engine that has an index.
 const LOOKUPS: i64 = 5_000;
-/// Look-ups of the engine that has none.
-const LOOKUPS_BY_SCAN: i64 = 200;
 /// Columns that name a row of `lineitem`.
 const KEY: [&str; 2] = ["l_orderkey", "l_linenumber"];
 
@@ -161,7 +156,7 @@ impl Run<'_> {
     }
 
     async fn inserts(&mut self) -> anyhow::Result<()> {
-        self.ancho.update("CREATE TABLE singles (client INT, number BIGINT, text VARCHAR)").await?;
+        self.ancho.update(tables::CREATE_SINGLES).await?;
         let start = Instant::now();
         let end = start + Duration::from_secs(self.options.insert_seconds);
         let clients = (0..CLIENTS).map(|own| insert_until(&self.options.url, own, end));
@@ -169,7 +164,7 @@ impl Run<'_> {
         let ours = Done { seconds: start.elapsed().as_secs_f64(), rows: counts.iter().sum() };
         let stored = self.count("SELECT count(*) FROM singles").await?;
         ensure!(stored == ours.rows, "{} rows inserted and {stored} stored", ours.rows);
-        let theirs = self.peer.inserts(CLIENTS, self.options.insert_seconds).await?;
+        let theirs = self.peer.inserts(CLIENTS, self.options.insert_seconds as f64).await?;
         let name = format!("single-row inserts, {CLIENTS} clients");
         self.add(&name, ("rows/s", Better::Higher), ours.rate(), ("duckdb", theirs.rate()), None)
     }
@@ -177,7 +172,7 @@ impl Run<'_> {
     async fn lookups(&mut self) -> anyhow::Result<()> {
         let numbers = Numbers::create(&self.options.work_dir.join("numbers"), NUMBERS).await?;
         self.peer.numbers(NUMBERS).await?;
-        let keys = |count: i64| (0..count).map(|n| n * 7_919 % NUMBERS).collect::<Vec<_>>();
+        let keys = |count: i64| (0..count).map(|n| tables::key(n, NUMBERS)).collect::<Vec<_>>();
         let indexed = keys(LOOKUPS);
         // The first look-up reads the keys.
         numbers.find(&indexed[..1]).await?;
@@ -192,15 +187,10 @@ impl Run<'_> {
         self.add(name, unit, ours.rate(), ("duckdb, no index", duckdb), Some(1.0))?;
         self.add(name, unit, ours.rate(), ("sqlite, index", sqlite), Some(1.0 / 3.0))?;
 
-        self.ancho.update("CREATE TABLE numbers (k BIGINT PRIMARY KEY, v BIGINT, t VARCHAR)").await?;
-        let fill = format!(
-            "INSERT INTO numbers SELECT value, value * 7, concat('row ', value) FROM generate_series(0, {})",
-            NUMBERS - 1
-        );
-        self.ancho.update(&fill).await?;
+        tables::create_numbers(&mut self.ancho, "numbers", "", NUMBERS).await?;
         let start = Instant::now();
         for key in &by_scan {
-            let found = self.count(&format!("SELECT v FROM numbers WHERE k = {key}")).await?;
+            let found = self.count(&tables::select_value("numbers", *key)).await?;
             ensure!(found == *key as u64 * 7, "row {key} has {found}");
         }
         let ours = Done { seconds: start.elapsed().as_secs_f64(), rows: by_scan.len() as u64 };
@@ -292,7 +282,7 @@ async fn insert_until(url: &str, own: usize, end: Instant) -> anyhow::Result<u64
     let mut client = FlightSqlEngine::connect("ancho", url).await?;
     let mut count = 0;
     while Instant::now() < end {
-        let sql = format!("INSERT INTO singles VALUES ({own}, {count}, 'row {count} of client {own}')");
+        let sql = tables::insert_single(own, count);
         ensure!(client.update(&sql).await? == 1, "an insert of one row changed another number of rows");
         count += 1;
     }

@@ -5,8 +5,9 @@
 
 mod cluster;
 mod lookups;
-mod peer;
+pub(crate) mod peer;
 mod report;
+pub(crate) mod tables;
 
 pub use cluster::{Loader, StorageOptions, run_storage};
 pub use report::{Better, Measure, StorageReport};

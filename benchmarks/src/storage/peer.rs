@@ -10,59 +10,59 @@ use std::path::Path;
 const SCRIPT: &str = concat!(include_str!("../../python/serve.py"), include_str!("../../python/storage_peer.py"));
 
 /// The running process.
-pub(super) struct StoragePeer(Peer);
+pub(crate) struct StoragePeer(Peer);
 
 /// How long something took, and how many rows it concerned.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Done {
-    pub(super) seconds: f64,
-    pub(super) rows: u64,
+pub(crate) struct Done {
+    pub(crate) seconds: f64,
+    pub(crate) rows: u64,
 }
 
 impl Done {
     /// Rows per second.
-    pub(super) fn rate(self) -> f64 {
+    pub(crate) fn rate(self) -> f64 {
         self.rows as f64 / self.seconds
     }
 }
 
 impl StoragePeer {
     /// With an empty database below `dir`.
-    pub(super) async fn start(python: &PythonEnv, dir: &Path, threads: usize) -> anyhow::Result<Self> {
+    pub(crate) async fn start(python: &PythonEnv, dir: &Path, threads: usize) -> anyhow::Result<Self> {
         let mut peer = Peer::start("DuckDB", python, SCRIPT)?;
         peer.request(json!({"op": "open", "dir": dir, "threads": threads.max(1)})).await?;
         Ok(Self(peer))
     }
 
-    pub(super) async fn load(&mut self, table: &str, files: &Path, key: &[&str]) -> anyhow::Result<Done> {
+    pub(crate) async fn load(&mut self, table: &str, files: &Path, key: &[&str]) -> anyhow::Result<Done> {
         self.done(json!({"op": "load", "table": table, "files": files, "key": key})).await
     }
 
-    pub(super) async fn change(&mut self, sql: &str) -> anyhow::Result<Done> {
+    pub(crate) async fn change(&mut self, sql: &str) -> anyhow::Result<Done> {
         self.done(json!({"op": "change", "sql": sql})).await
     }
 
     /// Seconds, and the rows as text.
-    pub(super) async fn query(&mut self, sql: &str) -> anyhow::Result<(f64, Vec<Vec<String>>)> {
+    pub(crate) async fn query(&mut self, sql: &str) -> anyhow::Result<(f64, Vec<Vec<String>>)> {
         let answer = self.0.request(json!({"op": "query", "sql": sql})).await?;
         Ok((number(&answer, "seconds")?, serde_json::from_value(answer["rows"].clone())?))
     }
 
-    pub(super) async fn inserts(&mut self, clients: usize, seconds: u64) -> anyhow::Result<Done> {
+    pub(crate) async fn inserts(&mut self, clients: usize, seconds: f64) -> anyhow::Result<Done> {
         self.done(json!({"op": "inserts", "clients": clients, "seconds": seconds})).await
     }
 
-    pub(super) async fn numbers(&mut self, rows: i64) -> anyhow::Result<()> {
+    pub(crate) async fn numbers(&mut self, rows: i64) -> anyhow::Result<()> {
         self.0.request(json!({"op": "numbers", "rows": rows})).await.map(|_| ())
     }
 
     /// Seconds, and the sum of the values found.
-    pub(super) async fn lookups(&mut self, engine: &str, keys: &[i64]) -> anyhow::Result<(f64, i64)> {
+    pub(crate) async fn lookups(&mut self, engine: &str, keys: &[i64]) -> anyhow::Result<(f64, i64)> {
         let answer = self.0.request(json!({"op": "lookups", "engine": engine, "keys": keys})).await?;
         Ok((number(&answer, "seconds")?, answer["sum"].as_i64().context("no sum")?))
     }
 
-    pub(super) async fn parquet(&mut self, table: &str, file: &Path) -> anyhow::Result<u64> {
+    pub(crate) async fn parquet(&mut self, table: &str, file: &Path) -> anyhow::Result<u64> {
         let answer = self.0.request(json!({"op": "parquet", "table": table, "file": file})).await?;
         answer["bytes"].as_u64().context("no size")
     }

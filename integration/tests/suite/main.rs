@@ -12,6 +12,8 @@
 //! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
 //! * `snapshots` – tables in object stores
 //! * `transactions` – several statements that commit as one
+//! * `short_paths` – look-ups and small writes, against the ordinary path
+//! * `many_partitions` – tables of thousands of partitions, and the limit on them
 //! * `flight_sql_adbc` – the ADBC driver as a client
 //! * `abandoned` – statements whose client is gone, or whose time is over
 //! * `limits` – generated SQL, and statements and values beyond the limits
@@ -63,6 +65,7 @@ mod leader_kill;
 mod limits;
 mod loading;
 mod manual;
+mod many_partitions;
 mod membership;
 mod memory;
 mod mistakes;
@@ -77,6 +80,7 @@ mod rolling;
 mod scaling;
 mod security;
 mod shipping;
+mod short_paths;
 mod slow_executors;
 mod slt_format;
 mod snapshots;

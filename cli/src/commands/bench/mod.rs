@@ -1,11 +1,14 @@
 //! `ancho bench`: a cluster measured, next to peers on the same data and the same cores.
+mod control;
 mod events;
 mod load;
+mod partitions;
 mod peers;
 mod recovery;
 mod refresh;
 mod scale_out;
 mod secure_cost;
+mod short;
 mod storage;
 mod suite;
 mod tpcds;
@@ -18,6 +21,7 @@ use std::{
 
 use ancho_benchmarks::{
     dataset::Benchmark,
+    findings::Findings,
     runner::Workload,
     tpch::{AnswerKey, DEFAULT_BUCKETS, QUERIES},
 };
@@ -26,12 +30,12 @@ use clap::{Subcommand, ValueEnum};
 
 use self::{
     storage::StorageArgs,
-    suite::{PeerArgs, SuiteArgs, bucket_count},
+    suite::{PeerArgs, SuiteArgs, bucket_count, write_file},
     tpcds::TpcdsArgs,
 };
 use super::{server::stop_signal, up::report};
 use crate::{
-    local::{self, UpOptions},
+    local::{self, ClusterFile, UpOptions},
     tpch,
 };
 
@@ -54,6 +58,12 @@ pub enum BenchCommand {
     ScaleOut(scale_out::Args),
     /// The initial copy of a PostgreSQL table beside psql, the lag of its changes, and appends with nothing new
     Refresh(refresh::Args),
+    /// Look-ups and small writes over Flight SQL and ADBC, beside DuckDB and PostgreSQL
+    Short(short::Args),
+    /// A table of 10,000 partitions under a limit of 1,024 open files, and small statements beside it
+    Partitions(partitions::Args),
+    /// The cluster state, placement and heartbeats with 200 simulated executors and 100,000 partitions
+    Control(control::Args),
 }
 
 /// Systems to run the same queries on.
@@ -103,6 +113,9 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::Load(args) => load::run(args).await,
         BenchCommand::Recovery(args) => recovery::run(args).await,
         BenchCommand::Refresh(args) => Box::pin(refresh::run(args)).await,
+        BenchCommand::Short(args) => Box::pin(short::run(args)).await,
+        BenchCommand::Partitions(args) => Box::pin(partitions::run(args)).await,
+        BenchCommand::Control(args) => control::run(args).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
             storage::run(args, &dir).await
@@ -182,9 +195,19 @@ async fn with_cluster_flags<T>(
     executor_flags: &[String],
     measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let options = cluster.options();
+    with_processes(&cluster.options(), cluster.keep, scheduler_flags, executor_flags, measure).await
+}
+
+/// As [`with_cluster_flags`], for any options.
+async fn with_processes<T>(
+    options: &UpOptions,
+    keep: bool,
+    scheduler_flags: &[String],
+    executor_flags: &[String],
+    measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let cluster_dir = options.data_dir.clone();
-    let started = local::up_with(&options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
+    let started = local::up_with(options, false, scheduler_flags, executor_flags, &|_| {}).await.map_err(report)?;
     let url = started.cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
     let executor_dirs: Vec<PathBuf> = started.cluster.executors.iter().map(|e| cluster_dir.join(&e.name)).collect();
     let result = tokio::select! {
@@ -192,12 +215,29 @@ async fn with_cluster_flags<T>(
         signal = stop_signal() => signal.and_then(|signal| Err(anyhow::anyhow!("stopped by {signal} before the end"))),
     };
     let stopped = local::down(&cluster_dir, false).await;
-    if cluster.keep || result.is_err() {
+    if keep || result.is_err() {
         eprintln!("the cluster's directory and logs are kept in {}", cluster_dir.display());
     } else {
         fs::remove_dir_all(&cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
     }
     result.and_then(|measured| stopped.map(|_| measured))
+}
+
+/// The names and process ids of a cluster's nodes, the schedulers first.
+fn nodes(cluster_dir: &Path) -> anyhow::Result<Vec<(String, u32)>> {
+    let mut cluster = ClusterFile::read(cluster_dir)?.context("the cluster has no cluster.json")?;
+    let nodes = cluster.processes_mut().map(|(name, process)| Some((name.to_owned(), process.pid?)));
+    let mut nodes = nodes.collect::<Option<Vec<_>>>().context("a node of the cluster has stopped")?;
+    nodes.sort_by_key(|(name, _)| name.starts_with("executor"));
+    Ok(nodes)
+}
+
+/// Writes the figures to `json`, and fails if a section did.
+fn conclude(findings: &Findings, json: Option<&Path>) -> anyhow::Result<()> {
+    if let Some(file) = json {
+        write_file(file, &(serde_json::to_string_pretty(findings)? + "\n"))?;
+    }
+    findings.conclude()
 }
 
 fn cores() -> usize {

@@ -1,7 +1,7 @@
 //! `ancho bench scale-out`: the CPU time of TPC-H on clusters of several sizes.
 use std::{
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 
@@ -11,17 +11,14 @@ use ancho_benchmarks::{
     scale_out::{ScaleOut, cpu_seconds},
     tpch::{DEFAULT_BUCKETS, QUERIES},
 };
-use anyhow::Context;
 
 use super::{
-    Cluster, cores,
+    Cluster, cores, nodes,
     suite::{bucket_count, query_numbers, write_file},
     with_cluster, working_dir,
 };
 use crate::{
-    connection,
-    local::ClusterFile,
-    tpch,
+    connection, tpch,
     values::{duration, scale},
 };
 
@@ -85,8 +82,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         let cluster = Cluster { dir: &dir, executors, streams: Some(args.streams), keep: false };
         let measure = async |url: String, _: Vec<PathBuf>| -> anyhow::Result<()> {
             tpch::load(&url, &data, args.buckets).await?;
-            let pids = node_pids(&cluster.options().data_dir)?;
-            let clocks = || pids.iter().copied().map(cpu_seconds).collect::<anyhow::Result<Vec<f64>>>();
+            let nodes = nodes(&cluster.options().data_dir)?;
+            let clocks = || nodes.iter().map(|(_, pid)| cpu_seconds(*pid)).collect::<anyhow::Result<Vec<f64>>>();
             let mut engine = FlightSqlEngine::from_channel("ancho", connection::channel(&url).await?);
             measurement.add(executors, &mut engine, clocks).await
         };
@@ -97,12 +94,4 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         write_file(file, &(measurement.report().to_json()? + "\n"))?;
     }
     Ok(())
-}
-
-/// The process ids of a cluster, the scheduler's first.
-fn node_pids(cluster_dir: &Path) -> anyhow::Result<Vec<u32>> {
-    let cluster = ClusterFile::read(cluster_dir)?.context("the cluster has no cluster.json")?;
-    let schedulers = cluster.schedulers.iter().map(|node| node.process.pid);
-    let executors = cluster.executors.iter().map(|node| node.process.pid);
-    schedulers.chain(executors).collect::<Option<Vec<u32>>>().context("a node of the cluster has stopped")
 }

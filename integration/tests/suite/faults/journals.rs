@@ -9,7 +9,7 @@ use ancho_integration::{
 };
 use anyhow::ensure;
 
-use super::{cluster_of, ledger::Ledger, lose, spoil_files};
+use super::{check_on_short_paths, cluster_of, ledger::Ledger, lose, spoil_files};
 
 #[test]
 fn every_acknowledged_write_comes_back_from_s3() {
@@ -34,7 +34,7 @@ fn every_acknowledged_write_comes_back_from_s3() {
         lose(&mut cluster, 1)?;
         cluster.start_executor(0)?;
         plain.advance(4).await?;
-        keyed.check().await?;
+        check_on_short_paths(&cluster, &mut keyed).await?;
         plain.check().await?;
         cluster.stop().await
     });

@@ -1,7 +1,7 @@
 //! A load whose every answer is known. Each writer has rows of its own in a table and changes them step by step, each step in
-//! several partitions; a reader must see each writer's rows as they were after some step, none older than what was acknowledged.
+//! several partitions; a reader must see each writer's rows as they were after some step, none older than what was acknowledged
+//! or read before. The reader takes turns between the whole table and look-ups by key, key list and index.
 use std::{
-    collections::BTreeMap,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicI64, Ordering::SeqCst},
@@ -12,64 +12,20 @@ use std::{
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client,
-    client::{Failure, first_column},
+    client::{Failure, sorted_rows},
 };
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
+use futures::future::join_all;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 
+use super::model::{RANGE, Read, Rows, Step, Write, first_match};
+
 const WRITERS: i64 = 2;
-/// Keys of one writer, and of one of its inserts.
-const RANGE: i64 = 1_000_000;
-const ROWS: i64 = 6;
 /// Each statement ends within this, and writers get on within this when a fault is over.
 const PATIENCE: Duration = Duration::from_secs(90);
-
-/// What a step does, to keys counted from the writer's first.
-enum Step {
-    Insert(i64),
-    Update(i64),
-    Delete(i64),
-}
-
-impl Step {
-    fn number(n: i64) -> Self {
-        match n % 4 {
-            0 | 2 => Self::Insert(n * ROWS),
-            1 => Self::Update(n % 3),
-            _ => Self::Delete(n % 17),
-        }
-    }
-
-    fn sql(&self, table: &str, writer: i64) -> String {
-        let first = writer * RANGE;
-        let own = format!("k BETWEEN {first} AND {}", first + RANGE - 1);
-        match self {
-            Self::Insert(from) => {
-                format!("INSERT INTO {table} (k, v) SELECT value + {first}, 1 FROM range({from}, {})", from + ROWS)
-            }
-            Self::Update(rest) => format!("UPDATE {table} SET v = v + 1 WHERE {own} AND (k - {first}) % 3 = {rest}"),
-            Self::Delete(rest) => format!("DELETE FROM {table} WHERE {own} AND (k - {first}) % 17 = {rest}"),
-        }
-    }
-
-    fn apply(&self, rows: &mut BTreeMap<i64, i64>) {
-        match *self {
-            Self::Insert(from) => rows.extend((from..from + ROWS).map(|k| (k, 1))),
-            Self::Update(rest) => rows.iter_mut().filter(|(k, _)| *k % 3 == rest).for_each(|(_, v)| *v += 1),
-            Self::Delete(rest) => rows.retain(|k, _| k % 17 != rest),
-        }
-    }
-}
-
-/// A writer's rows after so many steps, as [`Shared::read`] asks for them.
-fn after(steps: i64) -> String {
-    let mut rows = BTreeMap::new();
-    (0..steps).for_each(|n| Step::number(n).apply(&mut rows));
-    format!("{} {}", rows.len(), rows.iter().map(|(k, v)| (k + 1) * v).sum::<i64>())
-}
 
 /// The load on one table.
 pub(crate) struct Ledger {
@@ -84,6 +40,8 @@ struct Shared {
     may_fail: bool,
     /// Steps of each writer.
     acknowledged: [AtomicI64; WRITERS as usize],
+    /// Those that a reader has seen, which may be one more.
+    seen: [AtomicI64; WRITERS as usize],
     over: AtomicBool,
     /// Tolerated errors that a scheduler answered with, as opposed to broken connections.
     server_errors: Mutex<Vec<String>>,
@@ -100,7 +58,8 @@ impl Ledger {
         may_fail: bool,
     ) -> anyhow::Result<Self> {
         // Files are rewritten all the time, so that replicas and journals have to follow.
-        let options = format!("cayenne_compaction_trigger_files = 3, {options}");
+        let indexes = if key.is_empty() { "k, v" } else { "v" };
+        let options = format!("cayenne_compaction_trigger_files = 3, indexes = '{indexes}', {options}");
         let create =
             format!("CREATE TABLE {table} (k BIGINT {key}, v BIGINT) WITH ({options}) PARTITION BY (bucket(3, k))");
         clients[0].update(&create).await?;
@@ -110,6 +69,7 @@ impl Ledger {
             clients,
             may_fail,
             acknowledged: Default::default(),
+            seen: Default::default(),
             over: false.into(),
             server_errors: Mutex::default(),
             longest_stall: Mutex::default(),
@@ -152,8 +112,9 @@ impl Ledger {
             ended??;
         }
         for turn in 0..4 {
-            self.shared.read(turn, 0).await??;
+            self.shared.read(turn, &Read::All, 0).await??;
         }
+        self.shared.look_up(0, 0).await??;
         Ok(())
     }
 }
@@ -188,15 +149,24 @@ impl Shared {
         for turn in 0.. {
             first_try.get_or_insert_with(Instant::now);
             let n = acknowledged.load(SeqCst);
-            let client =
-                self.client(turn).with_header("x-ancho-request-id", &format!("{}-{writer}-{n}", self.table))?;
-            let sql = Step::number(n).sql(&self.table, writer);
-            match timeout(PATIENCE, client.update(&sql)).await.with_context(|| format!("no end of {sql}"))? {
-                Ok(_) => {
-                    acknowledged.store(n + 1, SeqCst);
-                    self.succeeded(&mut first_try);
+            let writes = Step::number(n).writes(&self.table, writer)?;
+            let mut sending = Vec::new();
+            for (part, write) in writes.iter().enumerate() {
+                let id = format!("{}-{writer}-{n}-{part}", self.table);
+                sending.push(send(self.client(turn).with_header("x-ancho-request-id", &id)?, write));
+            }
+            let outcomes = timeout(PATIENCE, join_all(sending)).await;
+            let outcomes = outcomes.with_context(|| format!("no end of {}", writes[0].sql))?;
+            for (outcome, write) in outcomes.iter().zip(&writes) {
+                match outcome {
+                    Ok(rows) => ensure!(write.inserts.is_none_or(|own| own == *rows), "{} reports {rows}", write.sql),
+                    Err(failure) => self.tolerate(failure).with_context(|| write.sql.clone())?,
                 }
-                Err(failure) => self.tolerate(&failure).context(sql)?,
+            }
+            // Otherwise all are sent again, and those that were applied must not be applied twice.
+            if outcomes.iter().all(Result::is_ok) {
+                acknowledged.store(n + 1, SeqCst);
+                self.succeeded(&mut first_try);
             }
             if self.over.load(SeqCst) && acknowledged.load(SeqCst) > n {
                 break;
@@ -208,9 +178,14 @@ impl Shared {
 
     async fn read_on(self: Arc<Self>) -> anyhow::Result<()> {
         let mut first_try = None;
-        for turn in (0..).take_while(|_| !self.over.load(SeqCst)) {
+        for turn in (0_usize..).take_while(|_| !self.over.load(SeqCst)) {
             first_try.get_or_insert_with(Instant::now);
-            match self.read(turn, 1).await? {
+            let read = if turn.is_multiple_of(2) {
+                self.read(turn, &Read::All, 1).await?
+            } else {
+                self.look_up(turn, 1).await?
+            };
+            match read {
                 Ok(()) => self.succeeded(&mut first_try),
                 Err(failure) => self.tolerate(&failure)?,
             }
@@ -219,27 +194,45 @@ impl Shared {
         Ok(())
     }
 
-    /// Judges one answer, while each writer has so many steps `under_way`.
-    async fn read(&self, turn: usize, under_way: i64) -> anyhow::Result<Result<(), Failure>> {
-        let of = |writer| {
-            let own = format!("FILTER (WHERE k / {RANGE} = {writer})");
-            format!("concat(count(*) {own}, ' ', coalesce(sum((k % {RANGE} + 1) * v) {own}, 0))")
-        };
-        let sql = format!(
-            "SELECT concat_ws(',', {}) FROM {}",
-            (0..WRITERS).map(of).collect::<Vec<_>>().join(", "),
-            self.table
-        );
-        let before = self.steps();
-        let answer = match timeout(PATIENCE, self.client(turn).query(&sql)).await.context("no end of a query")? {
-            Ok(answer) => first_column(&answer)?.concat(),
-            Err(failure) => return Ok(Err(failure)),
-        };
-        for ((seen, least), most) in answer.split(',').zip(before).zip(self.steps()) {
-            if !(least..=most + under_way).any(|steps| after(steps) == seen) {
-                bail!("{} shows '{seen}' between steps {least} ('{}') and {most}", self.table, after(least));
+    /// Judges a look-up of each kind, among the rows that change now.
+    async fn look_up(&self, turn: usize, under_way: i64) -> anyhow::Result<Result<(), Failure>> {
+        for read in Read::lookups(&self.steps(), turn / 2) {
+            if let Err(failure) = self.read(turn, &read, under_way).await? {
+                return Ok(Err(failure));
             }
         }
         Ok(Ok(()))
+    }
+
+    /// Judges one answer, while each writer has so many steps `under_way`.
+    async fn read(&self, turn: usize, read: &Read, under_way: i64) -> anyhow::Result<Result<(), Failure>> {
+        let sql = read.sql(&self.table);
+        let before = self.steps();
+        let answer = match timeout(PATIENCE, self.client(turn).query(&sql)).await.context("no end of a query")? {
+            Ok(answer) => answer,
+            Err(failure) => return Ok(Err(failure)),
+        };
+        let after = self.steps();
+        let mut found = vec![Rows::new(); WRITERS as usize];
+        for row in sorted_rows(&answer)? {
+            let (k, v): (i64, i64) = (row[0].parse()?, row[1].parse()?);
+            let own = found.get_mut(usize::try_from(k / RANGE)?).with_context(|| format!("{sql} finds {k}"))?;
+            ensure!(own.insert(k % RANGE, v).is_none(), "{sql} finds {k} twice");
+        }
+        for (writer, rows) in found.iter().enumerate() {
+            let (least, most) = (before[writer].max(self.seen[writer].load(SeqCst)), after[writer] + under_way);
+            let steps = first_match(read, i64::try_from(writer)?, rows, least, most);
+            let steps =
+                steps.with_context(|| format!("{sql}: writer {writer} had no {rows:?} in steps {least} to {most}"))?;
+            self.seen[writer].fetch_max(steps, SeqCst);
+        }
+        Ok(Ok(()))
+    }
+}
+
+async fn send(client: Client, write: &Write) -> Result<i64, Failure> {
+    match &write.bound {
+        Some(rows) => client.update_bound(&write.sql, rows.clone()).await,
+        None => client.update(&write.sql).await,
     }
 }

@@ -2,6 +2,7 @@
 //! there exactly once, no read is wrong or short, and every statement ends.
 mod journals;
 pub(crate) mod ledger;
+mod model;
 mod replicas;
 mod series;
 
@@ -13,6 +14,8 @@ use ancho_integration::{
     cluster::processes::{ProcessBuilder, Processes},
     wait_until,
 };
+
+use self::ledger::Ledger;
 
 /// Notices a death soon, and lets statements wait for what follows.
 fn cluster_of(executors: usize) -> ProcessBuilder {
@@ -28,6 +31,22 @@ pub(crate) async fn wait_whole(client: &Client) -> anyhow::Result<()> {
         Ok((single_integer(&client.query(lacking).await?)? == 0).then_some(()))
     })
     .await
+}
+
+/// The look-ups and the inserts that have taken a short path on the running schedulers.
+pub(crate) async fn short_statements(cluster: &Processes) -> anyhow::Result<(f64, f64)> {
+    let lookups = cluster.metric(r#"ancho_short_path_statements_total{kind="lookup"}"#).await?;
+    Ok((lookups, cluster.metric(r#"ancho_short_path_statements_total{kind="insert"}"#).await?))
+}
+
+/// Ends a load after a few more steps, in which its look-ups and inserts must take the short paths.
+pub(crate) async fn check_on_short_paths(cluster: &Processes, ledger: &mut Ledger) -> anyhow::Result<()> {
+    let before = short_statements(cluster).await?;
+    ledger.advance(4).await?;
+    ledger.check().await?;
+    let after = short_statements(cluster).await?;
+    anyhow::ensure!(after.0 > before.0 && after.1 > before.1, "short look-ups and inserts: {before:?}, then {after:?}");
+    Ok(())
 }
 
 /// Deletes a directory in which a process may still make files.

@@ -5,7 +5,7 @@ use ancho_common::error::ErrorKind;
 use ancho_integration::{client::single_integer, gate, run, turns, wait_until};
 use anyhow::ensure;
 
-use super::{cluster_of, delete, ledger::Ledger, lose, spoil_files, wait_whole};
+use super::{check_on_short_paths, cluster_of, delete, ledger::Ledger, lose, spoil_files, wait_whole};
 
 #[test]
 fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
@@ -15,7 +15,7 @@ fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
         let clients = [cluster.client(0)?];
         let mut keyed = Ledger::start(&clients, "keyed", "PRIMARY KEY", "replicas = 2", false).await?;
         let mut plain = Ledger::start(&clients, "plain", "", "replicas = 2", false).await?;
-        keyed.advance(8).await?;
+        keyed.advance(6).await?;
 
         // Under the running process, which finds out and ends.
         delete(cluster.executor_dir(0))?;
@@ -35,7 +35,7 @@ fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
             plain.advance(2).await?;
             wait_whole(&clients[0]).await?;
         }
-        keyed.check().await?;
+        check_on_short_paths(&cluster, &mut keyed).await?;
         plain.check().await?;
         ensure!(cluster.metric("ancho_executor_replicated_bytes_total").await? > 0.0);
         cluster.stop().await

@@ -23,7 +23,7 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{cluster_of, delete, ledger::Ledger, wait_whole};
+use super::{check_on_short_paths, cluster_of, delete, ledger::Ledger, wait_whole};
 
 /// Schedulers, and executors.
 const EACH: usize = 3;
@@ -274,7 +274,7 @@ fn no_fault_costs_a_write_or_makes_a_read_wrong() {
             println!("{fault:?}: whole again after {:.1?}", begun.elapsed());
         }
         for ledger in &mut ledgers {
-            ledger.check().await?;
+            check_on_short_paths(&cluster, ledger).await?;
         }
         // No publisher has written over its successor, and what was published last holds every write.
         publish(&clients[0]).await?;
