@@ -89,6 +89,9 @@ impl Catalog {
 
     /// A run could not be read. It stays until another one takes its place, or its data file goes.
     pub(crate) fn give_up(&self, partition: &crate::error::Place, file: Uuid, run: &Arc<Run>, error: &io::Error) {
+        if crate::error::is_out_of_descriptors(error) {
+            return;
+        }
         let condition = if error.kind() == io::ErrorKind::Unsupported {
             tracing::warn!(%partition, %file, %error, "an index of a newer release is kept; its data file is read in full");
             Condition::TooNew
