@@ -82,6 +82,7 @@ impl Need {
             Command::Named { command, .. }
             | Command::WithPositions { command, .. }
             | Command::Owned { command, .. }
+            | Command::CommitGroup { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
             Command::CommitTransaction { parts, .. } if parts.iter().any(|p| journaled(&p.table)) => Self::Required,

@@ -21,7 +21,7 @@ use super::error::{Error, Result};
 
 /// Layout of the tables, in `PRAGMA user_version`. Raised when a release can no longer read what an older one wrote.
 const FORMAT_VERSION: i64 = 1;
-/// The committed index rides along with the next append; alone it is written after this long.
+/// The committed index rides along with the next append; alone it is written after this long, without an fsync.
 const COMMITTED_DELAY: Duration = Duration::from_millis(50);
 /// How long another process (or a predecessor that is still closing) may hold the file.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
@@ -238,7 +238,7 @@ fn describe(error: &rusqlite::Error) -> String {
 
 /// The thread: commands in order, neighbouring appends in one transaction.
 fn serve(mut connection: Connection, queue: &Receiver<Command>) {
-    let mut writer = Writer { committed: None, failed: None };
+    let mut writer = Writer { committed: None, failed: None, unsynced: false };
     let mut held = None;
     loop {
         let next = match held.take() {
@@ -255,6 +255,8 @@ fn serve(mut connection: Connection, queue: &Receiver<Command>) {
             }
             Some(Command::Committed(value)) => writer.note_committed(value),
             Some(Command::WriteCommitted) => writer.write_committed(&connection),
+            // A dropped job fails its caller: a vote must not be acknowledged without an fsync.
+            Some(Command::Run(_)) if writer.unsynced => {}
             Some(Command::Run(job)) => job(&mut connection),
             Some(Command::Close(reply)) => {
                 writer.write_committed(&connection);
@@ -274,6 +276,8 @@ struct Writer {
     committed: Option<(String, Instant)>,
     /// After a failed append nothing may follow, or the log would have a hole.
     failed: Option<String>,
+    /// The connection could not be made to sync again.
+    unsynced: bool,
 }
 
 impl Writer {
@@ -296,11 +300,16 @@ impl Writer {
     }
 
     fn write_committed(&mut self, connection: &Connection) {
-        if let Some((value, _)) = self.committed.take()
-            && let Err(error) = set(connection, key::COMMITTED, &value)
-        {
+        let Some((value, _)) = self.committed.take() else { return };
+        let written = connection
+            .execute_batch("PRAGMA synchronous = NORMAL")
+            .and_then(|()| set(connection, key::COMMITTED, &value));
+        if let Err(error) = written {
             // Only a hint: without it the node learns from the group what is committed.
             tracing::warn!(%error, "writing the committed index");
+        }
+        if let Err(error) = connection.execute_batch("PRAGMA synchronous = FULL") {
+            (self.failed, self.unsynced) = (Some(describe(&error)), true);
         }
     }
 

@@ -1,5 +1,14 @@
 //! The log and the vote, as openraft wants them, on top of [`Database`].
-use std::{fmt::Debug, io, ops::Bound, ops::RangeBounds, sync::Arc};
+use std::{
+    fmt::Debug,
+    io,
+    ops::Bound,
+    ops::RangeBounds,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use openraft::{
     OptionalSend,
@@ -11,7 +20,8 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     database::{self, Database, key, sql_index},
-    types::{Entry, LogId, TypeConfig, Vote},
+    tail::Tail,
+    types::{Entry, LogId, Payload, TypeConfig, Vote},
     versions,
 };
 
@@ -24,12 +34,15 @@ pub(super) struct LogStore {
     db: Database,
     /// The last saved vote; every replication round asks for it.
     vote: Arc<Mutex<Option<Vote>>>,
+    tail: Arc<Mutex<Tail>>,
+    /// The highest index of a membership entry that this process has appended. Set before another node can read the entry.
+    pub(super) membership_index: Arc<AtomicU64>,
 }
 
 impl LogStore {
     pub(super) async fn open(db: Database) -> io::Result<Self> {
         let vote = db.get(key::VOTE).await?.map(|text| from_json("vote", &text)).transpose()?;
-        Ok(Self { db, vote: Arc::new(Mutex::new(vote)) })
+        Ok(Self { db, vote: Arc::new(Mutex::new(vote)), tail: Arc::default(), membership_index: Arc::default() })
     }
 
     /// Entries `first..=last`, without gaps; ends early after `max_bytes`, but not before the first entry.
@@ -37,7 +50,11 @@ impl LogStore {
         if first > last {
             return Ok(Vec::new());
         }
-        let texts = self.db.run(move |c| read_entries(c, first, last, max_bytes)).await?;
+        let recent = self.tail.lock().get(first, last);
+        let texts = match recent {
+            Some(texts) => texts,
+            None => self.db.run(move |c| read_entries(c, first, last, max_bytes)).await?,
+        };
         let mut entries: Vec<Entry> = Vec::with_capacity(texts.len());
         for text in &texts {
             let entry: Entry = from_json("log entry", text)?;
@@ -120,6 +137,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
+        if let Some(entry) = entries.iter().rfind(|entry| matches!(entry.payload, Payload::Membership(_))) {
+            self.membership_index.fetch_max(entry.log_id.index, Ordering::SeqCst);
+        }
         if let Some(version) = versions::raised_by(&entries) {
             self.db.run(move |c| database::raise_cluster_version(c, version)).await?;
         }
@@ -127,19 +147,35 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .into_iter()
             .map(|entry| Ok((entry.log_id.index, to_json("log entry", &entry)?)))
             .collect::<io::Result<Vec<_>>>()?;
+        let (tail, copy) = (Arc::clone(&self.tail), rows.clone());
+        let done = move |result: io::Result<()>| {
+            if result.is_ok() {
+                tail.lock().extend(copy);
+            }
+            callback.io_completed(result);
+        };
         // Readable at once, since reads queue behind it.
-        self.db.append(rows, Box::new(move |result| callback.io_completed(result)))
+        self.db.append(rows, Box::new(done))
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         let from = last_log_id.map_or(0, |id| id.index + 1);
-        self.db.run(move |c| c.execute("DELETE FROM log WHERE idx >= ?1", [sql_index(from)]).map(drop)).await
+        let tail = Arc::clone(&self.tail);
+        self.db
+            .run(move |c| {
+                // Here, because appends that are still queued add to it.
+                tail.lock().clear();
+                c.execute("DELETE FROM log WHERE idx >= ?1", [sql_index(from)]).map(drop)
+            })
+            .await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         let text = to_json("purged log id", &log_id)?;
+        let tail = Arc::clone(&self.tail);
         self.db
             .run(move |c| {
+                tail.lock().clear();
                 let transaction = c.transaction()?;
                 transaction.execute("DELETE FROM log WHERE idx <= ?1", [sql_index(log_id.index)])?;
                 database::set(&transaction, key::PURGED, &text)?;

@@ -29,6 +29,7 @@ mod standing;
 mod start;
 mod state_machine;
 pub mod submit;
+mod tail;
 mod transfer;
 mod types;
 mod versions;

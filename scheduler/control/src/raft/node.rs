@@ -1,7 +1,10 @@
 //! [`RaftNode`]: one member of the group, as the rest of the scheduler sees it.
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 
@@ -51,6 +54,8 @@ pub(super) struct Inner {
     pub(super) leader_reads: Coalescer<ReadAnswer>,
     /// Read index from whoever leads.
     pub(super) reads: Coalescer<ReadAnswer>,
+    /// See `LogStore::membership_index`.
+    pub(super) membership_index: Arc<AtomicU64>,
     pub(super) db: Database,
     pub(super) had_log: bool,
     /// It was started to be added to a group, and was no member then.

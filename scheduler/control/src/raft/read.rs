@@ -1,5 +1,8 @@
 //! Reading: a state that includes everything acknowledged before the question, on any node.
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use ancho_core::error::Error as AnchoError;
 use ancho_proto::v1::{ReadIndexRequest, read_index_reply};
@@ -107,7 +110,20 @@ impl RaftNode {
     }
 
     async fn ask_read_index(&self) -> ReadAnswer {
-        self.inner.reads.ask().await.unwrap_or_else(|| Err("this scheduler is stopping".into()))
+        let leads = self.inner.leadership.borrow().is_leader;
+        let reads = if leads { &self.inner.leader_reads } else { &self.inner.reads };
+        reads.ask().await.unwrap_or_else(|| Err("this scheduler is stopping".into()))
+    }
+
+    /// The local state, if this node leads a group without other nodes. It publishes each entry before the answer, and
+    /// nobody else can lead or answer, so there is nothing to confirm.
+    pub(super) fn state_if_alone(&self) -> Option<Arc<ClusterState>> {
+        let inner = &self.inner;
+        let leads = inner.leadership.borrow().is_leader;
+        let since = (*inner.published.alone_since.borrow()).filter(|_| leads && !inner.cancel.is_cancelled())?;
+        let state = self.state();
+        // Checked last: no entry that adds a node had been appended when the state was read.
+        (inner.membership_index.load(Ordering::SeqCst) <= since).then_some(state)
     }
 
     /// The local state, once it includes everything that was acknowledged anywhere before this call.
@@ -123,6 +139,9 @@ impl RaftNode {
     /// # Errors
     /// As for [`RaftNode::linearizable`].
     pub async fn linearizable_within(&self, limit: Duration) -> Result<Arc<ClusterState>, AnchoError> {
+        if let Some(state) = self.state_if_alone() {
+            return Ok(state);
+        }
         let deadline = Instant::now() + limit;
         let mut leadership = self.inner.leadership.clone();
         let mut last = "no leader is known".to_owned();

@@ -121,7 +121,7 @@ impl Scheduler for SchedulerService {
                 })
             })
             .collect::<Result<Vec<PartitionKey>, AnchoError>>()?;
-        let routes = self.node.ensure_partitions(table, keys).await?;
+        let routes = self.node.ensure_few_partitions(table, keys).await?;
         Ok(Response::new(EnsurePartitionsReply { routes: routes.iter().map(Route::to_proto).collect() }))
     }
 

@@ -2,7 +2,13 @@
 //!
 //! From cluster version 2 on it is written in chunks, one transaction each, so that appends pass between them. At
 //! version 1 it stays one row, which the first release can read.
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use ancho_core::release::ClusterVersion;
 use parking_lot::Mutex;
@@ -20,6 +26,13 @@ use crate::state::ClusterState;
 /// would silently drop the fields of a state that it does not know.
 const CHUNKED: &str = r#""this snapshot needs cluster version 2 or later: run a newer release on this scheduler""#;
 
+/// A large snapshot is put off until it costs no more than this for each entry since the last one.
+const BYTES_PER_ENTRY: u64 = 1024;
+/// A smaller one is never put off.
+const SMALL_BYTES: u64 = 8 << 20;
+/// Bounds what a restart has to replay.
+const MAX_DEFERRED_ENTRIES: u64 = 50_000;
+
 const CHUNKS_TABLE: &str = "CREATE TABLE IF NOT EXISTS snapshot_chunks (
     last_index INTEGER NOT NULL, number INTEGER NOT NULL, text TEXT NOT NULL, PRIMARY KEY (last_index, number))";
 
@@ -31,15 +44,28 @@ pub(super) struct SnapshotStore {
     latest: Arc<Mutex<Option<(SnapshotMeta, SnapshotData)>>>,
     /// Held while the stored snapshot is read or replaced.
     access: Arc<tokio::sync::Mutex<()>>,
+    /// Encoded size of the last one that this process saved.
+    bytes: Arc<AtomicU64>,
 }
 
 fn last_index(meta: &SnapshotMeta) -> i64 {
     meta.last_log_id.map_or(-1, |id| sql_index(id.index))
 }
 
+/// Fewest entries between two snapshots of this size.
+fn entries_between(bytes: u64) -> u64 {
+    if bytes < SMALL_BYTES { 0 } else { (bytes / BYTES_PER_ENTRY).min(MAX_DEFERRED_ENTRIES) }
+}
+
 impl SnapshotStore {
     pub(super) fn new(db: Database) -> Self {
-        Self { db, latest: Arc::default(), access: Arc::default() }
+        Self { db, latest: Arc::default(), access: Arc::default(), bytes: Arc::default() }
+    }
+
+    /// Whether a snapshot at this index is worth its cost.
+    pub(super) fn is_due(&self, index: u64) -> bool {
+        let last = self.latest.lock().as_ref().and_then(|(meta, _)| meta.last_log_id).map_or(0, |id| id.index);
+        index.saturating_sub(last) >= entries_between(self.bytes.load(Ordering::Relaxed))
     }
 
     pub(super) async fn current(&self) -> io::Result<Option<Snapshot>> {
@@ -63,6 +89,7 @@ impl SnapshotStore {
         let mut text = tokio::task::spawn_blocking(move || to_json("snapshot", &*encoded))
             .await
             .map_err(|e| io::Error::other(format!("encoding the snapshot: {e}")))??;
+        self.bytes.store(text.len() as u64, Ordering::Relaxed);
         let chunked = version >= ClusterVersion::V2;
         if chunked {
             self.db.run(|c| c.execute_batch(CHUNKS_TABLE)).await?;
@@ -142,5 +169,15 @@ impl SnapshotStore {
                       WHERE rowid IN (SELECT rowid FROM snapshot_chunks WHERE last_index <> ?1 LIMIT 4)";
         while self.db.run(move |c| c.execute(delete, [index])).await? > 0 {}
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::entries_between;
+
+    #[test]
+    fn larger_snapshots_are_rarer_up_to_a_bound() {
+        assert_eq!([1 << 20, 20 << 20, 1 << 30].map(entries_between), [0, 20_480, 50_000]);
     }
 }

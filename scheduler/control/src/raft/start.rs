@@ -89,6 +89,7 @@ impl RaftNode {
         let (machine, published) = StateMachine::new(db.clone(), identity.clone());
         let peers = Peers::new(identity.clone(), published.state.clone());
         let network = Network { peers: peers.clone(), append_timeout: options.election_timeout.0 };
+        let membership_index = Arc::clone(&log.membership_index);
         let raft = Raft::new(node_id, config, network, log, machine).await.map_err(|e| storage(db, &e))?;
         let membership = Memberships::of(&raft).await?.effective;
         let joining = join && !identity.is_in(&membership);
@@ -110,6 +111,7 @@ impl RaftNode {
             stamper: Default::default(),
             leader_reads,
             reads,
+            membership_index,
             db: db.clone(),
             had_log,
             joining,

@@ -26,6 +26,8 @@ pub(super) struct Published {
     pub(super) state: watch::Receiver<Arc<ClusterState>>,
     /// Log id of the last entry in that state. Changes after `state`, so a state read later includes it.
     pub(super) applied: watch::Receiver<Option<LogId>>,
+    /// The index of the applied membership, if that has no other node. Changes after `state` too.
+    pub(super) alone_since: watch::Receiver<Option<u64>>,
 }
 
 /// The replicated state of this node.
@@ -39,12 +41,14 @@ pub struct StateMachine {
     membership: StoredMembership,
     state_sender: watch::Sender<Arc<ClusterState>>,
     applied_sender: watch::Sender<Option<LogId>>,
+    alone_sender: watch::Sender<Option<u64>>,
 }
 
 impl StateMachine {
     pub(super) fn new(db: Database, identity: Identity) -> (Self, Published) {
         let (state_sender, state) = watch::channel(Arc::new(ClusterState::default()));
         let (applied_sender, applied) = watch::channel(None);
+        let (alone_sender, alone_since) = watch::channel(None);
         let machine = Self {
             snapshots: SnapshotStore::new(db.clone()),
             db,
@@ -54,8 +58,9 @@ impl StateMachine {
             membership: StoredMembership::default(),
             state_sender,
             applied_sender,
+            alone_sender,
         };
-        (machine, Published { state, applied })
+        (machine, Published { state, applied, alone_since })
     }
 
     async fn publish(&mut self) -> io::Result<()> {
@@ -68,6 +73,8 @@ impl StateMachine {
         }
         self.state_sender.send_replace(Arc::clone(&self.state));
         self.applied_sender.send_replace(self.applied);
+        let alone = self.membership.nodes().all(|(id, _)| *id == self.identity.node_id);
+        self.alone_sender.send_replace(self.membership.log_id().as_ref().filter(|_| alone).map(|id| id.index));
         Ok(())
     }
 
@@ -92,7 +99,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some((entry, responder)) = entries.try_next().await? {
             self.applied = Some(entry.log_id);
             let response = match entry.payload {
-                // Cloned at most once per batch: the published state is the only other holder.
+                // The published state keeps sharing whatever the request leaves alone.
                 EntryPayload::Normal(request) => Arc::make_mut(&mut self.state).apply(request),
                 EntryPayload::Membership(membership) => {
                     self.membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -110,6 +117,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             responder.send(response);
         }
         Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
+        if force || self.snapshots.is_due(self.applied.map_or(0, |id| id.index)) {
+            Some(self.get_snapshot_builder().await)
+        } else {
+            None
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {

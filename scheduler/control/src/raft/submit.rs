@@ -57,7 +57,7 @@ pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
     let id = request.id;
     let response = node.propose(request).await.map_err(|e| e.context(&format!("request {id}")))?;
     let outcome = response.outcome.map_err(Error::from)?;
-    if !matches!(outcome, Outcome::Outdated { .. } | Outcome::Closing { .. }) {
+    if !matches!(outcome, Outcome::Outdated { .. } | Outcome::Closing { .. } | Outcome::Overlaps { .. }) {
         Box::pin(node.after_proposal(need, response.revision)).await?;
     }
     Ok(outcome)

@@ -191,9 +191,9 @@ impl ClusterState {
             objects.schemas.retain(|schema, _| access.sees_schema(schema));
             objects.views.values_mut().for_each(|views| views.retain(|_, view| sees(&view.name)));
             visible.written = Written::default();
-            for (request, record) in self.written.iter() {
+            for (request, record) in self.written.latest() {
                 if record.table.is_some_and(|id| visible.tables.contains_key(&id)) {
-                    visible.written.push(request.clone(), record.clone());
+                    visible.written.push(request.clone(), record.clone(), self.cluster_version);
                 }
             }
         }

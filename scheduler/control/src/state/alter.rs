@@ -200,6 +200,8 @@ impl ClusterState {
         let before = std::mem::replace(&mut table.schema, Schema(schema));
         table.alterations.push(Alteration { version: table.version, write_id, change, before });
         table.columns = merged_columns(table);
+        let changed: Vec<_> = table.partitions.values().filter(|p| p.version > 0).map(|p| p.id).collect();
+        self.log_commit(id, at_ms, changed.into_iter());
         Ok(Outcome::Done)
     }
 

@@ -26,7 +26,7 @@ pub(crate) struct Answered {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Chunk {
-    answers: BTreeMap<RequestId, Response>,
+    answers: BTreeMap<RequestId, Arc<Response>>,
     /// Partitions named in `answers`.
     partitions: usize,
 }
@@ -34,7 +34,7 @@ struct Chunk {
 impl Answered {
     /// The answer given to this request, if it is still known.
     pub(crate) fn find(&self, request: &RequestId) -> Option<&Response> {
-        self.chunks.iter().rev().find_map(|chunk| chunk.answers.get(request))
+        self.chunks.iter().rev().find_map(|chunk| chunk.answers.get(request)).map(Arc::as_ref)
     }
 
     /// Remembers an answer and forgets the oldest ones beyond the bounds.
@@ -44,7 +44,7 @@ impl Answered {
         }
         if let Some(chunk) = self.chunks.back_mut().map(Arc::make_mut) {
             chunk.partitions += partitions_named(&response);
-            chunk.answers.insert(request, response);
+            chunk.answers.insert(request, Arc::new(response));
         }
         let mut answers = self.len();
         let mut partitions: usize = self.chunks.iter().map(|c| c.partitions).sum();

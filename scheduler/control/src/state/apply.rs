@@ -55,6 +55,10 @@ impl ClusterState {
             Command::ReportLoaded { executor, incarnation, loaded, hindered } => {
                 self.report_loaded(&executor, &incarnation, loaded, hindered)
             }
+            Command::ChangeLoaded { executor, incarnation, removed, loaded, hindered } => {
+                self.change_loaded(&executor, &incarnation, &removed, &loaded, hindered)
+            }
+            Command::CommitGroup { requests, command } => self.commit_group(requests, *command, now_ms),
             Command::BeginTimeline { id } => self.begin_timeline(id, now_ms),
             Command::AwaitRestore { executor, waiting, adopted_from } => {
                 self.await_restore(executor, waiting, adopted_from)
@@ -75,6 +79,7 @@ impl ClusterState {
             }
             Command::AlterConstraints(change) => self.alter_constraints(*change, now_ms),
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
+            Command::DropEmptyPartitions { table, partitions } => self.drop_empty_partitions(table, &partitions),
             Command::Place { placements } => self.place(placements),
             Command::ChangeReplicas { changes } => self.change_replicas(changes),
             Command::StartMoves { moves } => self.start_moves(moves, now_ms),
@@ -94,11 +99,11 @@ impl ClusterState {
                 schema_version,
             } => {
                 if let Some(request) = &request
-                    && let Some(rows) = self.written_before(request, write_id)?
+                    && let Some(rows) = self.written_before(request, write_id, &parts)?
                 {
                     return Ok(Outcome::Repeated { rows });
                 }
-                self.check_columns(table, write_id, schema_version)?;
+                self.check_columns(table, write_id, &parts, schema_version)?;
                 let refreshed = refreshed
                     .map(|dataset| Dataset { refreshed_at_ms: dataset.refreshed_at_ms.or(Some(now_ms)), ..dataset });
                 let outcome = self.commit_write(
@@ -195,6 +200,7 @@ impl ClusterState {
                 at_ms: now_ms,
                 statement: request.statement,
             },
+            self.cluster_version,
         );
         Ok(outcome)
     }

@@ -79,11 +79,17 @@ impl Catalog {
     #[must_use]
     pub fn of(state: &ClusterState) -> Self {
         let down = |executor: &Executor| Executor {
+            id: executor.id.clone(),
+            incarnation: executor.incarnation.clone(),
+            url: executor.url.clone(),
+            version: executor.version.clone(),
+            plan_key: executor.plan_key.clone(),
+            zone: executor.zone.clone(),
             liveness: Liveness::Down,
             loaded: BTreeMap::new(),
             hindered: BTreeMap::new(),
             stopped: false,
-            ..executor.clone()
+            ..*executor
         };
         let cluster = Cluster {
             id: state.cluster_id.clone(),
@@ -132,11 +138,18 @@ impl Catalog {
             if old.is_some_and(|old| Arc::ptr_eq(old, table) || old == table) {
                 continue;
             }
+            let mut changed = Table::clone(table);
             if let Some(old) = old {
-                let dropped = old.partitions.keys().filter(|partition| !table.partitions.contains_key(partition));
-                change.dropped_partitions.extend(dropped.map(|partition| (*id, *partition)));
+                changed.partitions.clear();
+                for (partition, _, now) in table.partitions.changes_since(&old.partitions) {
+                    if let Some(now) = now {
+                        changed.partitions.insert(*partition, now.clone());
+                    } else {
+                        change.dropped_partitions.push((*id, *partition));
+                    }
+                }
             }
-            change.tables.push(with_changed_partitions(table, old.map(Arc::as_ref)));
+            change.tables.push(changed);
         }
         change
     }
@@ -154,29 +167,14 @@ impl Catalog {
         for mut table in change.tables {
             if let Some(old) = self.tables.remove(&table.id) {
                 let mut partitions = Arc::unwrap_or_clone(old).partitions;
-                partitions.retain(|id, _| !change.dropped_partitions.contains(&(table.id, *id)));
-                partitions.append(&mut table.partitions);
+                for (_, dropped) in change.dropped_partitions.iter().filter(|(home, _)| *home == table.id) {
+                    partitions.remove(dropped);
+                }
+                partitions.extend(table.partitions.iter().map(|(id, partition)| (*id, partition.clone())));
                 table.partitions = partitions;
             }
             self.tables.insert(table.id, Arc::new(table));
         }
-    }
-}
-
-/// A copy of a table with only the partitions that differ from those of `old`.
-fn with_changed_partitions(table: &Table, old: Option<&Table>) -> Table {
-    let changed = table.partitions.values().filter(|&new| old.and_then(|old| old.partitions.get(&new.id)) != Some(new));
-    Table {
-        name: table.name.clone(),
-        schema: table.schema.clone(),
-        partition_spec: table.partition_spec.clone(),
-        primary_key: table.primary_key.clone(),
-        params: table.params.clone(),
-        dataset: table.dataset.clone(),
-        alterations: table.alterations.clone(),
-        partitions: changed.map(|partition| (partition.id, partition.clone())).collect(),
-        columns: table.columns.clone(),
-        ..*table
     }
 }
 

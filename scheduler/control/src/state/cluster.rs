@@ -13,11 +13,11 @@ use arrow::datatypes::SchemaRef;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    alter::Alteration, answered::Answered, journal::Journal, moves::Move, snapshots::Snapshots,
-    statistics::empty_columns, written::Written,
+    alter::Alteration, answered::Answered, journal::Journal, moves::Move, partitions::Partitions,
+    shared_map::SharedMap, snapshots::Snapshots, statistics::empty_columns, written::Written,
 };
 
-/// The whole replicated state. Cloned on write only while a reader holds the former one.
+/// The whole replicated state. A clone shares the tables, executors, moves and remembered requests.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterState {
     /// Identity of the cluster, set by the first command.
@@ -31,10 +31,10 @@ pub struct ClusterState {
     /// Tables by id.
     pub tables: BTreeMap<TableId, Arc<Table>>,
     /// Every executor that ever registered and was not removed.
-    pub executors: BTreeMap<ExecutorId, Executor>,
+    pub executors: SharedMap<ExecutorId, Executor>,
     /// Partitions on their way to another executor. A partition has one move at most.
     #[serde(default)]
-    pub moves: BTreeMap<PartitionId, Move>,
+    pub moves: SharedMap<PartitionId, Move>,
     /// Answers of the latest requests, so that a repeated request is answered and not applied again.
     pub(crate) answered: Answered,
     /// What became of the latest writes.
@@ -65,6 +65,8 @@ pub struct ClusterState {
     pub(crate) tokens: super::users::Tokens,
     #[serde(default, skip_serializing_if = "super::grants::Grants::is_empty")]
     pub(crate) grants: super::grants::Grants,
+    #[serde(default, skip_serializing_if = "super::commit_log::CommitLog::is_empty")]
+    pub(crate) commit_log: super::commit_log::CommitLog,
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.
@@ -142,7 +144,7 @@ pub struct Table {
     #[serde(default)]
     pub alterations: Vec<Alteration>,
     /// Partitions by id.
-    pub partitions: BTreeMap<PartitionId, Partition>,
+    pub partitions: Partitions,
     /// Statistics over all partitions, one per column of the schema.
     pub columns: Vec<ColumnSummary>,
 }
@@ -174,17 +176,17 @@ impl Table {
 
     /// Rows of all partitions at their committed versions.
     pub fn rows(&self) -> u64 {
-        self.partitions.values().map(|p| p.rows).sum()
+        self.partitions.rows()
     }
 
     /// Stored bytes of all partitions at their committed versions (one copy).
     pub fn bytes(&self) -> u64 {
-        self.partitions.values().map(|p| p.bytes).sum()
+        self.partitions.bytes()
     }
 
     /// The partition with this key.
     pub fn partition(&self, key: &PartitionKey) -> Option<&Partition> {
-        self.partitions.values().find(|p| p.key == *key)
+        self.partitions.with_key(key)
     }
 }
 

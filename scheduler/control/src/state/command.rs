@@ -382,6 +382,33 @@ pub enum Command {
     },
     /// Changes users, API keys or tokens.
     Users(super::users::UserChange),
+    /// Changes a part of what [`Command::ReportLoaded`] replaces.
+    ChangeLoaded {
+        /// Which.
+        executor: ExecutorId,
+        /// Only if it is still this start of the process.
+        incarnation: String,
+        /// Neither served nor hindered any more, unless they are listed below.
+        removed: Vec<PartitionId>,
+        /// Partition and epoch; added to the report.
+        loaded: BTreeMap<PartitionId, u64>,
+        /// Why assigned partitions are not served; added to the report.
+        hindered: BTreeMap<PartitionId, String>,
+    },
+    /// Removes partitions that were made for a write which failed. One that has had a commit stays.
+    DropEmptyPartitions {
+        /// Of this table, which may be gone.
+        table: TableId,
+        /// Which.
+        partitions: Vec<PartitionId>,
+    },
+    /// Commits one write for several requests, and remembers each with its own rows.
+    CommitGroup {
+        /// If one was applied before, nothing is committed.
+        requests: Vec<WriteRequest>,
+        /// A `CommitWrite` without a request.
+        command: Box<Command>,
+    },
 }
 
 /// Who asks for a write.
@@ -574,6 +601,11 @@ pub enum Outcome {
     Outdated {
         /// These partitions have other versions by now than the write builds on.
         parts: Vec<CommittedPart>,
+    },
+    /// Nothing was changed: the write of a group has rows that must not be applied again.
+    Overlaps {
+        /// These requests were applied by another write, or are listed twice.
+        requests: Vec<String>,
     },
 }
 

@@ -1,5 +1,5 @@
 //! Commands about executors: who is up, in which start of its process, and what it can serve.
-use std::collections::{BTreeMap, BTreeSet};
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_core::{
     error::Error,
@@ -9,7 +9,7 @@ use ancho_core::{
 
 use super::{
     apply::Applied,
-    cluster::{ClusterState, Executor, Liveness},
+    cluster::{ClusterState, Executor, Liveness, Partition, Table},
     command::Outcome,
 };
 
@@ -37,8 +37,9 @@ impl ClusterState {
             }
         }
         // An address leads to one process: whoever held it before is gone.
-        for other in self.executors.values_mut() {
-            if other.id != executor.id && other.url == executor.url {
+        let displaced = self.executors.values().filter(|other| other.id != executor.id && other.url == executor.url);
+        for id in displaced.map(|other| other.id.clone()).collect::<Vec<_>>() {
+            if let Some(other) = self.executors.get_mut(&id) {
                 other.liveness = Liveness::Down;
             }
         }
@@ -78,6 +79,31 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
+    /// Changes a part of an executor's report, by the rules of [`report_loaded`](Self::report_loaded).
+    pub(super) fn change_loaded(
+        &mut self,
+        id: &ExecutorId,
+        incarnation: &str,
+        removed: &[PartitionId],
+        loaded: &BTreeMap<PartitionId, u64>,
+        hindered: BTreeMap<PartitionId, String>,
+    ) -> Applied {
+        let owned = self.owned_of(id, loaded);
+        let hindered = self.hindered_of(id, hindered);
+        if let Some(executor) = self.executors.get_mut(id)
+            && executor.incarnation == incarnation
+        {
+            for partition in removed {
+                executor.loaded.remove(partition);
+                executor.hindered.remove(partition);
+            }
+            executor.loaded.extend(owned);
+            executor.hindered.extend(hindered);
+        }
+        self.release_former_owners();
+        Ok(Outcome::Done)
+    }
+
     /// Says whether an executor is to be emptied. Moves to it that have not begun to copy are the leader's to give up.
     pub(super) fn set_draining(&mut self, id: &ExecutorId, draining: bool) -> Applied {
         let Some(executor) = self.executors.get_mut(id) else { return Err(unknown(id)) };
@@ -93,13 +119,9 @@ impl ClusterState {
         if executor.liveness == Liveness::Up {
             return Err(Error::conflict(format!("executor {id} is up; stop it before removing it")));
         }
-        let mut owned = self
-            .tables
-            .values()
-            .flat_map(|t| t.partitions.values().map(move |p| (t, p)))
-            .filter(|(_, p)| p.owners.contains(id));
-        if let Some((table, partition)) = owned.next() {
-            let others = owned.count();
+        let first = self.owned_by(id).next();
+        if let Some((table, partition)) = first {
+            let others = self.owned_by(id).skip(1).count();
             return Err(Error::conflict(format!(
                 "executor {id} still owns partition {} of table {} and {others} more; move them first",
                 partition.key, table.name
@@ -116,14 +138,29 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
+    /// The partitions that an executor owns, as the primary or a follower, with their tables.
+    pub fn owned_by<'a>(&'a self, executor: &'a ExecutorId) -> impl Iterator<Item = (&'a Arc<Table>, &'a Partition)> {
+        self.tables.values().flat_map(move |table| table.partitions.owned_by(executor).map(move |p| (table, p)))
+    }
+
     /// The entries of a report that this executor owns at the reported epoch.
     pub(crate) fn owned_of(&self, id: &ExecutorId, loaded: &BTreeMap<PartitionId, u64>) -> BTreeMap<PartitionId, u64> {
-        self.tables
-            .values()
-            .flat_map(|table| table.partitions.values())
-            .filter(|p| loaded.get(&p.id) == Some(&p.epoch) && p.owners.contains(id))
-            .map(|p| (p.id, p.epoch))
-            .collect()
+        let reported = self.owned_among(id, loaded).into_iter().filter(|p| loaded.get(&p.id) == Some(&p.epoch));
+        reported.map(|p| (p.id, p.epoch)).collect()
+    }
+
+    /// The partitions of a report that an executor owns. In each table it walks the shorter of the two lists.
+    fn owned_among<T>(&self, id: &ExecutorId, report: &BTreeMap<PartitionId, T>) -> Vec<&Partition> {
+        let mut found = Vec::new();
+        for table in self.tables.values() {
+            if table.partitions.count_owned_by(id) <= report.len() {
+                found.extend(table.partitions.owned_by(id).filter(|p| report.contains_key(&p.id)));
+            } else {
+                let listed = report.keys().filter_map(|partition| table.partitions.get(partition));
+                found.extend(listed.filter(|p| p.owners.contains(id)));
+            }
+        }
+        found
     }
 
     /// The entries of a report of hindrances for partitions that this executor owns, their texts cut to
@@ -136,29 +173,36 @@ impl ClusterState {
         if hindered.is_empty() {
             return hindered;
         }
-        let owned: BTreeSet<PartitionId> = self
-            .tables
-            .values()
-            .flat_map(|table| table.partitions.values())
-            .filter(|p| p.owners.contains(id))
-            .map(|p| p.id)
-            .collect();
-        hindered.retain(|partition, _| owned.contains(partition));
+        let owned = self.owned_among(id, &hindered);
+        hindered = owned.into_iter().filter_map(|p| hindered.remove_entry(&p.id)).collect();
         for reason in hindered.values_mut() {
             reason.truncate(reason.floor_char_boundary(MAX_HINDRANCE));
         }
         hindered
     }
 
-    /// Takes partitions that changed hands, or that are gone, out of every executor's report.
-    pub(super) fn forget_loaded(&mut self, partitions: &[PartitionId]) {
-        for executor in self.executors.values_mut() {
-            for partition in partitions {
-                executor.loaded.remove(partition);
-                executor.hindered.remove(partition);
+    /// Takes a partition that changed hands, or that is gone, out of every executor's report.
+    pub(super) fn forget_loaded(&mut self, partition: PartitionId) {
+        let reporting = self.executors.values().filter(|executor| reports(executor, partition));
+        let reporting: Vec<ExecutorId> = reporting.map(|executor| executor.id.clone()).collect();
+        self.forget_loaded_by(&reporting, partition);
+    }
+
+    /// As [`forget_loaded`](Self::forget_loaded), given its owners until now: no other executor reports it.
+    pub(super) fn forget_loaded_by(&mut self, owners: &[ExecutorId], partition: PartitionId) {
+        for owner in owners {
+            if self.executors.get(owner).is_some_and(|executor| reports(executor, partition))
+                && let Some(executor) = self.executors.get_mut(owner)
+            {
+                executor.loaded.remove(&partition);
+                executor.hindered.remove(&partition);
             }
         }
     }
+}
+
+fn reports(executor: &Executor, partition: PartitionId) -> bool {
+    executor.loaded.contains_key(&partition) || executor.hindered.contains_key(&partition)
 }
 
 fn unknown(id: &ExecutorId) -> Error {

@@ -1,9 +1,35 @@
-//! Former versions of a table, as far as the commits of its partitions are remembered.
-use std::time::Duration;
+//! Former versions of a table, as far as its partitions or the commit log remember their commits.
+use std::{cell::LazyCell, time::Duration};
 
 use ancho_core::error::Error;
 
-use super::cluster::{ColumnSummary, CommitRecord, Partition, Table};
+use super::{
+    cluster::{ClusterState, ColumnSummary, CommitRecord, Partition, Table},
+    commit_log::CommitLog,
+    writes::KEEP_COMMITS,
+};
+
+impl ClusterState {
+    /// As [`Table::version_at`], also beyond the commits that partitions remember.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn table_version_at(&self, table: &Table, at_ms: u64) -> Result<u64, Error> {
+        let remembered = table.version_at(at_ms);
+        match self.commit_log.version_at(table, at_ms) {
+            Some(logged) => Ok(logged.max(remembered.unwrap_or(0))),
+            None => remembered,
+        }
+    }
+
+    /// As [`Table::as_of`], also beyond the commits that partitions remember. Such a partition lists no commits.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn table_as_of(&self, table: &Table, version: u64, now_ms: u64, retention: Duration) -> Result<Table, Error> {
+        table.former(version, now_ms, retention, &self.commit_log)
+    }
+}
 
 impl Table {
     /// The version that was current at a time, in milliseconds since the epoch.
@@ -26,37 +52,55 @@ impl Table {
     /// # Errors
     /// `NotFound`: there is no such version yet, it is not remembered any more, or owners need not have it any more.
     pub fn as_of(&self, version: u64, now_ms: u64, retention: Duration) -> Result<Self, Error> {
+        self.former(version, now_ms, retention, &CommitLog::default())
+    }
+
+    fn former(&self, version: u64, now_ms: u64, retention: Duration, log: &CommitLog) -> Result<Self, Error> {
         if version > self.version {
             return Err(Error::not_found(format!(
                 "table {} has no version {version} yet; its newest is {}",
                 self.name, self.version
             )));
         }
-        let expired = || {
+        let expired = |limit: &str| {
             Error::not_found(format!(
-                "version {version} of table {} has expired; former versions are kept for {} seconds",
+                "version {version} of table {} has expired; former versions are kept for {} seconds{limit}",
                 self.name,
                 retention.as_secs()
             ))
         };
+        let kept = |at_ms: u64| u128::from(now_ms.saturating_sub(at_ms)) < retention.as_millis();
+        let unknown = || match log.complete_after_ms() {
+            None => expired(&format!(", and for at most the last {KEEP_COMMITS} commits of a partition")),
+            Some(at_ms) if kept(at_ms) => expired(&format!(
+                ", but the cluster's history of commits reaches back only {} seconds at present",
+                now_ms.saturating_sub(at_ms) / 1000
+            )),
+            Some(_) => expired(""),
+        };
         let mut table = self.clone();
         // Changes that are not remembered may lie between that version and the first that is.
-        let forgotten = self.schema_version > self.alterations.len() as u64
-            && self.alterations.len() >= super::writes::KEEP_COMMITS;
+        let forgotten = self.schema_version > self.alterations.len() as u64 && self.alterations.len() >= KEEP_COMMITS;
         if let Some(next) = self.alterations.iter().find(|alteration| alteration.version > version) {
             if forgotten && self.alterations.first().is_some_and(|first| first.version == next.version) {
-                return Err(expired());
+                return Err(expired(&format!(", and for at most the last {KEEP_COMMITS} changes of columns")));
             }
             table.schema = next.before.clone();
         }
         let columns = vec![ColumnSummary::default(); table.schema.0.fields().len()];
+        let logged = LazyCell::new(|| log.after(self, version));
         for partition in table.partitions.values_mut() {
-            let next = partition.go_back(version).ok_or_else(expired)?;
-            let kept = |next: CommitRecord| {
-                now_ms.saturating_sub(next.at_ms) < u64::try_from(retention.as_millis()).unwrap_or(u64::MAX)
+            let superseded_ms = match partition.go_back(version) {
+                Some(next) => next.map(|next| next.at_ms),
+                None => {
+                    let later = (*logged).as_ref().and_then(|all| all.get(&partition.id)).ok_or_else(unknown)?;
+                    partition.version = partition.version.checked_sub(later.commits).ok_or_else(unknown)?;
+                    partition.commits.clear();
+                    Some(later.first_ms)
+                }
             };
-            if !next.is_none_or(kept) {
-                return Err(expired());
+            if !superseded_ms.is_none_or(kept) {
+                return Err(expired(""));
             }
             partition.columns.clone_from(&columns);
         }

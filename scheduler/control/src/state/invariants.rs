@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     cluster::{ClusterState, Liveness, Partition, Table},
     moves,
-    writes::{KEEP_COMMITS, merged_columns},
+    statistics::Statistics,
+    writes::KEEP_COMMITS,
 };
 
 /// Every broken invariant, as `ST-n: what is wrong`; empty for a sound state.
@@ -89,7 +90,10 @@ fn check_table(state: &ClusterState, table: &Table, found: &mut Vec<String>) {
             found.push(format!("ST-7: {place} has statistics of {} columns", partition.columns.len()));
         }
     }
-    if table.columns != merged_columns(table) {
+    // Without the caches, so that these are checked too.
+    let schema = &table.schema.0;
+    let all = table.partitions.values().fold(Statistics::empty(schema), |all, p| all.merge(p.rows, &p.columns, schema));
+    if table.columns != all.columns || table.rows() != all.rows {
         found.push(format!("ST-7: the statistics of table {} are not those of its partitions", table.name));
     }
 }

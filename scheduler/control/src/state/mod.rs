@@ -11,11 +11,14 @@ mod access;
 pub mod alter;
 mod apply;
 mod catalog;
+mod changes;
 mod comments;
+mod commit_log;
 mod constraints;
 mod datasets;
 mod executors;
 mod grants;
+mod groups;
 mod history;
 mod journal;
 mod layout;
@@ -38,6 +41,8 @@ mod views;
 mod writes;
 
 mod answered;
+mod partitions;
+mod shared_map;
 mod statistics;
 mod written;
 
@@ -51,6 +56,7 @@ pub(crate) mod tests;
 pub use access::Access;
 pub use alter::{Alteration, fixed_difference};
 pub use catalog::{Catalog, CatalogChange};
+pub use changes::TableChange;
 pub use cluster::{
     Awaited, ClusterState, ColumnSummary, CommitRecord, Dataset, Executor, Liveness, Load, Partition, Schema, Table,
     TableName,
@@ -66,6 +72,7 @@ pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
 pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
+pub use partitions::Partitions;
 pub use positions::{PositionUpdate, Subscription};
 pub use recovery::Waiting;
 pub use refreshes::{
@@ -74,6 +81,7 @@ pub use refreshes::{
 pub use replicas::ReplicaChange;
 pub use restore::{Restore, RestoreReport};
 pub use schemas::{ObjectChange, SchemaLease, TEMPORARY_SCHEMA, is_internal_schema, is_temporary_schema};
+pub use shared_map::SharedMap;
 pub use snapshots::{Dropped, LISTED_SNAPSHOTS, PublishedSnapshot, SnapshotLease, SnapshotPart, Snapshots};
 pub use tables::MAX_NAME_BYTES;
 pub use users::{ApiKey, MAX_USER_NAME_BYTES, MAX_USERS, Update, User, UserChange};

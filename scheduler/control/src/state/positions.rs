@@ -13,8 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     apply::Applied,
     cluster::ClusterState,
-    command::{Command, Outcome, WriteRequest},
-    writes::committed_before,
+    command::{Command, Outcome, StagedPart, WriteRequest},
 };
 
 /// Longest position, in bytes: it is in every copy of the state.
@@ -78,18 +77,17 @@ impl ClusterState {
     }
 
     fn is_repeated_commit(&self, command: &Command) -> Result<bool> {
-        let committed = |table: &TableId, write: WriteId| {
-            self.tables.get(table).is_some_and(|table| committed_before(table, write).is_some())
+        let committed = |table: &TableId, write: WriteId, parts: &[StagedPart]| {
+            self.tables.get(table).is_some_and(|table| self.committed_before(table, write, parts).is_some())
         };
         let known =
             |request: Option<&WriteRequest>| request.is_some_and(|request| self.written.find(&request.id).is_some());
         match command {
-            Command::CommitWrite { table, write_id, request, .. } => {
-                Ok(known(request.as_ref()) || committed(table, *write_id))
+            Command::CommitWrite { table, write_id, parts, request, .. } => {
+                Ok(known(request.as_ref()) || committed(table, *write_id, parts))
             }
-            Command::CommitTransaction { parts, request } => {
-                Ok(known(request.as_ref()) || parts.iter().any(|part| committed(&part.table, part.write_id)))
-            }
+            Command::CommitTransaction { parts, request } => Ok(known(request.as_ref())
+                || parts.iter().any(|part| committed(&part.table, part.write_id, std::slice::from_ref(&part.staged)))),
             _ => Err(Error::internal("positions can only be committed with a write or a transaction")),
         }
     }

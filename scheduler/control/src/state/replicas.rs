@@ -169,37 +169,32 @@ impl ClusterState {
         let is_whole = |table: &Table, p: &Partition| {
             p.owners.iter().filter_map(|id| self.serving(id, p)).count() >= table.replicas()
         };
-        let all = self.tables.values().flat_map(|table| table.partitions.values().map(move |p| (table, p)));
-        let whole: Vec<_> = all
-            .filter(|(table, p)| !p.eligible.is_empty() && is_whole(table, p))
-            .map(|(table, p)| (table.id, p.id))
-            .collect();
+        let all = self.tables.values().flat_map(|table| table.partitions.with_eligible().map(move |p| (table, p)));
+        let whole: Vec<_> = all.filter(|(table, p)| is_whole(table, p)).map(|(table, p)| (table.id, p.id)).collect();
         for (table, id) in whole {
-            if let Some(partition) =
-                self.tables.get_mut(&table).and_then(|table| Arc::make_mut(table).partitions.get_mut(&id))
-            {
-                partition.eligible.clear();
+            if let Some(table) = self.tables.get_mut(&table) {
+                Arc::make_mut(table).partitions.update(id, |partition| partition.eligible.clear());
             }
         }
     }
 
     /// Gives a partition other owners under a new epoch, which is answered.
     pub(super) fn change_owners(&mut self, id: PartitionId, change: impl FnOnce(&mut Partition)) -> u64 {
-        let served = self.find_partition(id).is_some_and(|(_, partition)| self.serving_owner(partition).is_some());
-        self.forget_loaded(&[id]);
-        let home = self.tables.values_mut().find(|table| table.partitions.contains_key(&id));
-        let Some(table) = home.map(Arc::make_mut) else { return 0 };
-
-        let wanted = table.replicas();
-        let Some(partition) = table.partitions.get_mut(&id) else { return 0 };
+        let Some((table, partition)) = self.find_partition(id) else { return 0 };
+        let (home, wanted, served) = (table.id, table.replicas(), self.serving_owner(partition).is_some());
         let known = [partition.owners.clone(), partition.eligible.clone()].concat();
-        change(partition);
-        let newcomers = partition.owners.iter().filter(|id| partition.version > 0 && !known.contains(id));
-        partition.joined_at.extend(newcomers.map(|id| (id.clone(), partition.version)));
-        partition.joined_at.retain(|id, _| partition.owners.contains(id) || partition.eligible.contains(id));
-        let needed = partition.version > 0 && (partition.owners.len() < wanted || !served);
-        partition.eligible.retain(|id| needed && !partition.owners.contains(id));
-        partition.epoch += 1;
-        partition.epoch
+        self.forget_loaded_by(&known, id);
+        let Some(table) = self.tables.get_mut(&home).map(Arc::make_mut) else { return 0 };
+        let epoch = table.partitions.update(id, |partition| {
+            change(partition);
+            let newcomers = partition.owners.iter().filter(|id| partition.version > 0 && !known.contains(id));
+            partition.joined_at.extend(newcomers.map(|id| (id.clone(), partition.version)));
+            partition.joined_at.retain(|id, _| partition.owners.contains(id) || partition.eligible.contains(id));
+            let needed = partition.version > 0 && (partition.owners.len() < wanted || !served);
+            partition.eligible.retain(|id| needed && !partition.owners.contains(id));
+            partition.epoch += 1;
+            partition.epoch
+        });
+        epoch.unwrap_or(0)
     }
 }

@@ -85,7 +85,8 @@ impl Table {
 }
 
 /// A snapshot that is in the store, complete and listed.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+// `Eq` lets an `Arc` of it compare by pointer first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublishedSnapshot {
     /// Its id.
     pub id: Uuid,
@@ -115,7 +116,7 @@ pub struct PublishedSnapshot {
 }
 
 /// A partition in a snapshot.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotPart {
     /// The version of the partition.
     pub version: u64,

@@ -8,7 +8,7 @@ use super::cluster::ColumnSummary;
 
 /// Statistics of rows with their number, without which "no bound" could mean "only NULLs" or "not known".
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Statistics {
+pub struct Statistics {
     pub(super) rows: u64,
     pub(super) columns: Vec<ColumnSummary>,
 }

@@ -1,8 +1,5 @@
 //! Commands about tables and their partitions: creation, removal, new keys, new owners.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{
     error::{Condition, Error},
@@ -17,6 +14,7 @@ use super::{
     cluster::{Awaited, ClusterState, Load, Partition, Table, TableName},
     command::{AssignedPartition, NewPartition, NewTable, Outcome, Placement},
     layout::{check_layout, check_option_column},
+    partitions::Partitions,
     schemas::{check_move, check_temporary_options},
     statistics::empty_columns,
     writes::merged_columns,
@@ -264,7 +262,7 @@ impl ClusterState {
             schema_version: 0,
             params_version: 0,
             alterations: Vec::new(),
-            partitions: BTreeMap::new(),
+            partitions: Partitions::new(),
             columns,
         };
         for partition in new.partitions {
@@ -329,18 +327,11 @@ impl ClusterState {
         for partition in &wanted {
             check_key(&table.name, &table.partition_spec.expressions, &partition.key)?;
         }
-        let mut ids: BTreeMap<PartitionKey, PartitionId> =
-            table.partitions.values().map(|p| (p.key.clone(), p.id)).collect();
         let mut order = Vec::with_capacity(wanted.len());
         for partition in wanted {
-            let id = match ids.get(&partition.key) {
-                Some(id) => *id,
-                None => {
-                    let key = partition.key.clone();
-                    let id = self.add_partition(Arc::make_mut(&mut table), partition);
-                    ids.insert(key, id);
-                    id
-                }
+            let id = match table.partition(&partition.key).map(|known| known.id) {
+                Some(id) => id,
+                None => self.add_partition(Arc::make_mut(&mut table), partition),
             };
             order.push(id);
         }
@@ -356,6 +347,19 @@ impl ClusterState {
             .collect();
         self.tables.insert(id, table);
         Ok(Outcome::Partitions { partitions })
+    }
+
+    pub(super) fn drop_empty_partitions(&mut self, table: TableId, partitions: &[PartitionId]) -> Applied {
+        for id in partitions {
+            let Some(table) = self.tables.get_mut(&table) else { break };
+            if table.partitions.get(id).is_some_and(|partition| partition.version == 0)
+                && let Some(dropped) = Arc::make_mut(table).partitions.remove(id)
+            {
+                self.forget_loaded_by(&dropped.owners, *id);
+                self.moves.remove(id);
+            }
+        }
+        Ok(Outcome::Done)
     }
 
     /// Gives partitions new owners. A decision on another epoch than the current one is skipped, as is one that names
@@ -404,7 +408,7 @@ impl ClusterState {
                 .tables
                 .get(&other)
                 .filter(|other| other.name == table.name.recovered() && other.schema == table.schema);
-            let found = other.and_then(|other| other.partitions.values().find(|p| p.key == partition.key));
+            let found = other.and_then(|other| other.partition(&partition.key));
             found
                 .cloned()
                 .ok_or_else(|| Error::conflict(format!("what was to replace {place} is gone; nothing was given up")))
@@ -422,7 +426,9 @@ impl ClusterState {
                 for commit in &mut prepared.commits {
                     commit.table_version = changed.version + 1;
                 }
-                changed.partitions.entry(prepared.id).or_insert(prepared).id
+                let new = prepared.id;
+                changed.partitions.insert(new, prepared);
+                new
             }
         };
         if let Some(dataset) = &mut changed.dataset {
@@ -449,7 +455,7 @@ impl ClusterState {
         self.positions.remove(&table.id);
         self.tables.insert(table.id, table);
         self.moves.remove(&id);
-        self.forget_loaded(&[id]);
+        self.forget_loaded(id);
         Ok(Outcome::Partitions { partitions: partitions.into_iter().collect() })
     }
 
@@ -474,10 +480,9 @@ impl ClusterState {
 
     pub(super) fn remove_table(&mut self, id: TableId) {
         if let Some(table) = self.tables.remove(&id) {
-            let partitions: Vec<PartitionId> = table.partitions.keys().copied().collect();
-            self.forget_loaded(&partitions);
-            for partition in partitions {
-                self.moves.remove(&partition);
+            for (id, partition) in &table.partitions {
+                self.forget_loaded_by(&partition.owners, *id);
+                self.moves.remove(id);
             }
             self.snapshots.forget(&table);
             self.forget_comments(id);

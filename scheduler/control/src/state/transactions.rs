@@ -2,6 +2,7 @@
 //! of it.
 use std::{
     collections::{BTreeMap, BTreeSet},
+    slice,
     sync::Arc,
 };
 
@@ -12,10 +13,10 @@ use ancho_core::{
 
 use super::{
     apply::Applied,
-    cluster::{ClusterState, CommitRecord, Table},
+    cluster::{ClusterState, Table},
     command::{CommittedPart, Outcome, TransactionPart, WriteRequest},
     statistics::Statistics,
-    writes::{committed_before, merged_columns, outdated},
+    writes::outdated,
     written::WrittenRecord,
 };
 
@@ -32,7 +33,7 @@ impl ClusterState {
         };
         let (table, write_id) = (first.table, first.write_id);
         if let Some(request) = &request
-            && let Some(rows) = self.written_before(request, write_id)?
+            && let Some(rows) = self.written_before(request, write_id, slice::from_ref(&first.staged))?
         {
             return Ok(Outcome::Repeated { rows });
         }
@@ -51,7 +52,7 @@ impl ClusterState {
                 at_ms: now_ms,
                 statement,
             };
-            self.written.push(id, record);
+            self.written.push(id, record, self.cluster_version);
         }
         Ok(outcome)
     }
@@ -63,7 +64,7 @@ impl ClusterState {
         let mut seen = BTreeSet::new();
         let mut behind = Vec::new();
         for TransactionPart { table, write_id, staged, schema_version } in &parts {
-            self.check_columns(*table, *write_id, *schema_version)?;
+            self.check_columns(*table, *write_id, slice::from_ref(staged), *schema_version)?;
             let table = self.existing_table(*table)?;
             if table.load.is_some() {
                 return Err(Error::conflict(format!(
@@ -94,16 +95,9 @@ impl ClusterState {
         }
         for (id, parts) in by_table {
             let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else { continue };
-            for TransactionPart { write_id, staged, .. } in parts {
-                if let Some(partition) = table.partitions.get_mut(&staged.partition) {
-                    let (version, table_version) = (partition.version + 1, table.version + 1);
-                    let commit = CommitRecord { version, write_id, table_version, at_ms };
-                    partition.take_part(staged, commit, false, &table.schema.0);
-                    committed.push(CommittedPart { partition: partition.id, version: partition.version });
-                }
-            }
-            table.version += 1;
-            table.columns = merged_columns(table);
+            let made = table.commit(parts.into_iter().map(|part| (part.write_id, part.staged)), false, at_ms);
+            self.log_commit(id, at_ms, made.iter().map(|part| part.partition));
+            committed.extend(made);
         }
         Ok(Outcome::Committed { parts: committed })
     }
@@ -112,7 +106,8 @@ impl ClusterState {
     fn committed_transaction(&self, parts: &[TransactionPart]) -> Result<Option<Vec<CommittedPart>>, Error> {
         let mut committed = Vec::new();
         for part in parts {
-            committed.extend(committed_before(self.existing_table(part.table)?, part.write_id).unwrap_or_default());
+            let (table, staged) = (self.existing_table(part.table)?, slice::from_ref(&part.staged));
+            committed.extend(self.committed_before(table, part.write_id, staged).unwrap_or_default());
         }
         committed.sort_by_key(|part| part.partition);
         committed.dedup();
@@ -146,11 +141,21 @@ impl ClusterState {
 /// An older state of a table with the owners of a newer one.
 fn held_as(old: &Table, now: &Table) -> Table {
     let mut table = old.clone();
-    for (id, current) in &now.partitions {
-        match table.partitions.get_mut(id) {
-            Some(partition) => {
-                partition.epoch = current.epoch;
-                partition.owners.clone_from(&current.owners);
+    for (id, former, current) in now.partitions.changes_since(&old.partitions) {
+        let Some(current) = current else {
+            // Its key may belong to a new partition by now.
+            if former.is_some_and(|former| former.version == 0) {
+                table.partitions.remove(id);
+            }
+            continue;
+        };
+        match former {
+            Some(former) if former.epoch == current.epoch && former.owners == current.owners => {}
+            Some(_) => {
+                table.partitions.update(*id, |partition| {
+                    partition.epoch = current.epoch;
+                    partition.owners.clone_from(&current.owners);
+                });
             }
             None => {
                 let mut new = current.clone();

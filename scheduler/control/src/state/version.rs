@@ -44,15 +44,18 @@ impl Command {
             // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
-            Self::WithPositions { command, .. } | Self::InRefresh { command, .. } | Self::Owned { command, .. } => {
-                command.since().max(ClusterVersion::V2)
-            }
+            Self::WithPositions { command, .. }
+            | Self::InRefresh { command, .. }
+            | Self::Owned { command, .. }
+            | Self::CommitGroup { command, .. } => command.since().max(ClusterVersion::V2),
             Self::SetPositions { .. }
             | Self::Subscribe { .. }
             | Self::Unsubscribe { .. }
             | Self::Refresh { .. }
             | Self::Users(_)
             | Self::Grants(_)
+            | Self::ChangeLoaded { .. }
+            | Self::DropEmptyPartitions { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }

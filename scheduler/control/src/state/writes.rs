@@ -1,12 +1,10 @@
 //! The commit of a write: staged rows of any number of partitions become visible together, or none of them.
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_core::{
     error::Error,
     ids::{PartitionId, TableId, WriteId},
+    release::ClusterVersion,
 };
 use arrow::datatypes::Schema;
 
@@ -53,7 +51,7 @@ impl ClusterState {
         based_on: Option<(TableId, u64)>,
     ) -> Applied {
         let table = self.existing_table(id)?;
-        if let Some(parts) = committed_before(table, write_id) {
+        if let Some(parts) = self.committed_before(table, write_id, &parts) {
             return Ok(Outcome::Committed { parts });
         }
         let mut seen = BTreeSet::new();
@@ -114,18 +112,8 @@ impl ClusterState {
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished during its commit")));
         };
-        let mut committed = Vec::with_capacity(parts.len());
-        for part in parts {
-            if let Some(partition) = table.partitions.get_mut(&part.partition) {
-                let commit =
-                    CommitRecord { version: partition.version + 1, write_id, table_version: table.version + 1, at_ms };
-                partition.take_part(part, commit, overwrite, &table.schema.0);
-                committed.push(CommittedPart { partition: partition.id, version: partition.version });
-            }
-        }
-        table.version += 1;
+        let committed = table.commit(parts.into_iter().map(|part| (write_id, part)), overwrite, at_ms);
         table.load = None;
-        table.columns = merged_columns(table);
         if let Some(dataset) = refreshed {
             table.dataset = Some(Dataset { loaded_version: table.version, ..dataset });
             self.awaited.remove(&table.name.table);
@@ -133,13 +121,40 @@ impl ClusterState {
             // Its rows are not those of any position in a log of changes now.
             dataset.position = None;
         }
+        self.log_commit(id, at_ms, committed.iter().map(|part| part.partition));
         Ok(Outcome::Committed { parts: committed })
     }
 
+    /// The outcome of a write that was committed under another request id. Cluster version 1 looks for it in all partitions,
+    /// later ones in those of its parts.
+    pub(super) fn committed_before(
+        &self,
+        table: &Table,
+        write_id: WriteId,
+        parts: &[StagedPart],
+    ) -> Option<Vec<CommittedPart>> {
+        let made = |partition: &Partition| {
+            let record = partition.commits.iter().rev().find(|commit| commit.write_id == write_id)?;
+            Some(CommittedPart { partition: partition.id, version: record.version })
+        };
+        let committed: Vec<CommittedPart> = if self.cluster_version >= ClusterVersion::V2 {
+            parts.iter().filter_map(|part| table.partitions.get(&part.partition)).filter_map(made).collect()
+        } else {
+            table.partitions.values().filter_map(made).collect()
+        };
+        (!committed.is_empty()).then_some(committed)
+    }
+
     /// Rows with other columns than the table's must not be committed, unless they were before.
-    pub(super) fn check_columns(&self, id: TableId, write_id: WriteId, schema_version: u64) -> Result<(), Error> {
+    pub(super) fn check_columns(
+        &self,
+        id: TableId,
+        write_id: WriteId,
+        parts: &[StagedPart],
+        schema_version: u64,
+    ) -> Result<(), Error> {
         let table = self.existing_table(id)?;
-        if table.schema_version == schema_version || committed_before(table, write_id).is_some() {
+        if table.schema_version == schema_version || self.committed_before(table, write_id, parts).is_some() {
             return Ok(());
         }
         Err(Error::conflict(format!(
@@ -163,10 +178,15 @@ impl ClusterState {
     }
 
     /// Rows of the write that a request made before, unless it is this one and its commits are still remembered.
-    pub(super) fn written_before(&self, request: &WriteRequest, write_id: WriteId) -> Result<Option<u64>, Error> {
+    pub(super) fn written_before(
+        &self,
+        request: &WriteRequest,
+        write_id: WriteId,
+        parts: &[StagedPart],
+    ) -> Result<Option<u64>, Error> {
         let Some(record) = self.written.repeated(&request.id, request.statement)? else { return Ok(None) };
         let table = record.table.and_then(|id| self.tables.get(&id));
-        let remembered = table.is_some_and(|table| committed_before(table, write_id).is_some());
+        let remembered = table.is_some_and(|table| self.committed_before(table, write_id, parts).is_some());
         Ok((!remembered).then_some(record.rows))
     }
 
@@ -176,7 +196,8 @@ impl ClusterState {
         let Some(table) = self.tables.get(&id).filter(|_| self.written.find(&request).is_none()) else { return };
         let (table_name, version) = (table.name.to_string(), table.version);
         let (table, write_id) = (Some(id), Some(write_id));
-        self.written.push(request, WrittenRecord { table, table_name, write_id, rows, version, at_ms, statement });
+        let record = WrittenRecord { table, table_name, write_id, rows, version, at_ms, statement };
+        self.written.push(request, record, self.cluster_version);
     }
 
     /// Whether a part was staged by who may write its partition now, in the start of the process that still runs.
@@ -241,19 +262,6 @@ fn check_statistics(table: &Table, part: &StagedPart) -> Result<(), Error> {
     Ok(())
 }
 
-/// The outcome of a write that was committed under another request id.
-pub(super) fn committed_before(table: &Table, write_id: WriteId) -> Option<Vec<CommittedPart>> {
-    let parts: Vec<CommittedPart> = table
-        .partitions
-        .values()
-        .filter_map(|p| {
-            let record = p.commits.iter().rev().find(|c| c.write_id == write_id)?;
-            Some(CommittedPart { partition: p.id, version: record.version })
-        })
-        .collect();
-    (!parts.is_empty()).then_some(parts)
-}
-
 /// An overwriting write empties a partition by an empty part; without one its rows would outlive the overwrite.
 fn check_covered(table: &Table, seen: &BTreeSet<PartitionId>) -> Result<(), Error> {
     match table.partitions.values().find(|p| p.rows > 0 && !seen.contains(&p.id)) {
@@ -265,8 +273,31 @@ fn check_covered(table: &Table, seen: &BTreeSet<PartitionId>) -> Result<(), Erro
     }
 }
 
+impl Table {
+    /// Makes the next version of checked parts, each with its write.
+    pub(super) fn commit(
+        &mut self,
+        parts: impl Iterator<Item = (WriteId, StagedPart)>,
+        overwrite: bool,
+        at_ms: u64,
+    ) -> Vec<CommittedPart> {
+        self.version += 1;
+        let (table_version, schema) = (self.version, &self.schema.0);
+        let mut committed = Vec::new();
+        for (write_id, part) in parts {
+            committed.extend(self.partitions.update(part.partition, |partition| {
+                let commit = CommitRecord { version: partition.version + 1, write_id, table_version, at_ms };
+                partition.take_part(part, commit, overwrite, schema);
+                CommittedPart { partition: partition.id, version: partition.version }
+            }));
+        }
+        self.columns = merged_columns(self);
+        committed
+    }
+}
+
 impl Partition {
-    pub(super) fn take_part(&mut self, part: StagedPart, commit: CommitRecord, overwrite: bool, schema: &Schema) {
+    fn take_part(&mut self, part: StagedPart, commit: CommitRecord, overwrite: bool, schema: &Schema) {
         let former = if overwrite {
             self.bytes = 0;
             Statistics::empty(schema)
@@ -293,7 +324,5 @@ impl Partition {
 
 /// Statistics over all partitions.
 pub(super) fn merged_columns(table: &Table) -> Vec<super::cluster::ColumnSummary> {
-    let schema = &table.schema.0;
-    let partitions: &BTreeMap<PartitionId, Partition> = &table.partitions;
-    partitions.values().fold(Statistics::empty(schema), |all, p| all.merge(p.rows, &p.columns, schema)).columns
+    table.partitions.columns(&table.schema.0)
 }

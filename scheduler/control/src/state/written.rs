@@ -1,19 +1,22 @@
 //! What became of the latest writes, by the id of the request that asked for them: a client that lost the answer finds it
 //! here, and a request that comes again is not applied again.
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use ancho_core::{
     error::Error,
     fingerprint::Fingerprint,
     ids::{TableId, WriteId},
+    release::ClusterVersion,
 };
 use serde::{Deserialize, Serialize};
 
+use super::shared_map::SharedMap;
+
 /// At least so many writes are remembered.
 const KEEP_WRITES: usize = 10_000;
+/// From cluster version 2 on, so are those of this long, up to [`MAX_WRITES`]: a busy cluster makes 10,000 within a failover.
+const KEEP_MS: u64 = 600_000;
+const MAX_WRITES: usize = 200_000;
 /// Writes per chunk.
 const CHUNK: usize = 128;
 
@@ -37,10 +40,44 @@ pub struct WrittenRecord {
     pub statement: Option<Fingerprint>,
 }
 
-/// A bounded map, oldest out first. The state is copied on write, so all but the newest chunk are shared between copies.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+type Chunk = SharedMap<String, WrittenRecord>;
+
+/// A bounded map, oldest out first, a chunk at a time.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(from = "StoredWritten", into = "StoredWritten")]
 pub struct Written {
-    chunks: VecDeque<Arc<BTreeMap<String, WrittenRecord>>>,
+    chunks: SharedMap<u64, Chunk>,
+    /// The chunk of each request.
+    index: SharedMap<Arc<str>, u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredWritten {
+    chunks: Vec<Chunk>,
+}
+
+impl From<StoredWritten> for Written {
+    fn from(stored: StoredWritten) -> Self {
+        let mut written = Self::default();
+        for (number, chunk) in (0u64..).zip(stored.chunks) {
+            written.index.extend(chunk.keys().map(|request| (Arc::<str>::from(request.as_str()), number)));
+            written.chunks.insert(number, chunk);
+        }
+        written
+    }
+}
+
+impl From<Written> for StoredWritten {
+    fn from(written: Written) -> Self {
+        Self { chunks: written.chunks.values().cloned().collect() }
+    }
+}
+
+impl PartialEq for Written {
+    /// The numbers of the chunks are not stored.
+    fn eq(&self, other: &Self) -> bool {
+        self.chunks.values().eq(other.chunks.values())
+    }
 }
 
 impl Written {
@@ -53,7 +90,7 @@ impl Written {
     /// What a request did, if it did and is still known.
     #[must_use]
     pub fn find(&self, request: &str) -> Option<&WrittenRecord> {
-        self.chunks.iter().rev().find_map(|chunk| chunk.get(request))
+        self.chunks.get(self.index.get(request)?)?.get(request)
     }
 
     /// As [`find`](Self::find), for a request that asks for `statement`.
@@ -75,20 +112,38 @@ impl Written {
 
     /// All that is remembered, by request.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &WrittenRecord)> {
-        self.chunks.iter().flat_map(|chunk| chunk.iter())
+        self.chunks.values().flatten()
     }
 
-    pub(super) fn push(&mut self, request: String, record: WrittenRecord) {
-        if self.chunks.back().is_none_or(|chunk| chunk.len() >= CHUNK) {
-            self.chunks.push_back(Arc::default());
+    /// The part of it that is remembered whatever its age.
+    pub(super) fn latest(&self) -> impl Iterator<Item = (&String, &WrittenRecord)> {
+        self.chunks.values().skip(self.chunks.len().saturating_sub(KEEP_WRITES.div_ceil(CHUNK) + 1)).flatten()
+    }
+
+    /// Remembers a request that is not known yet.
+    pub(super) fn push(&mut self, request: String, record: WrittenRecord, version: ClusterVersion) {
+        let now_ms = record.at_ms;
+        let number =
+            self.chunks.iter().next_back().map_or(0, |(number, chunk)| number + u64::from(chunk.len() >= CHUNK));
+        if !self.chunks.contains_key(&number) {
+            self.chunks.insert(number, Chunk::new());
         }
-        if let Some(chunk) = self.chunks.back_mut() {
-            Arc::make_mut(chunk).insert(request, record);
+        self.index.insert(Arc::from(request.as_str()), number);
+        if let Some(chunk) = self.chunks.get_mut(&number) {
+            chunk.insert(request, record);
         }
-        let known: usize = self.chunks.iter().map(|chunk| chunk.len()).sum();
-        if self.chunks.front().is_some_and(|oldest| known - oldest.len() >= KEEP_WRITES) {
-            self.chunks.pop_front();
+        let Some((&number, oldest)) = self.chunks.iter().next() else { return };
+        let others = self.index.len().saturating_sub(oldest.len());
+        let is_recent = |record: &WrittenRecord| now_ms.saturating_sub(record.at_ms) < KEEP_MS;
+        if others < KEEP_WRITES
+            || (version >= ClusterVersion::V2 && others < MAX_WRITES && oldest.values().any(is_recent))
+        {
+            return;
         }
+        for request in oldest.keys() {
+            self.index.remove(request.as_str());
+        }
+        self.chunks.remove(&number);
     }
 }
 
@@ -109,12 +164,23 @@ mod tests {
             statement: None,
         };
         for i in 0..10_500 {
-            written.push(i.to_string(), record(i));
+            written.push(i.to_string(), record(i), ClusterVersion::V1);
         }
         assert!(written.find("0").is_none() && written.iter().count() < KEEP_WRITES + CHUNK);
         for i in 500..10_500 {
             assert_eq!(written.find(&i.to_string()).map(|r| r.rows), Some(i));
         }
+
+        // From version 2 on, recent ones stay beyond that number, also in a state that was stored.
+        for i in 10_500..12_000 {
+            written.push(i.to_string(), record(i), ClusterVersion::V2);
+        }
+        let mut read: Written = serde_json::from_str(&serde_json::to_string(&written).unwrap()).unwrap();
+        assert!(read == written && read.find("500").is_some());
+        for i in 12_000..12_100 {
+            read.push(i.to_string(), WrittenRecord { at_ms: KEEP_MS, ..record(i) }, ClusterVersion::V2);
+        }
+        assert!(read.find("500").is_none() && read.iter().count() < KEEP_WRITES + CHUNK);
     }
 
     #[test]
@@ -124,7 +190,7 @@ mod tests {
         let record: WrittenRecord = serde_json::from_str(&old).unwrap();
         assert_eq!((record.table, record.write_id, record.statement), (Some(TableId(7)), Some(id), None));
         let mut written = Written::default();
-        written.push("x".into(), record);
+        written.push("x".into(), record, ClusterVersion::V1);
         let asked = Fingerprint::of("DELETE FROM t", None).ok();
         assert_eq!(written.repeated("x", asked).unwrap().map(|r| r.rows), Some(2), "what it asked for is not known");
     }

@@ -6,7 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     plan::host::VERSION_RETENTION,
 };
-use ancho_control::state::{KEEP_COMMITS, Partition};
+use ancho_control::state::Partition;
 use ancho_sql::parse::as_of::{AT_TIME, AT_VERSION};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
@@ -67,18 +67,9 @@ impl TimeTravel {
         }
         let version = match self {
             Self::Version => whole_number(wanted)?,
-            Self::Time => table.version_at(millis(wanted, scope.time_zone.clone())?)?,
+            Self::Time => topology.state.table_version_at(table, millis(wanted, scope.time_zone.clone())?)?,
         };
-        let former =
-            table.as_of(version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN)).map_err(|mut error| {
-                // A past version expires by its age, which the error names, or by the number of later commits.
-                if version <= table.version {
-                    error
-                        .message
-                        .push_str(&format!(", and for at most the last {KEEP_COMMITS} commits of a partition"));
-                }
-                error
-            })?;
+        let former = topology.state.table_as_of(table, version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
         let joined_at =
             |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
         if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {

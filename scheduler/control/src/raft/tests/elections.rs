@@ -33,3 +33,15 @@ fn leadership_goes_to_a_voter_that_is_up() {
     group.write(leader, "after");
     group.assert_has(followers[1], "before");
 }
+
+#[test]
+fn only_a_leader_without_other_nodes_reads_without_a_round() {
+    for size in [1, 3] {
+        let group = Group::started(size);
+        let local = group.on(group.leader(), |node| async move {
+            node.leadership().wait_for(|now| now.is_leader).await.expect("leads");
+            node.state_if_alone().is_some()
+        });
+        assert_eq!(local, Some(size == 1));
+    }
+}

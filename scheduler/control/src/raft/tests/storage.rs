@@ -50,6 +50,16 @@ async fn what_was_acknowledged_is_there_after_the_file_is_opened_again() {
 }
 
 #[tokio::test]
+async fn appends_are_synced_again_after_the_committed_index_was_written_alone() {
+    let dir = tempfile::tempdir().expect("directory");
+    let (db, _) = Database::open(dir.path()).expect("open");
+    db.set_committed("7".into()).expect("queued");
+    assert_eq!(db.committed().await.expect("read"), Some("7".into()));
+    let level: i64 = db.run(|c| c.query_row("PRAGMA synchronous", [], |r| r.get(0))).await.expect("level");
+    assert_eq!(level, 2, "FULL");
+}
+
+#[tokio::test]
 async fn nothing_is_acknowledged_after_a_failed_append() {
     let dir = tempfile::tempdir().expect("directory");
     let (db, _) = Database::open(dir.path()).expect("open");

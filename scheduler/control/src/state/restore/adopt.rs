@@ -279,7 +279,7 @@ impl<'a> Reconciler<'a> {
         // Above every epoch under which anything was staged or served.
         partition.epoch = found.iter().map(|found| found.replica.epoch).fold(partition.epoch, u64::max) + 1;
         state.moves.remove(&id);
-        state.forget_loaded(&[id]);
+        state.forget_loaded(id);
     }
 }
 

@@ -159,8 +159,11 @@ impl ClusterState {
         self.subscriptions.extend(cluster.subscriptions);
         self.refreshes = Refreshes::default();
         self.written = Written::default();
+        self.commit_log = Default::default();
         for (id, executor) in cluster.executors {
-            self.executors.entry(id).or_insert(executor);
+            if !self.executors.contains_key(&id) {
+                self.executors.insert(id, executor);
+            }
         }
         for executor in self.executors.values_mut() {
             executor.loaded.clear();
@@ -172,7 +175,7 @@ impl ClusterState {
     fn admit(&mut self, inventory: &Inventory, rejoins: bool) {
         let Inventory { executor: id, url, seen, .. } = inventory;
         self.recovery.adopted.extend(seen.as_ref().filter(|_| rejoins).map(|seen| (id.clone(), seen.timeline())));
-        let executor = self.executors.entry(id.clone()).or_insert_with(|| Executor {
+        let mut executor = self.executors.get(id).cloned().unwrap_or_else(|| Executor {
             id: id.clone(),
             incarnation: String::new(),
             url: url.clone(),
@@ -187,6 +190,7 @@ impl ClusterState {
             stopped: false,
         });
         executor.stopped |= executor.liveness == Liveness::Down;
+        self.executors.insert(id.clone(), executor);
     }
 }
 

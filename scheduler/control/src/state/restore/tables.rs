@@ -42,7 +42,7 @@ impl Definition {
             schema_version: table.schema_version,
             params_version: table.params_version,
             alterations: Vec::new(),
-            partitions: BTreeMap::new(),
+            partitions: Default::default(),
             columns: empty_columns(&table.schema.0),
         };
         Self { table: empty, partitions: table.partitions.len() }
@@ -55,7 +55,7 @@ impl ClusterState {
         if self.cluster_version() < ClusterVersion::V2 {
             return BTreeMap::new();
         }
-        let owns = |table: &Table| table.partitions.values().any(|partition| partition.owners.contains(executor));
+        let owns = |table: &Table| table.partitions.count_owned_by(executor) > 0;
         let owned = self.tables.values().filter(|table| table.load.is_none() && owns(table));
         owned.filter_map(|table| Some((table.id, serde_json::to_string(&Definition::of(table)).ok()?))).collect()
     }
