@@ -63,6 +63,19 @@ pub(crate) fn parameters_in_zone(wanted: SchemaRef, zone: Option<&str>) -> Schem
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
+/// The parameters as a handle keeps them: with UTC where the planner put the session's zone. The zone that counts is
+/// the one at binding.
+pub(crate) fn parameters_without_zone(wanted: SchemaRef, zone: Option<&str>) -> SchemaRef {
+    let Some(zone) = zone else { return wanted };
+    let fields = wanted.fields().iter().map(|field| match field.data_type() {
+        DataType::Timestamp(unit, Some(own)) if &**own == zone => {
+            field.as_ref().clone().with_data_type(DataType::Timestamp(*unit, Some("+00:00".into())))
+        }
+        _ => field.as_ref().clone(),
+    });
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
 fn in_zone(data_type: &DataType, zone: Option<&str>) -> DataType {
     match (data_type, zone) {
         (DataType::Timestamp(unit, Some(_)), Some(zone)) => DataType::Timestamp(*unit, Some(zone.into())),
@@ -96,7 +109,6 @@ pub(crate) fn fit_in_zone(
     let mut columns = Vec::with_capacity(given.num_columns());
     for (index, (column, field)) in given.columns().iter().zip(wanted.fields()).enumerate() {
         let invalid = |reason: ArrowError| Error::invalid(format!("parameter ${}: {reason}", index + 1));
-        // The zone may have been set after the statement was prepared.
         let target = &in_zone(field.data_type(), zone);
         let column = without_union(column).map_err(invalid)?;
         let column = uuids_as_text(&column, given.schema_ref().field(index), target).unwrap_or(column);
@@ -315,6 +327,19 @@ mod tests {
             for kind in [StatementKind::Query, StatementKind::Update] {
                 assert_eq!(fit_in_zone(&given, &wanted, kind, tokyo).unwrap().column(0).to_data(), expected.to_data());
             }
+        }
+    }
+
+    #[test]
+    fn text_is_read_in_the_zone_of_the_binding_not_that_of_preparing() {
+        let planned = Field::new("$1", DataType::Timestamp(TimeUnit::Microsecond, Some("+09:00".into())), true);
+        let kept = parameters_without_zone(Arc::new(Schema::new(vec![planned])), Some("+09:00"));
+        let text: ArrayRef = Arc::new(StringArray::from(vec!["1970-01-01 09:00:00"]));
+        let given = RecordBatch::try_from_iter([("x", text)]).unwrap();
+        for (zone, hours) in [(None, 9), (Some("+09:00"), 0), (Some("+02:00"), 7)] {
+            let bound = fit_in_zone(&given, &kept, StatementKind::Update, zone).unwrap();
+            let instant = TimestampMicrosecondArray::from(vec![hours * 3_600_000_000_i64]);
+            assert_eq!(bound.column(0).to_data(), instant.with_timezone(zone.unwrap_or("+00:00")).to_data());
         }
     }
 

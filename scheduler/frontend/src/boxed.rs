@@ -44,6 +44,16 @@ macro_rules! sql_service {
         $crate::sql_service!(@with_context $type, query,
             query_with(sql: &'a str, parameters: Option<arrow::array::RecordBatch>) -> $crate::service::QueryStream, 'a);
     };
+    (@query_many $type:ty) => {
+        fn query_many<'a>(
+            &'a self,
+            context: &'a $crate::request::RequestContext,
+            sql: &'a str,
+            parameters: &'a arrow::array::RecordBatch,
+        ) -> futures::future::BoxFuture<'a, $crate::Result<Option<$crate::service::QueryStream>>> {
+            Box::pin(<$type>::query_many(self, context, sql, parameters))
+        }
+    };
     (@begin $type:ty) => {
         $crate::sql_service!(@with_context $type, begin, begin_with() -> String, 'a);
     };

@@ -100,22 +100,26 @@ impl RequestId {
 impl Default for Caller {
     /// One who never goes.
     fn default() -> Self {
+        Self::of(RequestId::default())
+    }
+}
+
+impl Caller {
+    fn of(request: RequestId) -> Self {
         Self {
             gone: CancellationToken::new(),
             stop_reason: None,
-            request: RequestId::default(),
+            request,
             scoped: None,
             returned: None,
             context: RequestContext::default(),
         }
     }
-}
 
-impl Caller {
     /// A caller who is there until the guard is dropped.
     #[must_use]
     pub fn while_held(request: RequestId) -> (Self, DropGuard) {
-        let caller = Self { request, ..Self::default() };
+        let caller = Self::of(request);
         let guard = caller.gone.clone().drop_guard();
         (caller, guard)
     }

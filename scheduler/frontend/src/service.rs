@@ -292,6 +292,20 @@ pub trait SqlService: Send + Sync + 'static {
         self.query(sql, parameters)
     }
 
+    /// Runs a query for all rows of `parameters` at once, and gives their results in the order of the rows. `None` if they
+    /// are to be run one by one.
+    ///
+    /// # Errors
+    /// As [`SqlService::query`].
+    fn query_many<'a>(
+        &'a self,
+        _: &'a RequestContext,
+        _sql: &'a str,
+        _parameters: &'a RecordBatch,
+    ) -> BoxFuture<'a, Result<Option<QueryStream>>> {
+        Box::pin(ready(Ok(None)))
+    }
+
     /// [`SqlService::begin`] for a request.
     fn begin_with<'a>(&'a self, _: &'a RequestContext) -> BoxFuture<'a, Result<String>> {
         self.begin()
@@ -322,7 +336,8 @@ fn no_transactions() -> Error {
 
 /// The error of row `row` of `rows`. Once a row is applied, sending all of them again would apply it twice: such an
 /// error is not a retryable one, whatever the row's own was.
-fn partly_applied(mut error: Error, row: usize, rows: usize) -> Error {
+#[must_use]
+pub fn partly_applied(mut error: Error, row: usize, rows: usize) -> Error {
     if row > 0 && error.kind.retryable() {
         error.kind = ErrorKind::Unknown;
     }

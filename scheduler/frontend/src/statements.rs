@@ -13,7 +13,7 @@ use futures::{
 use tokio_util::sync::DropGuard;
 
 use super::{
-    binding::{announced_parameters, fit_in_zone, parameters_in_zone},
+    binding::{announced_parameters, fit_in_zone, parameters_in_zone, parameters_without_zone},
     caller::{Caller, RequestId},
     edge::{announced_schema, edge_stream},
     handle::StatementHandle,
@@ -61,7 +61,7 @@ impl Statements {
     /// The same for one request: every call of the service carries its context.
     #[must_use]
     pub fn for_request(&self, context: RequestContext) -> Self {
-        Self { context, ..self.clone() }
+        Self { service: Arc::clone(&self.service), slice_bytes: self.slice_bytes, context }
     }
 
     /// The context of the request.
@@ -100,9 +100,14 @@ impl Statements {
             StatementKind::Update => Arc::new(Schema::empty()),
         };
         let plain = StatementHandle::plain(sql, prepared.kind);
-        let wanted = parameters_in_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
+        let wanted = parameters_without_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
         let handle = StatementHandle { wanted, transaction, ..plain };
-        Ok(Prepared { schema, parameters: announced_parameters(&handle.wanted), handle })
+        Ok(Prepared { schema, parameters: announced_parameters(&self.wanted_in_session(&handle)), handle })
+    }
+
+    /// The types that a binding in this session gives the parameters.
+    pub(crate) fn wanted_in_session(&self, handle: &StatementHandle) -> SchemaRef {
+        parameters_in_zone(Arc::clone(&handle.wanted), self.context.settings.time_zone.as_deref())
     }
 
     /// Binds rows of parameters, replacing those bound before. A batch without columns binds nothing: drivers send
@@ -184,6 +189,11 @@ impl Statements {
         };
         if parameters.num_rows() == 0 {
             return Ok(EdgeRows { schema: self.announced(&handle).await?, rows: stream::empty().boxed() });
+        }
+        if parameters.num_rows() > 1
+            && let Some(all) = service.query_many(&self.context, &handle.sql, &parameters).await?
+        {
+            return Ok(self.edge_rows(all, has_parameters));
         }
         let first = service.query_with(&self.context, &handle.sql, Some(parameters.slice(0, 1))).await?;
         let first = self.edge_rows(first, has_parameters);

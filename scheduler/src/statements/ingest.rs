@@ -2,7 +2,7 @@
 use std::collections::BTreeMap;
 
 use ancho_common::error::{Error, Result};
-use ancho_control::state::{NewTable, Table, TableName};
+use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_frontend::{
     caller::Caller,
     ingest_options::TableLayout,
@@ -12,6 +12,7 @@ use ancho_planner::catalog::{
     definition::{new_table, source_schema},
     federation::writable,
 };
+use datafusion::execution::SendableRecordBatchStream;
 
 use super::constraints::defaults;
 use crate::{
@@ -53,20 +54,28 @@ impl QueryEngine {
 
     async fn append_rows(&self, name: &TableName, ingest: Ingest, caller: &Caller) -> Result<u64> {
         let layout = TableLayout::read(ingest.rows.schema().metadata())?;
-        // The rows are asked for when all owners are there to take them.
         let ready = self.attempts(|state, attempt| async move {
             let table = writable(&state, name)?;
-            self.writer().check_owners(&state, &table)?;
             Ok((state, table, Box::new(attempt)))
         });
         let (state, table, attempt) = ready.await?;
         check_layout(&table, &layout)?;
         let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
+        self.append_stream((&state, &table), rows, caller).await
+    }
+
+    /// Adds rows as a write of their own, or as a part of the transaction.
+    pub(crate) async fn append_stream(
+        &self,
+        (state, table): (&ClusterState, &Table),
+        rows: SendableRecordBatchStream,
+        caller: &Caller,
+    ) -> Result<u64> {
         let Some(transaction) = self.transaction() else {
-            return self.writer().ingest(&state, &table, rows, WriteKind::Append, caller).await;
+            return self.writer().ingest(state, table, rows, WriteKind::Append, caller).await;
         };
         let staged = transaction.staged();
-        let write = self.writer().ingest_within((&state, &table), rows, caller, &staged).await?;
+        let write = self.writer().ingest_within((state, table), rows, caller, &staged).await?;
         Ok(write.map_or(0, |write| transaction.staged_more(write)))
     }
 
@@ -84,7 +93,6 @@ impl QueryEngine {
         let filled = async {
             let ready = self.attempts(|state, _| async move {
                 let table = state.tables.get(&id).cloned().ok_or_else(|| crate::write::load::given_up(id))?;
-                self.writer().check_owners(&state, &table)?;
                 Ok((state, table))
             });
             let (state, table) = ready.await?;

@@ -85,8 +85,10 @@ impl Call {
                 let transaction = transaction(request.transaction_id.as_ref())?;
                 let prepared = self.statements.prepare(&request.query, transaction).await?;
                 // The JDBC driver binds only values of the declared type, so it needs one.
-                let parameters =
-                    if self.is_java { prepared.parameters } else { declared_parameters(&prepared.handle.wanted) };
+                let parameters = match self.is_java {
+                    true => prepared.parameters,
+                    false => declared_parameters(&self.statements.wanted_in_session(&prepared.handle)),
+                };
                 let result = ActionCreatePreparedStatementResult {
                     prepared_statement_handle: with_statement_id(&self.encode(&prepared.handle)?, uuid::Uuid::new_v4()),
                     dataset_schema: schema_bytes(&prepared.schema)?,
@@ -139,7 +141,7 @@ impl Call {
                 let id = transaction(Some(&end.transaction_id))?
                     .ok_or_else(|| Error::invalid("the transaction to end is not named"))?;
                 match EndTransaction::try_from(end.action) {
-                    Ok(EndTransaction::Commit) => self.statements.commit(id, self.request.clone()).await?,
+                    Ok(EndTransaction::Commit) => self.statements.commit(id, self.request()).await?,
                     Ok(EndTransaction::Rollback) => self.statements.roll_back(id).await?,
                     _ => return Err(Error::invalid("a transaction is ended by a commit or a rollback")),
                 }

@@ -15,7 +15,7 @@ use super::{
     encode::message_limit,
 };
 use crate::{
-    caller::RequestId,
+    caller::{REQUEST_ID_HEADER, RequestId},
     handle::StatementHandle,
     jobs::Jobs,
     request::{Protocol, RequestContext},
@@ -39,7 +39,8 @@ pub(super) struct Call {
     pub statements: Statements,
     pub shared: Arc<Shared>,
     pub lease: Lease,
-    pub request: RequestId,
+    /// The request ID, if the client chose one.
+    chosen: Option<RequestId>,
     /// The largest message that the client takes.
     pub limit: usize,
     pub is_java: bool,
@@ -59,10 +60,15 @@ impl Call {
             statements: statements.for_request(RequestContext { deadline: deadline(metadata), ..context }),
             shared: Arc::clone(shared),
             lease,
-            request: RequestId::of_call(metadata)?,
+            chosen: metadata.contains_key(REQUEST_ID_HEADER).then(|| RequestId::of_call(metadata)).transpose()?,
             limit: message_limit(metadata)?,
             is_java: agent.is_some_and(|agent| agent.contains("grpc-java")),
         })
+    }
+
+    /// The ID for the call's write. A new one costs a system call, which reads are spared.
+    pub(super) fn request(&self) -> RequestId {
+        self.chosen.clone().unwrap_or_default()
     }
 
     pub(super) fn owner(&self) -> &str {
@@ -74,17 +80,17 @@ impl Call {
         handle.encode_for(self.owner(), self.limit)
     }
 
-    /// The statement of a prepared handle, with the parameters that were bound to it last.
-    pub(super) fn prepared(&self, bytes: &[u8]) -> Result<StatementHandle> {
+    /// The statement of a prepared handle with the parameters that were bound to it last, and the same encoded.
+    pub(super) fn prepared(&self, bytes: &Bytes) -> Result<(StatementHandle, Bytes)> {
         let handle = StatementHandle::decode_for(self.owner(), bytes)?;
         if handle.parameters.is_some() {
             // This client keeps the new handle itself.
             self.forget_binding(bytes);
-            return Ok(handle);
+            return Ok((handle, bytes.clone()));
         }
-        match statement_id(bytes).and_then(|id| self.shared.bindings.get(self.lease.session().id(), id)) {
-            Some(bound) => StatementHandle::decode_for(self.owner(), &bound?),
-            None => Ok(handle),
+        match statement_id(bytes).and_then(|id| self.shared.bindings.get(self.lease.session().id(), id)).transpose()? {
+            Some(bound) => Ok((StatementHandle::decode_for(self.owner(), &bound)?, bound)),
+            None => Ok((handle, bytes.clone())),
         }
     }
 

@@ -29,7 +29,7 @@ impl Call {
                 }
                 prepared.handle
             }
-            Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?,
+            Command::CommandPreparedStatementQuery(query) => self.prepared(&query.prepared_statement_handle)?.0,
             _ => return Ok(None),
         };
         let schema = self.statements.announced(&handle).await?;
@@ -57,15 +57,24 @@ impl Call {
     /// Schema and ticket of what a descriptor asks for. Applies it if it is an update.
     pub(super) async fn info(&self, descriptor: FlightDescriptor, meter: &mut StatementMeter) -> Result<FlightInfo> {
         let command = decode_command(&descriptor.cmd)?;
-        let (schema, ticket) = match self.planned(&command).await? {
-            None => (self.metadata(&command)?.schema(), Bytes::from(command.into_any().encode_to_vec())),
-            Some((mut handle, mut schema)) => {
-                if handle.kind == StatementKind::Update {
-                    handle = self.apply(handle, meter).await?;
-                    schema = self.statements.announced(&handle).await?;
-                }
-                (schema, StatementTicket::new(self.encode(&handle)?, self.statements.context()).to_bytes())
+        let planned = match &command {
+            Command::CommandPreparedStatementQuery(query) => {
+                let (handle, encoded) = self.prepared(&query.prepared_statement_handle)?;
+                let schema = self.statements.announced(&handle).await?;
+                Some((handle, schema, Some(encoded)))
             }
+            other => self.planned(other).await?.map(|(handle, schema)| (handle, schema, None)),
+        };
+        let ticket_of = |handle: Bytes| StatementTicket::new(handle, self.statements.context()).to_bytes();
+        let (schema, ticket) = match planned {
+            None => (self.metadata(&command)?.schema(), Bytes::from(command.into_any().encode_to_vec())),
+            Some((handle, ..)) if handle.kind == StatementKind::Update => {
+                let done = self.apply(handle, meter).await?;
+                (self.statements.announced(&done).await?, ticket_of(self.encode(&done)?))
+            }
+            Some((_, schema, Some(encoded))) if encoded.len() <= self.limit / 2 => (schema, ticket_of(encoded)),
+            // Encoding checks that the client takes a handle of this size.
+            Some((handle, schema, _)) => (schema, ticket_of(self.encode(&handle)?)),
         };
         let endpoint = FlightEndpoint::new().with_ticket(Ticket::new(ticket));
         let mut info = FlightInfo {
@@ -82,7 +91,7 @@ impl Call {
     /// Applies an update; the handle that tells its outcome, however often it is fetched.
     async fn apply(&self, handle: StatementHandle, meter: &mut StatementMeter) -> Result<StatementHandle> {
         meter.measure(Measured::Update);
-        let done = self.statements.apply(handle, self.request.clone(), self.limit).await?;
+        let done = self.statements.apply(handle, self.request(), self.limit).await?;
         meter.add_rows(usize::try_from(done.changed.unwrap_or(0)).unwrap_or(0));
         Ok(done)
     }
@@ -101,7 +110,7 @@ impl Call {
         // A statement by its text is no ticket: it would be planned again with every fetch.
         match decode_command(ticket)? {
             Command::CommandPreparedStatementQuery(query) => {
-                let handle = self.prepared(&query.prepared_statement_handle)?;
+                let (handle, _) = self.prepared(&query.prepared_statement_handle)?;
                 self.statements.run(handle).await
             }
             command => {

@@ -33,7 +33,7 @@ impl Call {
             return Ok(PollInfo { info: Some(info), progress: Some(1.0), ..PollInfo::default() });
         };
         let kind = handle.kind;
-        let (request, limit) = (self.request.clone(), self.limit);
+        let (request, limit) = (self.request(), self.limit);
         let encoded = if kind == StatementKind::Query { self.encode(&handle)? } else { Bytes::new() };
         let schema = schema_bytes(&schema)?;
         let job = self.shared.jobs.start(&self.statements, kind, move |statements| {

@@ -41,7 +41,6 @@ const NOTHING_SENT: &str = "the client sent nothing, not even a table's name, as
 impl Call {
     /// Takes what a client puts; the metadata of the answer, and how many rows were changed.
     pub(super) async fn put(&self, mut messages: Streaming<FlightData>) -> Result<(Bytes, i64)> {
-        let request = self.request.clone();
         // Not answered with 0 rows: the call may have been meant to create a table, or to replace its rows.
         let first = messages.message().await.map_err(not_received)?.ok_or_else(|| Error::invalid(NOTHING_SENT))?;
         let descriptor = first
@@ -51,7 +50,7 @@ impl Call {
         match decode_command(&descriptor.cmd)? {
             Command::CommandStatementUpdate(update) => {
                 let transaction = transaction(update.transaction_id.as_ref())?;
-                self.statements.update_text(&update.query, transaction, request).await.map(updated)
+                self.statements.update_text(&update.query, transaction, self.request()).await.map(updated)
             }
             Command::CommandPreparedStatementQuery(query) => {
                 let bound = self.bind_query(&query.prepared_statement_handle, first, messages).await?;
@@ -62,13 +61,13 @@ impl Call {
                 let handle = StatementHandle::decode_for(self.owner(), &update.prepared_statement_handle)?;
                 // JDBC and Go drivers send the rows along with the update instead of binding them first.
                 let handle = bind(&self.statements, handle, first, messages).await?;
-                self.statements.update(handle, request).await.map(updated)
+                self.statements.update(handle, self.request()).await.map(updated)
             }
             Command::CommandStatementIngest(command) => {
                 let transaction = transaction(command.transaction_id.as_ref())?;
                 let rows = rows(first, until_end_marker(messages, &command.options)).await?;
                 let rows = with_layout(rows, &command.options)?;
-                self.statements.ingest(ingest(command, rows)?, transaction, request).await.map(updated)
+                self.statements.ingest(ingest(command, rows)?, transaction, self.request()).await.map(updated)
             }
             other => Err(refused(&other)),
         }

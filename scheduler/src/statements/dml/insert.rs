@@ -15,18 +15,30 @@ use ancho_planner::{
 use ancho_sql::{logical::result_types, parse::parse_query};
 use arrow::array::RecordBatch;
 use datafusion::{
-    logical_expr::sqlparser::ast::{
-        Expr as SqlExpr, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr, SqliteOnConflict,
-        Statement as Sql, TableObject, Value, VisitorMut, With,
+    datasource::provider_as_source,
+    logical_expr::{
+        LogicalPlanBuilder,
+        sqlparser::ast::{
+            Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
+            SqliteOnConflict, Statement as Sql, TableObject, Value, VisitorMut, With,
+        },
     },
     sql::parser::Statement as DfStatement,
 };
 
-use super::{check_clauses, quoted, returning, run::Write, target::Target, upsert::Upsert};
-use crate::statements::{
-    constraints::{defaults, text},
-    statement::with_tables,
-    update::inserted,
+use super::{
+    check_clauses, quoted, returning,
+    run::Write,
+    target::Target,
+    upsert::{BOUND, Upsert},
+};
+use crate::{
+    statements::{
+        constraints::{defaults, text},
+        statement::with_tables,
+        update::inserted,
+    },
+    write::expressions::table_of,
 };
 
 /// Refuses the forms that are not supported.
@@ -118,6 +130,83 @@ pub(crate) async fn plan(
     parameters: Option<&RecordBatch>,
     runs: bool,
 ) -> PlanResult<Write> {
+    Box::pin(plan_apart(attempt, state, statement, parameters)).await?.into_write(attempt, parameters, runs).await
+}
+
+/// An `INSERT` whose conflict clause is not planned yet.
+#[derive(Debug)]
+pub(crate) struct Apart {
+    /// What it writes without that clause.
+    pub(crate) plain: Write,
+    upsert: Option<Upsert>,
+    alias: String,
+    named: Vec<String>,
+}
+
+impl Apart {
+    async fn into_write(self, attempt: &Attempt, parameters: Option<&RecordBatch>, runs: bool) -> PlanResult<Write> {
+        let Self { plain, upsert, alias, named } = self;
+        match upsert {
+            Some(upsert) => Box::pin(upsert.plan(attempt, plain, (&alias, &named), parameters, runs)).await,
+            None => Ok(plain),
+        }
+    }
+
+    /// How many of the first `rows` have the same effect in one statement as in one each.
+    pub(crate) fn independent_rows(&self, attempt: &Attempt, rows: &RecordBatch) -> Result<usize> {
+        let Some(upsert) = &self.upsert else { return Ok(rows.num_rows()) };
+        upsert.independent_rows(attempt, &self.plain.table, rows)
+    }
+
+    /// What it writes with `rows`, which have the table's columns, in the place of its own.
+    pub(crate) async fn with_rows(mut self, attempt: &Attempt, rows: RecordBatch) -> PlanResult<Write> {
+        self.plain.rows = LogicalPlanBuilder::scan(BOUND, provider_as_source(table_of(rows)?), None)?.build()?;
+        self.into_write(attempt, None, true).await
+    }
+}
+
+/// The text of an `INSERT … VALUES` that adds the rows as they are listed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct List {
+    pub(crate) rows: usize,
+    pub(crate) handles_conflicts: bool,
+    /// No value is computed from others.
+    pub(crate) is_simple: bool,
+}
+
+impl List {
+    pub(crate) fn of(statement: &DfStatement) -> Option<Self> {
+        let DfStatement::Statement(sql) = statement else { return None };
+        let Sql::Insert(insert) = sql.as_ref() else { return None };
+        let SetExpr::Values(values) = insert.source.as_ref()?.body.as_ref() else { return None };
+        (!insert.overwrite && insert.returning.is_none() && !values.rows.is_empty()).then(|| Self {
+            rows: values.rows.len(),
+            handles_conflicts: insert.on.is_some() || insert.or.is_some() || insert.ignore,
+            is_simple: values.rows.iter().flat_map(|row| &row.content).all(is_simple),
+        })
+    }
+}
+
+fn is_simple(value: &SqlExpr) -> bool {
+    match value {
+        SqlExpr::Value(_) | SqlExpr::TypedString(_) | SqlExpr::Identifier(_) => true,
+        SqlExpr::Cast { expr, .. } | SqlExpr::UnaryOp { expr, .. } => is_simple(expr),
+        SqlExpr::Function(call) => match &call.args {
+            FunctionArguments::None => true,
+            FunctionArguments::List(list) => list.args.is_empty(),
+            FunctionArguments::Subquery(_) => false,
+        },
+        _ => false,
+    }
+}
+
+/// Plans the rows of an `INSERT`.
+pub(crate) async fn plan_apart(
+    attempt: &Attempt,
+    state: &ClusterState,
+    statement: &DfStatement,
+    parameters: Option<&RecordBatch>,
+) -> PlanResult<Apart> {
     let mut statement = statement.clone();
     let insert = match &mut statement {
         DfStatement::Statement(sql) => match sql.as_mut() {
@@ -137,11 +226,7 @@ pub(crate) async fn plan(
     let rows = result_types::resolve(rows, attempt.session())?;
     let alias = alias.map_or_else(|| table.name.table.clone(), |alias| folded(&alias.alias));
     let returning = items.map(|items| returning::query(&Target::aliased(&table, &alias), items)).transpose()?;
-    let write = Write { table, rows, kind, first_of: Vec::new(), returning };
-    match upsert {
-        Some(upsert) => Box::pin(upsert.plan(attempt, write, (&alias, &named), parameters, runs)).await,
-        None => Ok(write),
-    }
+    Ok(Apart { plain: Write { table, rows, kind, first_of: Vec::new(), returning }, upsert, alias, named })
 }
 
 fn column_name(name: &ObjectName) -> Option<String> {

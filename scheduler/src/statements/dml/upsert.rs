@@ -12,7 +12,7 @@ use ancho_common::{
         row_ids,
     },
     spec::settings::keeps_repeats,
-    walk::walk_expressions_mut,
+    walk::{Walk, walk_expressions_mut},
 };
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::ROWS_SCHEMA, refusal::PlanResult};
@@ -26,8 +26,8 @@ use datafusion::{
     logical_expr::{
         Expr, LogicalPlan, LogicalPlanBuilder, lit,
         sqlparser::ast::{
-            AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert,
-            SqliteOnConflict,
+            AccessExpr, ConflictTarget, DoUpdate, Expr as SqlExpr, Ident, Insert, OnConflictAction, OnInsert, Query,
+            SqliteOnConflict, Value, Visitor,
         },
     },
 };
@@ -45,6 +45,7 @@ use crate::{
         WriteKind,
         expressions::{INPUT, MAX_LISTED_ROWS, matching, nullable, plan_over},
         in_columns,
+        keys::SeenKeys,
     },
 };
 
@@ -53,6 +54,8 @@ const EXCLUDED: &str = "__ancho_excluded";
 /// The place of a new row among all, and among those of its key.
 const POSITION: &str = "__ancho_position";
 const COPY: &str = "__ancho_copy";
+/// The scan of bound rows that stand for a short list of values.
+pub(super) const BOUND: &str = "__ancho_bound";
 
 /// What an `INSERT` does with a row whose key exists.
 #[derive(Debug)]
@@ -149,6 +152,29 @@ impl Upsert {
         })
     }
 
+    /// How many of the first `rows` have the same effect in one statement as in one each.
+    pub(super) fn independent_rows(&self, attempt: &Attempt, table: &Table, rows: &RecordBatch) -> Result<usize> {
+        match &self.action {
+            // Within one statement, too, a row is skipped for those before it.
+            Action::Skip => return Ok(rows.num_rows()),
+            // An update could free a value for a later row.
+            _ if table.constraints()?.unique().next().is_some() => return Ok(0),
+            Action::Update(update) => {
+                let mut set = assigned(&update.assignments, table)?.into_iter().zip(table.schema.0.fields());
+                let mut values = update.assignments.iter().map(|assignment| &assignment.value).chain(&update.selection);
+                if set.any(|(value, field)| value.is_some() && table.primary_key.contains(field.name()))
+                    || values.any(|value| value.walk(&mut BeyondRow).is_break())
+                {
+                    return Ok(0);
+                }
+            }
+            Action::Replace => {}
+        }
+        let mut seen =
+            SeenKeys::new(&table.schema.0, &self.keys(table)?, &attempt.session().runtime_env().memory_pool)?;
+        Ok(seen.insert(rows)?.iter().take_while(|is_new| *is_new == Some(true)).count())
+    }
+
     /// The keys whose conflicts it handles. Only [`Action::Skip`] may have none or several.
     fn keys(&self, table: &Table) -> Result<Vec<Vec<String>>> {
         let has_primary_key = !table.primary_key.is_empty() && !keeps_repeats(&table.params);
@@ -178,6 +204,24 @@ impl Upsert {
             _ => return Ok(keys.into_iter().map(|(_, key)| key).collect()),
         };
         Err(Error::invalid(format!("ON CONFLICT: table {} has {problem}", table.name)).with(Condition::BadPosition))
+    }
+}
+
+/// Stops at what depends on more than the new and the stored row: a subquery or a parameter.
+struct BeyondRow;
+
+impl Visitor for BeyondRow {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        ControlFlow::Break(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &SqlExpr) -> ControlFlow<()> {
+        match expr {
+            SqlExpr::Value(value) if matches!(value.value, Value::Placeholder(_)) => ControlFlow::Break(()),
+            _ => ControlFlow::Continue(()),
+        }
     }
 }
 
@@ -294,6 +338,7 @@ fn is_list(plan: &LogicalPlan) -> bool {
         LogicalPlan::Projection(projection) => is_list(&projection.input),
         LogicalPlan::Values(list) => list.values.len() <= MAX_LISTED_ROWS,
         LogicalPlan::EmptyRelation(_) => true,
+        LogicalPlan::TableScan(scan) => scan.table_name.table() == BOUND,
         _ => false,
     }
 }

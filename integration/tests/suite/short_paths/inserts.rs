@@ -1,0 +1,112 @@
+//! Small inserts: templates against the ordinary path, and group commit.
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    client::{Client, first_column, single_integer, sorted_rows},
+    cluster::in_process::ClusterBuilder,
+    run, turns,
+};
+use anyhow::{Result, ensure};
+use futures::future::join_all;
+
+const COLUMNS: &str = "k INT NOT NULL, small SMALLINT, price DECIMAL(6, 2), ratio DOUBLE, \
+    note VARCHAR DEFAULT 'none', born DATE, naive TIMESTAMP(6), instant TIMESTAMP WITH TIME ZONE, id UUID, doc JSON";
+
+/// A column, values of one shape that it takes, and values that it may refuse.
+const VALUES: [(&str, &[&str], &[&str]); 9] = [
+    ("small", &["7", "-32768", "NULL"], &["32768", "2.5", "'12'", "'x'"]),
+    ("price", &["1.005", "-3", "'1.5e1'"], &["10000.5"]),
+    ("ratio", &["0.1", "0.1234567890123456789", "9007199254740993"], &["-0.0", "'nan'"]),
+    ("note", &["'it''s'", "''", "1.50", "DEFAULT"], &["'a\\b'"]),
+    ("born", &["'2024/2/9'", "DATE '9999-12-31'"], &["'2023-02-29'"]),
+    ("naive", &["'9999-12-31 23:59:59'", "TIMESTAMP '2024-01-02 03:04:05.5'"], &["'2024-01-02 03:04:05+02:00'"]),
+    ("instant", &["'2024-01-02 09:00:00'"], &["'2024-01-02 09:00:00+02:00'", "'9999-12-31'", "DATE '2024-01-02'"]),
+    ("id", &["'ABABABAB-ABAB-ABAB-ABAB-ABABABABABAB'"], &["'nothing'"]),
+    ("doc", &["'{\"a\": 1}'"], &["'{'"]),
+];
+
+/// The count, or the SQLSTATE.
+pub(super) fn outcome(result: ancho_integration::client::Result<i64>) -> Result<i64, &'static str> {
+    result.map_err(|failure| failure.error.sqlstate())
+}
+
+/// Each row as its values between spaces, sorted.
+pub(super) async fn lines(client: &Client, sql: &str) -> Result<Vec<String>> {
+    Ok(sorted_rows(&client.query(sql).await?)?.iter().map(|row| row.join(" ")).collect())
+}
+
+#[test]
+fn small_inserts_mean_what_they_mean_alone_on_the_ordinary_path() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let (short, ordinary) = (cluster.client()?, cluster.client()?);
+        ordinary.update("SET short_paths = off").await?;
+        values_are_converted_alike(&short, &ordinary).await?;
+        a_template_follows_its_table(&short).await?;
+        neighbours_share_a_commit_but_no_failure(&cluster.client()?).await?;
+        cluster.stop().await
+    });
+}
+
+async fn values_are_converted_alike(short: &Client, ordinary: &Client) -> Result<()> {
+    for (client, table) in [(short, "a"), (ordinary, "b")] {
+        client.update(&format!("CREATE TABLE {table} ({COLUMNS})")).await?;
+        client.update("SET TIME ZONE 'Asia/Tokyo'").await?;
+    }
+    let mut statements = vec![("(k) VALUES (NULL)".to_owned(), false), ("(note) VALUES ('x')".to_owned(), false)];
+    for (k, (column, taken, doubtful)) in VALUES.into_iter().enumerate() {
+        let rows: Vec<String> = taken.iter().map(|value| format!("({value}, {k})")).collect();
+        statements.push((format!("({column}, k) VALUES {}", rows.join(", ")), true));
+        statements.extend(doubtful.iter().map(|value| (format!("({column}, k) VALUES ({value}, -1)"), false)));
+    }
+    for (rest, must_succeed) in statements {
+        let a = outcome(short.update(&format!("INSERT INTO a {rest}")).await);
+        let b = outcome(ordinary.update(&format!("INSERT INTO b {rest}")).await);
+        ensure!(a == b && (a.is_ok() || !must_succeed), "{rest}: {a:?}, but {b:?} on the ordinary path");
+    }
+    short.update("SET TIME ZONE 'UTC'").await?;
+    assert_eq!(lines(short, "SELECT * FROM a").await?, lines(short, "SELECT * FROM b").await?);
+    assert_eq!(lines(short, "SELECT note FROM a WHERE k = 3").await?, ["", "1.50", "it's", "none"]);
+    assert_eq!(lines(short, "SELECT price FROM a WHERE k = 1").await?, ["-3.00", "1.01", "15.00"]);
+    assert_eq!(lines(short, "SELECT instant, note FROM a WHERE k = 6").await?, ["2024-01-02T00:00:00Z none"]);
+    Ok(())
+}
+
+async fn a_template_follows_its_table(client: &Client) -> Result<()> {
+    client.update("CREATE TABLE c (k INT, v INT DEFAULT 1, made TIMESTAMP WITH TIME ZONE DEFAULT now())").await?;
+    let insert = |k: i32| async move { client.update(&format!("INSERT INTO c (k) VALUES ({k})")).await };
+    insert(1).await?;
+    insert(2).await?;
+    client.update("ALTER TABLE c ALTER COLUMN v SET DEFAULT 5").await?;
+    insert(3).await?;
+    assert_eq!(lines(client, "SELECT k, v FROM c").await?, ["1 1", "2 1", "3 5"]);
+    assert_eq!(single_integer(&client.query("SELECT count(DISTINCT made) FROM c").await?)?, 3);
+    client.update("ALTER TABLE c RENAME TO former").await?;
+    assert_eq!(insert(4).await.map_err(|failure| failure.kind()), Err(ErrorKind::NotFound));
+    client.update("CREATE TABLE c (k VARCHAR)").await?;
+    insert(5).await?;
+    assert_eq!(lines(client, "SELECT * FROM c").await?, ["5"]);
+    Ok(())
+}
+
+async fn neighbours_share_a_commit_but_no_failure(client: &Client) -> Result<()> {
+    client.update("CREATE TABLE g (k INT CHECK (k <> 13))").await?;
+    client.update("INSERT INTO g VALUES (-1), (-1)").await?;
+    // The last four repeat earlier requests, and without a key a second application would show.
+    let keys: Vec<i32> = (0..20).chain(0..4).collect();
+    let insert = |k: i32| async move {
+        let named = client.clone().with_header("x-ancho-request-id", &format!("g-{k}"))?;
+        named.update(&format!("INSERT INTO g VALUES ({k}), ({})", k + 100)).await
+    };
+    let inserts: Vec<_> = keys.iter().copied().map(insert).collect();
+    let results = join_all(inserts).await;
+    for (k, result) in keys.iter().zip(results) {
+        assert_eq!(outcome(result), if *k == 13 { Err("23514") } else { Ok(2) }, "{k}");
+    }
+    assert_eq!(lines(client, "SELECT count(*), count(DISTINCT k) FROM g WHERE k >= 0").await?, ["38 38"]);
+    let recorded = "FROM system.writes WHERE request_id LIKE 'g-%'";
+    assert_eq!(first_column(&client.query(&format!("SELECT \"rows\" {recorded}")).await?)?, ["2"; 19]);
+    let writes = single_integer(&client.query(&format!("SELECT count(DISTINCT write_id) {recorded}")).await?)?;
+    ensure!(writes < 19, "19 inserts took {writes} writes");
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! Group commit: the small inserts into a table that arrive during one write form the next.
+//!
+//! A table has a queue and a task only while inserts wait or are written. A group is committed as a whole or not at
+//! all. A refused one is tried in halves, and whoever is refused alone gets its error from the ordinary path.
+mod queue;
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    panic::AssertUnwindSafe,
+    sync::Arc,
+};
+
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
+    trace::TraceContext,
+};
+use ancho_control::state::{ClusterState, Table, WriteRequest};
+use ancho_frontend::{
+    caller::{Caller, RequestId},
+    split::encoded_bytes,
+};
+use arrow::array::RecordBatch;
+use futures::{
+    FutureExt,
+    future::{BoxFuture, select_all},
+};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use self::queue::{Member, Queue};
+use super::Runner;
+use crate::write::{GroupError, asked_by, unknown_outcome};
+
+/// What became of an insert.
+#[derive(Debug)]
+enum Outcome {
+    Committed,
+    NotWritten,
+    Unknown(Error),
+}
+
+#[derive(Debug)]
+struct Insert {
+    rows: RecordBatch,
+    schema_version: u64,
+    has_constraints: bool,
+    request: WriteRequest,
+    trace: TraceContext,
+    /// Its caller has gone or was stopped.
+    left: CancellationToken,
+    outcome: oneshot::Sender<Outcome>,
+}
+
+type Group = Vec<Member<Insert>>;
+
+/// The queues of one scheduler.
+#[derive(Debug, Default)]
+pub(super) struct Groups(Mutex<HashMap<TableId, Queue<Insert>>>);
+
+impl Groups {
+    /// Adds rows that have the columns of `table`, and says how many they were. `None` if nothing was written and the
+    /// ordinary path is to run.
+    pub(super) async fn insert(
+        self: &Arc<Self>,
+        runner: &Runner,
+        (table, has_constraints): (&Table, bool),
+        rows: RecordBatch,
+        caller: &Caller,
+    ) -> Option<Result<u64>> {
+        let (count, bytes) = (rows.num_rows() as u64, encoded_bytes(&rows));
+        let (left, (sender, mut receiver)) = (CancellationToken::new(), oneshot::channel());
+        let insert = Insert {
+            rows,
+            schema_version: table.schema_version,
+            has_constraints,
+            request: asked_by(caller, count),
+            trace: TraceContext::current(),
+            left: left.clone(),
+            outcome: sender,
+        };
+        if !self.join(runner, table.id, Member::new(caller.request().to_owned(), bytes, insert)) {
+            return None;
+        }
+        let waited = caller.unless_gone(async { Ok::<_, Error>((&mut receiver).await) }).await;
+        let (outcome, gone) = match waited {
+            Ok(outcome) => (outcome, None),
+            // Its group may be committing, so only the task knows whether nothing was changed.
+            Err(gone) => {
+                left.cancel();
+                self.with_queue(table.id, dismiss_leavers);
+                (receiver.await, Some(gone))
+            }
+        };
+        match outcome.unwrap_or_else(|_| Outcome::Unknown(ended_abnormally())) {
+            Outcome::Committed => Some(Ok(count)),
+            Outcome::NotWritten => gone.map(Err),
+            Outcome::Unknown(error) => Some(Err(unknown_outcome(&asked_by(caller, count), &error))),
+        }
+    }
+
+    /// Returns whether there was room.
+    fn join(self: &Arc<Self>, runner: &Runner, table: TableId, member: Member<Insert>) -> bool {
+        let has_joined = match self.0.lock().entry(table) {
+            Entry::Occupied(queue) => return queue.into_mut().push(member),
+            Entry::Vacant(place) => place.insert(Queue::default()).push(member),
+        };
+        tokio::spawn(Arc::clone(self).write_all(runner.clone(), table));
+        has_joined
+    }
+
+    fn with_queue(&self, table: TableId, change: impl FnOnce(&mut Queue<Insert>)) {
+        if let Some(queue) = self.0.lock().get_mut(&table) {
+            change(queue);
+        }
+    }
+
+    /// The next group. If there is none the queue goes, and the next insert starts a new task.
+    fn next_group(&self, table: TableId) -> Option<Group> {
+        let mut queues = self.0.lock();
+        let queue = queues.get_mut(&table)?;
+        dismiss_leavers(queue);
+        let group = queue.take();
+        if group.is_empty() {
+            queues.remove(&table);
+            return None;
+        }
+        Some(group)
+    }
+
+    async fn write_all(self: Arc<Self>, runner: Runner, id: TableId) {
+        while let Some(group) = self.next_group(id) {
+            // At least as new as the state on which each member was checked.
+            let state = runner.engine.node().state();
+            let table = state.tables.get(&id).cloned();
+            let version = table.as_ref().map(|table| table.schema_version);
+            let (group, outdated): (Group, Group) =
+                group.into_iter().partition(|member| Some(member.item.schema_version) == version);
+            answer(outdated, || Outcome::NotWritten);
+            let Some(table) = table.filter(|_| !group.is_empty()) else { continue };
+            let written = write_unless_left(&runner, state, table, &group).await;
+            match written {
+                Ok(()) => answer(group, || Outcome::Committed),
+                Err(GroupError::Unknown(error)) => answer(group, || Outcome::Unknown(error.clone())),
+                Err(GroupError::NotCommitted(_)) if group.iter().any(|member| member.item.left.is_cancelled()) => {
+                    self.with_queue(id, |queue| queue.put_back(group));
+                }
+                Err(GroupError::NotCommitted(error)) if group.len() > 1 && !concerns_all(&error) => {
+                    self.with_queue(id, |queue| queue.put_back_in_halves(group));
+                }
+                Err(GroupError::NotCommitted(_)) => answer(group, || Outcome::NotWritten),
+            }
+        }
+    }
+}
+
+/// Writes a group. If a member leaves before the commit, the write is given up.
+async fn write_unless_left(
+    runner: &Runner,
+    state: Arc<ClusterState>,
+    table: Arc<Table>,
+    group: &[Member<Insert>],
+) -> Result<(), GroupError> {
+    let batches: Vec<RecordBatch> = group.iter().map(|member| member.item.rows.clone()).collect();
+    let requests: Vec<WriteRequest> = group.iter().map(|member| member.item.request.clone()).collect();
+    let trace = group.iter().map(|member| &member.item.trace).find(|trace| trace.is_sampled());
+    let (engine, (caller, wanted)) = (Arc::clone(&runner.engine), Caller::while_held(RequestId::default()));
+    let write = async move { engine.writer().write_group(&state, &table, &batches, requests, &caller).await };
+    let mut write: BoxFuture<'static, Result<(), GroupError>> =
+        Box::pin(trace.cloned().unwrap_or_default().scope(write));
+    if group.iter().any(|member| member.item.has_constraints) {
+        // Enforcing them plans and runs queries.
+        let computed = runner.compute.run(async move { Ok(write.await) });
+        write = Box::pin(async move { computed.await.map_err(GroupError::Unknown)? });
+    }
+    // The task must go on: others wait in its queue.
+    let mut write = AssertUnwindSafe(write).catch_unwind();
+    let leaving = select_all(group.iter().map(|member| Box::pin(member.item.left.cancelled())));
+    let ended = tokio::select! {
+        biased;
+        ended = &mut write => ended,
+        _ = leaving => {
+            drop(wanted);
+            write.await
+        }
+    };
+    ended.unwrap_or_else(|_| Err(GroupError::Unknown(ended_abnormally())))
+}
+
+/// Whether a smaller group would fail alike. The ordinary path waits for the cluster to recover.
+fn concerns_all(error: &Error) -> bool {
+    matches!(error.kind, ErrorKind::Unavailable | ErrorKind::StaleRoute | ErrorKind::Deadline)
+}
+
+fn dismiss_leavers(queue: &mut Queue<Insert>) {
+    answer(queue.remove(|insert| insert.left.is_cancelled()), || Outcome::NotWritten);
+}
+
+fn answer(group: Group, outcome: impl Fn() -> Outcome) {
+    for member in group {
+        // Nobody listens if the scheduler is stopping.
+        let _ = member.item.outcome.send(outcome());
+    }
+}
+
+fn ended_abnormally() -> Error {
+    Error::internal("the write ended abnormally")
+}

@@ -1,0 +1,194 @@
+//! The short path of `INSERT … VALUES`: a template makes the rows, and [group commit](super::group) writes them.
+//!
+//! Whatever is wrong with a statement, this path declines before anything is changed, and the ordinary one says what.
+mod bound;
+mod values;
+
+use std::sync::Arc;
+
+use ancho_common::{error::Result, release::ClusterVersion};
+use ancho_control::state::{ClusterState, Table};
+use ancho_frontend::{
+    caller::Caller,
+    request::RequestContext,
+    service::{PreparedStatement, StatementKind},
+    split::encoded_bytes,
+};
+use ancho_planner::{catalog::federation::writable, options::PlanOptions};
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::Schema,
+};
+
+use super::{Runner, basis::Basis, group::Groups, shape::Shape, templates::Templates};
+use crate::{
+    context::QueryEngine,
+    permit::Need,
+    statements::{
+        dml::{
+            insert::{List, plan_apart},
+            template::{Miss, RowTemplate},
+        },
+        statement::Statement,
+    },
+};
+
+/// Larger parameters are not converted on a network thread.
+const MAX_PARAMETER_BYTES: usize = 64 << 10;
+
+/// What is known of a shape.
+#[derive(Debug)]
+struct Known {
+    basis: Basis,
+    /// `None` if it does not qualify.
+    template: Option<Arc<Template>>,
+}
+
+#[derive(Debug)]
+struct Template {
+    /// Its parameters are those of the statement, followed by the literals.
+    rows: RowTemplate,
+    needs: Vec<Need>,
+    has_constraints: bool,
+}
+
+impl Template {
+    fn literals(&self, shape: &Shape<'_>) -> Option<Vec<ArrayRef>> {
+        let wanted = self.rows.parameters.fields().get(shape.placeholders..)?;
+        if wanted.len() != shape.literals.len() {
+            return None;
+        }
+        shape.literals.iter().zip(wanted).map(|(literal, field)| values::array(literal, field.data_type())).collect()
+    }
+}
+
+/// The templates and queues of one scheduler.
+#[derive(Debug, Default)]
+pub(crate) struct Inserts {
+    templates: Templates<Known>,
+    groups: Arc<Groups>,
+}
+
+impl Inserts {
+    /// Announces a statement whose shape has run before. `None` for the ordinary path.
+    pub(crate) async fn prepare(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+        _parameters: Option<&RecordBatch>,
+    ) -> Option<Result<PreparedStatement>> {
+        let known = self.templates.get(shape)?;
+        let template = known.template.as_ref()?;
+        let literals = template.literals(shape)?;
+        if !literals.iter().zip(shape.placeholders..).all(|(value, at)| template.rows.converts(at, value.data_type())) {
+            return None;
+        }
+        let state = match context.before_deadline(runner.engine.node().linearizable()).await {
+            Ok(state) => state,
+            Err(error) => return Some(Err(error)),
+        };
+        writable(&state, &template.rows.table).ok()?;
+        if !known.basis.holds_on(&state) || !QueryEngine::permits(context, &template.needs, &state) {
+            return None;
+        }
+        let parameters = Arc::new(Schema::new(template.rows.parameters.fields().get(..shape.placeholders)?.to_vec()));
+        Some(Ok(PreparedStatement { schema: Arc::new(Schema::empty()), parameters, kind: StatementKind::Update }))
+    }
+
+    /// Runs a statement with at most one bound row. `None` for the ordinary path: then nothing was changed.
+    pub(crate) async fn update(
+        &self,
+        runner: &Runner,
+        shape: &Shape<'_>,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Option<Result<i64>> {
+        let (node, context) = (runner.engine.node(), caller.context());
+        let (known, local) = (self.templates.get(shape), node.state());
+        if parameters.map_or(0, RecordBatch::num_columns) != shape.placeholders
+            || parameters.is_some_and(|row| row.num_rows() != 1 || encoded_bytes(row) > MAX_PARAMETER_BYTES)
+            // Before that version a commit records one request.
+            || local.cluster_version() < ClusterVersion::V2
+            || known.as_ref().is_some_and(|known| known.template.is_none() && known.basis.holds_on(&local))
+        {
+            return None;
+        }
+        drop(local);
+        let state = match node.linearizable().await {
+            Ok(state) => state,
+            Err(error) => return Some(Err(error)),
+        };
+        let known = match known.filter(|known| known.basis.holds_on(&state)) {
+            Some(known) => known,
+            None => Box::pin(self.learn(runner, context, shape, &state)).await?,
+        };
+        let template = known.template.as_ref()?;
+        if !QueryEngine::permits(context, &template.needs, &state)
+            || parameters.is_some_and(|row| !template.rows.takes(row))
+            || (caller.may_repeat() && state.written.find(caller.request()).is_some())
+        {
+            return None;
+        }
+        let table = writable(&state, &template.rows.table).ok()?;
+        let mut values = parameters.map_or_else(Vec::new, |row| row.columns().to_vec());
+        values.extend(template.literals(shape)?);
+        let rows = match template.rows.rows(&values, 1, None) {
+            Ok(rows) => rows,
+            Err(Miss::Unfit) => return None,
+            Err(Miss::NeedsSession) => {
+                let template = Arc::clone(template);
+                let in_session = move |engine: QueryEngine| async move {
+                    let attempt = engine.attempt(&state, PlanOptions::default())?;
+                    Ok(template.rows.rows(&values, 1, Some(attempt.session())).ok())
+                };
+                Box::pin(runner.plan(context, shape.sql, in_session)).await.ok()??
+            }
+        };
+        let written = self.groups.insert(runner, (&table, template.has_constraints), rows, caller).await?;
+        Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
+    }
+
+    /// Plans a shape, and keeps what comes of it. `None` if that fails.
+    async fn learn(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+        state: &Arc<ClusterState>,
+    ) -> Option<Arc<Known>> {
+        let (sql, state) = (shape.parameterized(), Arc::clone(state));
+        let plan = move |engine: QueryEngine| async move { Box::pin(planned(&engine, &sql, &state)).await };
+        let known = Arc::new(runner.plan(context, shape.sql, plan).await.ok()??);
+        self.templates.put(shape, Arc::clone(&known));
+        Some(known)
+    }
+}
+
+async fn planned(engine: &QueryEngine, sql: &str, state: &Arc<ClusterState>) -> Result<Option<Known>> {
+    let known = |named, template: Option<Template>| {
+        Basis::of(state, engine.scope(), named).map(|basis| Known { basis, template: template.map(Arc::new) })
+    };
+    let statement = engine.parse(sql, state)?;
+    let Statement::Insert(insert) = &statement else { return Ok(known(Vec::new(), None)) };
+    if !List::of(insert).is_some_and(|list| list.is_simple && !list.handles_conflicts) {
+        return Ok(known(Vec::new(), None));
+    }
+    engine.admit(&statement).await?;
+    let attempt = engine.attempt(state, PlanOptions::default())?;
+    let write = Box::pin(plan_apart(&attempt, state, insert, None)).await?.plain;
+    let needs = QueryEngine::needs_of(&statement, state)?;
+    let has_constraints = !write.table.constraints()?.named.is_empty();
+    let rows = if replaces_unique_values(&write.table)? { None } else { RowTemplate::of(attempt.session(), &write) };
+    Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))
+}
+
+/// Whether a new row can replace one that holds a unique value. A write is checked as a whole, so inserts that fail
+/// one by one could then succeed together.
+fn replaces_unique_values(table: &Table) -> Result<bool> {
+    Ok(!table.primary_key.is_empty() && has_unique(table)?)
+}
+
+fn has_unique(table: &Table) -> Result<bool> {
+    Ok(table.constraints()?.unique().next().is_some())
+}
