@@ -79,6 +79,9 @@ fn worker_threads() -> usize {
 
 fn run(cli: Cli) -> anyhow::Result<()> {
     logging::start(cli.log_format, cli.log.as_deref(), cli.command.default_log())?;
+    if let Err(error) = ancho_common::machine::raise_descriptor_limit() {
+        tracing::warn!(%error, "the limit of open files stays as it is");
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         // These serve the network; queries compute on threads of their own.

@@ -47,6 +47,8 @@ pub struct DataDir {
     stored: Mutex<Stored>,
     // Unlocked by the system when the file is closed, also when the process dies.
     _lock: File,
+    /// Saves each partition the descriptor of its own lock.
+    _partitions: Option<cayenne::DirectoryLock>,
 }
 
 impl DataDir {
@@ -74,7 +76,9 @@ impl DataDir {
             }
             Err(e) => return Err(Error::io("reading", &path)(e)),
         };
-        Ok(Self { dir: dir.to_owned(), stored: Mutex::new(stored), _lock: lock })
+        let all = cayenne::DirectoryLock::acquire(&partitions)
+            .inspect_err(|error| tracing::warn!(%error, "each partition keeps a file open for its lock"));
+        Ok(Self { dir: dir.to_owned(), stored: Mutex::new(stored), _lock: lock, _partitions: all.ok() })
     }
 
     /// Stable id of this executor.

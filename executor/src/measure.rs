@@ -9,11 +9,14 @@ use crate::{
     host::{HinderedPartition, LoadedPartition, PartitionHost},
     metric::{
         CACHED_FOOTERS, COMPACTION_BYTES, COMPACTION_CONFLICTS, COMPACTION_FAILURES, COMPACTION_FILES,
-        COMPACTION_PASSES, COMPACTION_ROWS, COMPACTION_RUNS, DATA_DIR_BYTES, MEMORY_BYTES, PARTITIONS, SEGMENT_READS,
-        SESSION_HELD, number,
+        COMPACTION_PASSES, COMPACTION_ROWS, COMPACTION_RUNS, DATA_DIR_BYTES, IDLE_CLOSES, MEMORY_BYTES,
+        METASTORE_LOG_BYTES, OPEN_METASTORES, PARTITIONS, SEGMENT_READS, SESSION_HELD, number,
     },
     session::SessionStatus,
 };
+
+/// Directories of partitions that are measured in a round, on average.
+const DIRECTORIES_PER_ROUND: usize = 100;
 
 /// What the storage engine holds and has done.
 pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
@@ -34,6 +37,13 @@ pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
         gauge!(MEMORY_BYTES, "kind" => kind).set(number(bytes));
     }
     gauge!(CACHED_FOOTERS).set(number(footers));
+    if let Ok(metastores) = tokio::task::spawn_blocking(cayenne::metastore_usage).await {
+        let size = |n: u64| number(usize::try_from(n).unwrap_or(usize::MAX));
+        gauge!(OPEN_METASTORES).set(size(metastores.open));
+        counter!(IDLE_CLOSES).absolute(metastores.idle_closes);
+        gauge!(METASTORE_LOG_BYTES).set(size(metastores.log_bytes));
+        gauge!(MEMORY_BYTES, "kind" => "metastore_cache_limit").set(size(metastores.cache_limit_bytes));
+    }
     let CompactionStats { runs, failures, done } = host.compaction_stats();
     counter!(COMPACTION_RUNS).absolute(runs);
     counter!(COMPACTION_FAILURES).absolute(failures);
@@ -46,6 +56,11 @@ pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
     for (kind, rows) in [("written", done.rows), ("dropped", done.rows_dropped)] {
         counter!(COMPACTION_ROWS, "kind" => kind).absolute(rows);
     }
+}
+
+/// Whether the directories are measured in a round: the more there are, the less often.
+pub(crate) fn directories_are_due(host: &PartitionHost, round: usize) -> bool {
+    round.is_multiple_of(1 + host.partition_count() / DIRECTORIES_PER_ROUND)
 }
 
 /// Measures the directories. Blocks.

@@ -7,6 +7,7 @@
 //! | `ancho_executor_staged_rows_total` | counter | | rows made durable, whether or not they were committed later |
 //! | `ancho_executor_staged_bytes_total` | counter | | their bytes in data files |
 //! | `ancho_executor_scans_total` | counter | | scans of partitions that were begun |
+//! | `ancho_executor_lookups_total` | counter | `outcome` | look-ups by key: answered from `memory`, after a `read`, `declined` or `failed` |
 //! | `ancho_executor_statistics_rows_total` | counter | | rows read from data files for optimizer statistics |
 //! | `ancho_executor_copied_bytes_total` | counter | | bytes of partitions that came from other executors |
 //! | `ancho_executor_replicated_bytes_total` | counter | | bytes of writes and rewritten files that came from primaries |
@@ -16,9 +17,12 @@
 //! | `cayenne_segment_cache_reads_total` | counter | `outcome` | reads of data files: a `hit` or a `miss` of the cache |
 //! | `ancho_scan_rows_total` | counter | | rows that came out of them |
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
-//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may |
+//! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may, `metastore_cache_limit` the most that the page caches of open metastores may |
 //! | `dataset_acceleration_rows_superseded` | counter | `dataset`, `reason` | rows of committed writes that were not kept, since a row of their key was newer (`older`) or came later (`arrival`) |
 //! | `cayenne_cached_footers` | gauge | | footers of data files in the cache |
+//! | `cayenne_open_metastores` | gauge | | metastores that hold descriptors |
+//! | `cayenne_metastore_idle_closes_total` | counter | | metastores that were closed to make room for another |
+//! | `cayenne_metastore_log_bytes` | gauge | | bytes of the write-ahead logs of all metastores |
 //! | `cayenne_compaction_runs_total` | counter | | looks at a partition |
 //! | `cayenne_compaction_failures_total` | counter | | looks that ended with an error |
 //! | `cayenne_compaction_conflicts_total` | counter | | passes that gave way to writes |
@@ -33,6 +37,7 @@ pub(crate) const SESSION_HELD: &str = "ancho_executor_session_held";
 pub(crate) const STAGED_ROWS: &str = "ancho_executor_staged_rows_total";
 pub(crate) const STAGED_BYTES: &str = "ancho_executor_staged_bytes_total";
 pub(crate) const SCANS: &str = "ancho_executor_scans_total";
+pub(crate) const LOOKUPS: &str = "ancho_executor_lookups_total";
 pub(crate) const STATISTICS_ROWS: &str = "ancho_executor_statistics_rows_total";
 pub(crate) const COPIED_BYTES: &str = "ancho_executor_copied_bytes_total";
 pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total";
@@ -44,6 +49,9 @@ const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
 pub(crate) const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
 pub(crate) const MEMORY_BYTES: &str = "cayenne_memory_account_bytes";
 pub(crate) const CACHED_FOOTERS: &str = "cayenne_cached_footers";
+pub(crate) const OPEN_METASTORES: &str = "cayenne_open_metastores";
+pub(crate) const IDLE_CLOSES: &str = "cayenne_metastore_idle_closes_total";
+pub(crate) const METASTORE_LOG_BYTES: &str = "cayenne_metastore_log_bytes";
 pub(crate) const COMPACTION_RUNS: &str = "cayenne_compaction_runs_total";
 pub(crate) const COMPACTION_FAILURES: &str = "cayenne_compaction_failures_total";
 pub(crate) const COMPACTION_CONFLICTS: &str = "cayenne_compaction_conflicts_total";
@@ -60,6 +68,7 @@ pub(crate) fn describe() {
     describe_counter!(STAGED_BYTES, Unit::Bytes, "Bytes of data files made durable");
     describe_counter!(STATISTICS_ROWS, "Rows read from data files for optimizer statistics");
     describe_counter!(SCANS, "Scans of partitions that were begun");
+    describe_counter!(LOOKUPS, "Look-ups by key, by how they ended");
     describe_counter!(COPIED_BYTES, Unit::Bytes, "Bytes of partitions that came from other executors");
     describe_counter!("ancho_scan_rows_total", "Rows that came out of scans");
     describe_counter!(REPLICATED_BYTES, Unit::Bytes, "Bytes of writes and rewritten files that came from primaries");
@@ -71,6 +80,9 @@ pub(crate) fn describe() {
     describe_gauge!(DATA_DIR_BYTES, Unit::Bytes, "Bytes on disk, by kind");
     describe_gauge!(MEMORY_BYTES, Unit::Bytes, "Memory of the storage engine, by kind");
     describe_gauge!(CACHED_FOOTERS, "Footers of data files in the cache");
+    describe_gauge!(OPEN_METASTORES, "Metastores that hold descriptors");
+    describe_counter!(IDLE_CLOSES, "Metastores that were closed to make room for another");
+    describe_gauge!(METASTORE_LOG_BYTES, Unit::Bytes, "Bytes of the write-ahead logs of all metastores");
     describe_counter!(COMPACTION_RUNS, "Looks of compaction at a partition");
     describe_counter!(COMPACTION_FAILURES, "Looks of compaction that ended with an error");
     describe_counter!(COMPACTION_CONFLICTS, "Passes of compaction that gave way to writes");

@@ -4,13 +4,14 @@
 //! * [`resources`] holds memory and disk space for sorting;
 //! * [`pass`] rewrites what was picked, in the table's [`RowOrder`](crate::RowOrder);
 //! * [`build_indexes`] makes secondary indexes for files that have none;
-//! * [`runner`] does so in the background for all partitions of a process.
+//! * [`runner`] does so in the background for all partitions of a process, and `schedule` says when.
 
 pub(crate) mod build_indexes;
 pub(crate) mod pass;
 pub(crate) mod policy;
 pub(crate) mod resources;
 pub(crate) mod runner;
+mod schedule;
 
 pub use pass::CompactionReport;
 pub use policy::CompactionTrigger;

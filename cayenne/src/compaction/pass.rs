@@ -97,6 +97,20 @@ impl Partition {
         Ok(report)
     }
 
+    /// Whether [`compact`](Self::compact) may find work without a new generation: as files age, or staged writes go.
+    pub(super) fn may_compact_later(&self) -> Result<bool> {
+        let tuning = self.inner.tuning();
+        if tuning.follows {
+            return Ok(false);
+        }
+        let mut files = self.file_facts(&self.pin(None)?);
+        for file in &mut files {
+            file.busy = false;
+        }
+        let table = TableFacts { now_ms: u64::MAX, ..self.table_facts() };
+        Ok(policy::pick(&files, table, &tuning.compaction.clone().checked()?).is_some())
+    }
+
     /// One pass over what `pick` chooses. Whether there was one.
     async fn compact_once(
         &self,

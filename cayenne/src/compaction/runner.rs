@@ -1,9 +1,8 @@
 //! Compaction in the background: one runner for all partitions of a process, on threads and memory of its own.
 
-use std::collections::HashMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{AbortHandle, Abortable};
@@ -14,11 +13,14 @@ use tokio::time::Instant;
 
 use super::pass::CompactionReport;
 use super::resources::CompactionResources;
+use super::schedule::{Entry, Rest, Schedule};
 use crate::error::{Error, Result};
 use crate::partition::{Inner, Partition};
 
-/// Writes that follow each other faster than this are looked at together.
-const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+/// For each partition that the runner has, looks may come so much later, so that it wakes once for many …
+const SLACK_PER_PARTITION: Duration = Duration::from_micros(200);
+/// … up to so many partitions.
+const MOST_SLACK: u32 = 5_000;
 
 /// What a runner may use.
 #[derive(Debug, Clone)]
@@ -59,38 +61,10 @@ struct Shared {
     resources: CompactionResources,
     /// One for each thread.
     turns: Arc<Semaphore>,
-    partitions: Mutex<HashMap<usize, Entry>>,
+    schedule: Mutex<Schedule>,
     stats: Mutex<CompactionStats>,
     /// Something is due earlier than was known.
     earlier: Notify,
-}
-
-struct Entry {
-    partition: Weak<Inner>,
-    running: Option<AbortHandle>,
-    /// Held while the partition is worked on.
-    busy: Arc<tokio::sync::Mutex<()>>,
-    /// When it was looked at last, or added.
-    looked: Instant,
-    /// Written to since.
-    written: bool,
-    /// The last look left work undone.
-    behind: bool,
-    /// Its turn has come, or is waited for.
-    queued: bool,
-}
-
-impl Entry {
-    fn due(&self) -> Option<Instant> {
-        if self.queued {
-            return None;
-        }
-        if self.written {
-            return Some(if self.behind { self.looked } else { self.looked + SHORTEST_PAUSE });
-        }
-        let interval = self.partition.upgrade()?.tuning().compaction.interval?;
-        Some(self.looked + interval)
-    }
 }
 
 impl CompactionRunner {
@@ -113,7 +87,7 @@ impl CompactionRunner {
         let shared = Arc::new(Shared {
             resources,
             turns: Arc::new(Semaphore::new(threads)),
-            partitions: Mutex::default(),
+            schedule: Mutex::default(),
             stats: Mutex::default(),
             earlier: Notify::new(),
         });
@@ -125,26 +99,18 @@ impl CompactionRunner {
     /// so this is also to be called when they have changed.
     pub fn add(&self, partition: &Partition) {
         {
-            let mut partitions = self.shared.partitions.lock();
-            // Another partition may have had this place in memory.
-            partitions.retain(|_, entry| entry.partition.strong_count() > 0);
-            partitions.entry(key(&partition.inner)).or_insert_with(|| Entry {
-                partition: Arc::downgrade(&partition.inner),
-                running: None,
-                busy: Arc::default(),
-                looked: Instant::now(),
-                written: false,
-                behind: false,
-                queued: false,
-            });
+            let mut schedule = self.shared.schedule.lock();
+            schedule.forget_closed();
+            // An entry's weak pointer keeps its key from being used for another partition.
+            schedule.entries.entry(key(&partition.inner)).or_insert_with(|| Entry::new(partition));
         }
-        self.shared.earlier.notify_one();
+        self.shared.update(key(&partition.inner), |_| {});
     }
 
     /// Leaves a partition alone. A pass over it is broken off and leaves nothing behind, unless
     /// its commit has begun: that runs to its end. No other begins.
     pub async fn remove(&self, partition: &Partition) {
-        let Some(entry) = self.shared.partitions.lock().remove(&key(&partition.inner)) else { return };
+        let Some(entry) = self.shared.schedule.lock().remove(key(&partition.inner)) else { return };
         if let Some(running) = entry.running {
             running.abort();
         }
@@ -153,10 +119,7 @@ impl CompactionRunner {
 
     /// A write was published, or something is missing: the partition is looked at soon.
     pub fn written(&self, partition: &Partition) {
-        if let Some(entry) = self.shared.partitions.lock().get_mut(&key(&partition.inner)) {
-            entry.written = true;
-        }
-        self.shared.earlier.notify_one();
+        self.shared.update(key(&partition.inner), |entry| entry.written = true);
     }
 
     /// Rewrites all files of a partition now, on the threads and with the memory of this runner, after the pass that may be
@@ -167,8 +130,8 @@ impl CompactionRunner {
     pub async fn compact_all(&self, partition: &Partition) -> Result<CompactionReport> {
         let Some(runtime) = &self.runtime else { return Ok(CompactionReport::default()) };
         let busy = {
-            let partitions = self.shared.partitions.lock();
-            partitions.get(&key(&partition.inner)).map(|entry| Arc::clone(&entry.busy)).unwrap_or_default()
+            let schedule = self.shared.schedule.lock();
+            schedule.entries.get(&key(&partition.inner)).map(|entry| Arc::clone(&entry.busy)).unwrap_or_default()
         };
         let (shared, partition) = (Arc::clone(&self.shared), partition.clone());
         let inner = Arc::clone(&partition.inner);
@@ -206,7 +169,7 @@ impl Drop for CompactionRunner {
 impl fmt::Debug for CompactionRunner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CompactionRunner")
-            .field("partitions", &self.shared.partitions.lock().len())
+            .field("partitions", &self.shared.schedule.lock().entries.len())
             .field("resources", &self.shared.resources)
             .finish()
     }
@@ -222,23 +185,33 @@ impl Shared {
         }
     }
 
-    /// Takes what is due, and says when the next one will be.
+    fn update(&self, key: usize, change: impl FnOnce(&mut Entry)) {
+        if self.schedule.lock().update(key, change) {
+            self.earlier.notify_one();
+        }
+    }
+
+    /// Takes what is due and not at rest, and says when to ask again.
     fn take_due(&self) -> (Vec<usize>, Option<Instant>) {
         let now = Instant::now();
-        let mut partitions = self.partitions.lock();
-        partitions.retain(|_, entry| entry.partition.strong_count() > 0);
-        let (mut due, mut next) = (Vec::new(), None::<Instant>);
-        for (key, entry) in partitions.iter_mut() {
-            match entry.due() {
-                Some(at) if at <= now => {
-                    entry.queued = true;
-                    due.push(*key);
-                }
-                Some(at) => next = Some(next.map_or(at, |next| next.min(at))),
-                None => {}
+        let mut due = Vec::new();
+        loop {
+            // Locked for one entry at a time: commits wait for this lock.
+            let mut schedule = self.schedule.lock();
+            let Some(&(at, key)) = schedule.queue.first() else { return (due, None) };
+            if at > now {
+                let partitions = u32::try_from(schedule.entries.len()).unwrap_or(u32::MAX).min(MOST_SLACK);
+                return (due, Some(at.max(now + SLACK_PER_PARTITION * partitions)));
             }
+            schedule.update(key, |entry| {
+                if entry.is_at_rest() {
+                    entry.looked = Instant::now();
+                } else {
+                    entry.queued = true;
+                    due.push(key);
+                }
+            });
         }
-        (due, next)
     }
 }
 
@@ -267,17 +240,19 @@ async fn look_after(shared: Arc<Shared>) {
 async fn look_after_one(partition: &Partition, shared: &Shared) -> Result<CompactionReport> {
     let report = partition.compact(&shared.resources).await;
     // It was stopped by its limit and not by a lack of work: small writes would outrun a pass each second.
-    if report.as_ref().is_ok_and(|report| report.passes >= partition.tuning().compaction.max_levels.max(2) as u64)
-        && let Some(entry) = shared.partitions.lock().get_mut(&key(&partition.inner))
-    {
-        entry.behind = true;
+    if report.as_ref().is_ok_and(|report| report.passes >= partition.tuning().compaction.max_levels.max(2) as u64) {
+        shared.update(key(&partition.inner), |entry| entry.behind = true);
     }
+    let mut is_done = report.is_ok();
     if let Err(error) = partition.build_indexes(&shared.resources).await {
+        is_done = false;
         tracing::warn!(partition = %partition.inner.place, %error, "files are read in full until they have their indexes");
     }
     if let Err(error) = partition.index_keys().await {
         tracing::warn!(partition = %partition.inner.place, %error, "rows are not found by their key until the next write");
     }
+    let rest = Rest::of(partition).filter(|_| is_done);
+    shared.update(key(&partition.inner), |entry| entry.rest = rest);
     report
 }
 
@@ -286,14 +261,15 @@ async fn look_at(shared: Arc<Shared>, key: usize) {
     // Never closed.
     let _turn = shared.turns.acquire().await;
     let (partition, busy, registration) = {
-        let mut partitions = shared.partitions.lock();
-        let Some(entry) = partitions.get_mut(&key) else { return };
+        let mut schedule = shared.schedule.lock();
+        let Some(entry) = schedule.entries.get_mut(&key) else { return };
         let (handle, registration) = AbortHandle::new_pair();
         let free = Arc::clone(&entry.busy).try_lock_owned().ok();
         let Some((inner, busy)) = entry.partition.upgrade().zip(free) else {
             // It is being rewritten as a whole, or closed.
             entry.behind = false;
-            (entry.queued, entry.looked) = (false, Instant::now());
+            drop(schedule);
+            shared.update(key, |entry| (entry.queued, entry.looked) = (false, Instant::now()));
             return;
         };
         (entry.running, entry.written, entry.behind) = (Some(handle), false, false);
@@ -319,9 +295,5 @@ async fn look_at(shared: Arc<Shared>, key: usize) {
         shared.stats.lock().failures += 1;
         tracing::error!(%error, "compaction died; the files stay as they were");
     }
-    if let Some(entry) = shared.partitions.lock().get_mut(&key) {
-        entry.running = None;
-        (entry.queued, entry.looked) = (false, Instant::now());
-    }
-    shared.earlier.notify_one();
+    shared.update(key, |entry| (entry.running, entry.queued, entry.looked) = (None, false, Instant::now()));
 }

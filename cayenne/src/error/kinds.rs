@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use datafusion::error::DataFusionError;
+use rustix::io::Errno;
 
 use super::Error;
 
@@ -13,6 +14,13 @@ impl From<Error> for DataFusionError {
             other => DataFusionError::External(Box::new(other)),
         }
     }
+}
+
+/// Whether an error or one of its causes says that the process or the system may open no more files.
+pub fn is_out_of_descriptors(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source())
+        .filter_map(|error| error.downcast_ref::<std::io::Error>())
+        .any(|error| Errno::from_io_error(error).is_some_and(|errno| errno == Errno::MFILE || errno == Errno::NFILE))
 }
 
 impl Error {
@@ -32,7 +40,12 @@ impl Error {
                 | Error::NoRoomForCopy { .. }
                 | Error::CopyFailed { .. }
                 | Error::OutOfMemory { .. }
-        )
+        ) || self.is_out_of_descriptors()
+    }
+
+    /// Whether the process or the system may open no more files, whichever layer noticed.
+    pub fn is_out_of_descriptors(&self) -> bool {
+        is_out_of_descriptors(self)
     }
 
     /// Whether the rows or the schema that were given are at fault.

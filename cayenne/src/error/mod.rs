@@ -11,6 +11,7 @@ use arrow::datatypes::DataType;
 use datafusion::error::DataFusionError;
 use uuid::Uuid;
 
+pub use self::kinds::is_out_of_descriptors;
 use crate::failpoint::Step;
 use crate::stats::WriteSummary;
 

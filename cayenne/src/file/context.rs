@@ -1,12 +1,12 @@
 //! What the writers of files need of their partition.
 
-use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
+use crate::descriptors::directory_lock::PartitionLock;
 use crate::error::{Error, Place, Result};
 use crate::failpoint::{Outcome, Step};
 use crate::format::layout;
@@ -23,9 +23,8 @@ pub(crate) struct FileContext {
     /// Of all data files in memory.
     pub(crate) resident_bytes: Arc<AtomicU64>,
     crashed: AtomicBool,
-    /// Of a writer. It is kept here so that the directory stays locked while a file is written or cleaned up. The operating
-    /// system drops it with the file, if nobody did before.
-    pub(crate) lock: Option<File>,
+    /// Of a writer. It is kept here so that the directory stays locked while a file is written or cleaned up.
+    pub(crate) lock: Option<PartitionLock>,
 }
 
 impl FileContext {
@@ -34,7 +33,7 @@ impl FileContext {
         place: Arc<Place>,
         options: PartitionOptions,
         resident_bytes: Arc<AtomicU64>,
-        lock: Option<File>,
+        lock: Option<PartitionLock>,
     ) -> Self {
         let tuning = RwLock::new(Arc::new(Tuning::of(&options)));
         Self { dir, place, options, tuning, resident_bytes, crashed: AtomicBool::new(false), lock }

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::runs::insert_runs;
 use super::statistics::insert_statistics;
-use super::{Committed, Metastore, signed};
+use super::{Committed, Metastore, refused, signed};
 use crate::error::{Error, Result};
 use crate::file::record::{FileRecord, Storage};
 use crate::format::deletion_vector::EncodedVector;
@@ -89,11 +89,12 @@ impl Metastore {
                 run(tx, "DELETE FROM writes WHERE write_id = ?1 AND version IS NULL", params![over])?;
             }
             insert_files(tx, write.files, &file_stats)?;
-            let mut insert = tx.prepare_cached(
-                "INSERT INTO staged_deletes (write_id, file, positions, sha256) VALUES (?1, ?2, ?3, ?4)",
-            )?;
             for (file, EncodedVector { bytes, sha256 }) in &deletes {
-                insert.execute(params![id, file, bytes, sha256.as_slice()])?;
+                run(
+                    tx,
+                    "INSERT INTO staged_deletes (write_id, file, positions, sha256) VALUES (?1, ?2, ?3, ?4)",
+                    params![id, file, bytes, sha256.as_slice()],
+                )?;
             }
             Ok(())
         })
@@ -222,12 +223,12 @@ impl Metastore {
         action: &'static str,
         work: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<()>,
     ) -> Result<Committed> {
-        let failed = self.failed(action);
-        let tx = self.begin()?;
-        match work(&tx).and_then(|()| tx.commit()) {
-            Ok(()) => Ok(self.log.committed()),
-            Err(source) => Err(failed(source)),
-        }
+        let done = {
+            let tx = self.begin()?;
+            work(&tx).and_then(|()| tx.commit())
+        };
+        self.commit_failed |= done.is_err();
+        done.map(|()| self.log.committed()).map_err(|source| refused(action, &self.dir, source))
     }
 
     fn file_stats(&self, files: &[FileRecord]) -> Result<Vec<Vec<u8>>> {
@@ -276,31 +277,31 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
 
 /// Stamps files and deletion vectors with the generation of a change.
 fn apply(tx: &Transaction<'_>, change: &Change, vectors: &[EncodedVector]) -> rusqlite::Result<()> {
-    let generation = signed(change.view.generation);
     // Only the newest vector of a file is open. Naming it saves a scan of those of all retained versions.
-    let mut end_vector = tx.prepare_cached(
-        "UPDATE deletion_vectors SET removed_generation = ?2
+    const END_VECTOR: &str = "UPDATE deletion_vectors SET removed_generation = ?2
          WHERE file = ?1 AND removed_generation IS NULL
-           AND added_generation = (SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1)",
-    )?;
-    let mut remove = tx.prepare_cached("UPDATE files SET removed_generation = ?2 WHERE path = ?1")?;
+           AND added_generation = (SELECT max(added_generation) FROM deletion_vectors WHERE file = ?1)";
+    let generation = signed(change.view.generation);
     for file in &change.removed {
-        end_vector.execute(params![file.name, generation])?;
-        remove.execute(params![file.name, generation])?;
+        run(tx, END_VECTOR, params![file.name, generation])?;
+        run(tx, "UPDATE files SET removed_generation = ?2 WHERE path = ?1", params![file.name, generation])?;
     }
-    let mut add = tx.prepare_cached("UPDATE files SET added_generation = ?2, sequence = ?3 WHERE path = ?1")?;
     for file in &change.added {
-        add.execute(params![file.name, generation, signed(change.sequence)])?;
+        run(
+            tx,
+            "UPDATE files SET added_generation = ?2, sequence = ?3 WHERE path = ?1",
+            params![file.name, generation, signed(change.sequence)],
+        )?;
     }
-    let mut add_vector = tx.prepare_cached(
-        "INSERT INTO deletion_vectors (file, added_generation, rows, positions, sha256) VALUES (?1, ?2, ?3, ?4, ?5)",
-    )?;
-    let mut count = tx.prepare_cached("UPDATE files SET deleted_rows = ?2 WHERE path = ?1")?;
     for ((file, vector), encoded) in change.vectors.iter().zip(vectors) {
-        end_vector.execute(params![file.name, generation])?;
+        run(tx, END_VECTOR, params![file.name, generation])?;
         let rows = signed(vector.rows());
-        add_vector.execute(params![file.name, generation, rows, encoded.bytes, encoded.sha256.as_slice()])?;
-        count.execute(params![file.name, rows])?;
+        run(
+            tx,
+            "INSERT INTO deletion_vectors (file, added_generation, rows, positions, sha256) VALUES (?1, ?2, ?3, ?4, ?5)",
+            params![file.name, generation, rows, encoded.bytes, encoded.sha256.as_slice()],
+        )?;
+        run(tx, "UPDATE files SET deleted_rows = ?2 WHERE path = ?1", params![file.name, rows])?;
     }
     Ok(())
 }

@@ -1,13 +1,13 @@
 //! The tables of a metastore, and how an older one becomes a current one.
 
-use rusqlite::{Connection, TransactionBehavior};
+use rusqlite::{Connection, Transaction, TransactionBehavior};
 
 /// The format that this build writes.
 pub(super) const FORMAT: i64 = 3;
 /// The oldest format that is converted.
 const OLDEST: i64 = 1;
 
-pub(super) const TABLES: &str = "
+const TABLES: &str = "
 CREATE TABLE settings (key TEXT PRIMARY KEY, value) WITHOUT ROWID;
 CREATE TABLE schemas (schema_id INTEGER PRIMARY KEY, arrow_ipc BLOB NOT NULL, stored_ipc BLOB, defaults_ipc BLOB);
 CREATE TABLE versions (
@@ -56,7 +56,7 @@ CREATE INDEX files_by_write ON files (write_id);
 ";
 
 /// What format 2 added to format 1 as tables of their own.
-pub(super) const DELETE_TABLES: &str = "
+const DELETE_TABLES: &str = "
 CREATE TABLE deletion_vectors (
     file TEXT NOT NULL,
     added_generation INTEGER NOT NULL,
@@ -76,7 +76,7 @@ CREATE TABLE staged_deletes (
 ";
 
 /// What format 3 added: the bytes of the data files of the tail.
-pub(super) const TAIL: &str = "
+const TAIL: &str = "
 CREATE TABLE tail (path TEXT PRIMARY KEY REFERENCES files (path) ON DELETE CASCADE, content BLOB NOT NULL);
 ";
 
@@ -111,19 +111,26 @@ ALTER TABLE schemas ADD COLUMN stored_ipc BLOB;
 ALTER TABLE schemas ADD COLUMN defaults_ipc BLOB;
 ";
 
+/// Creates the tables of the current format.
+pub(super) fn create_tables(connection: &Connection) -> rusqlite::Result<()> {
+    connection.execute_batch(&["BEGIN;", TABLES, DELETE_TABLES, TAIL, RUNS, "COMMIT;"].concat())
+}
+
 /// Whether a metastore of this format can be made a current one.
 pub(super) fn convertible(format: i64) -> bool {
     (OLDEST..FORMAT).contains(&format)
 }
 
 /// Makes a metastore of an older format a current one, in one transaction.
-pub(super) fn convert(connection: &mut Connection, from: i64) -> rusqlite::Result<()> {
-    let tx = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+pub(super) fn convert(connection: &Connection, from: i64) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "synchronous", "FULL")?;
+    let tx = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
     if from < 2 {
         tx.execute_batch(FROM_1)?;
         tx.execute_batch(DELETE_TABLES)?;
     }
     tx.execute_batch(TAIL)?;
     tx.execute("UPDATE settings SET value = ?1 WHERE key = 'format'", [FORMAT])?;
-    tx.commit()
+    tx.commit()?;
+    connection.pragma_update(None, "synchronous", "NORMAL")
 }

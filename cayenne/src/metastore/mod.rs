@@ -8,7 +8,9 @@
 //! Every call blocks; callers run it on a blocking thread.
 
 mod change;
+mod connection;
 mod format;
+mod pool;
 mod read;
 mod runs;
 mod schemas;
@@ -18,12 +20,16 @@ mod table_settings;
 mod transfer;
 mod upkeep;
 
+use std::cell::{Cell, OnceCell};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::datatypes::Schema;
-use rusqlite::{Connection, OpenFlags, OptionalExtension, Transaction, TransactionBehavior, params};
+use parking_lot::Mutex;
+use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior, params};
 
+use crate::descriptors::directory_lock::FileIdentity;
+use crate::descriptors::limit::shortage;
 use crate::error::{Error, Place, Result};
 use crate::format::layout;
 use crate::keys::encoder::KeyEncoding;
@@ -31,23 +37,32 @@ use crate::keys::spec::TableSettings;
 use crate::options::PartitionIdentity;
 use crate::options::metastore::MetastoreTuning;
 use crate::state::records::Schemas;
+use connection::Open;
 use format::FORMAT;
+use pool::KeptLog;
 use schemas::encode_schema;
 
 pub(crate) use change::{Expired, NewWrite};
+pub use pool::{MetastoreUsage, metastore_usage};
 pub(crate) use schemas::decode_defaults;
 pub(crate) use sync_group::{Committed, SyncGroup};
 
-/// Statements that stay compiled: those of a write's whole life.
-const CACHED_STATEMENTS: usize = 32;
-
-/// An open metastore.
+/// The metastore of an open partition.
 pub(crate) struct Metastore {
-    connection: Connection,
+    /// Empty while it is idle.
+    open: OnceCell<Open>,
+    /// Itself, for the pool.
+    shared: Weak<Mutex<Self>>,
     dir: PathBuf,
+    /// Of the file that it was opened from.
+    database: Option<FileIdentity>,
     place: Arc<Place>,
     schemas: Schemas,
     log: Arc<SyncGroup>,
+    kept_log: Cell<Option<KeptLog>>,
+    tuning: Cell<MetastoreTuning>,
+    read_only: bool,
+    commit_failed: bool,
     closed: bool,
 }
 
@@ -64,9 +79,6 @@ impl Metastore {
     ) -> Result<Option<Connection>> {
         let schema_ipc = encode_schema(schema)?;
         new_database(dir, in_memory, "create tables", |tx| {
-            tx.execute_batch(format::TABLES)?;
-            tx.execute_batch(format::DELETE_TABLES)?;
-            tx.execute_batch(format::TAIL)?;
             {
                 let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)")?;
                 set.execute(params!["format", FORMAT])?;
@@ -95,73 +107,50 @@ impl Metastore {
         read_only: bool,
         in_memory: Option<Connection>,
         convert: impl FnOnce() -> Result<()>,
-    ) -> Result<(Self, PartitionIdentity)> {
-        let failed = |action: &'static str| {
-            let path = dir.to_path_buf();
-            move |source| Error::Metastore { action, path, source }
-        };
-        let mut connection = match in_memory.map_or_else(|| connect(dir, read_only, false), Ok) {
-            // With no room for the index of its log SQLite can still keep the index in memory.
-            Err(source) if !read_only && out_of_space(&source) => {
-                tracing::warn!(path = %dir.display(), error = %source, "the disk is full; the partition is opened all the same");
-                connect(dir, read_only, true)
-            }
-            other => other,
-        }
-        .map_err(failed("open the database"))?;
-        let format: i64 = setting(&connection, "format").map_err(failed("read the format"))?;
-        if format::convertible(format) && !read_only {
-            convert()?;
-            format::convert(&mut connection, format).map_err(failed("convert an older format"))?;
-            tracing::info!(path = %dir.display(), from = format, to = FORMAT, "converted the metastore");
-        } else if format != FORMAT {
-            return Err(Error::Format { path: dir.to_path_buf(), found: format, supported: FORMAT });
-        }
-        let read_identity = || -> rusqlite::Result<(String, String, String)> {
-            Ok((
-                setting(&connection, "table")?,
-                setting(&connection, "partition")?,
-                setting(&connection, "partition_id")?,
-            ))
-        };
-        let (table, partition, id) = read_identity().map_err(failed("read the identity"))?;
-        let place = Arc::new(Place { table: table.clone(), partition: partition.clone() });
-        let damaged = |detail: String| Error::MetastoreDamaged { place: Arc::clone(&place), detail };
-        let identity = PartitionIdentity {
-            table,
-            partition,
-            partition_id: id.parse().map_err(|_| damaged(format!("partition id '{id}' is no number")))?,
-        };
-        if !read_only {
-            connection.execute_batch(format::RUNS).map_err(failed("make the table of indexes"))?;
-            // From here on commits share syncs.
-            connection.pragma_update(None, "synchronous", "NORMAL").map_err(failed("set it up"))?;
-        }
-        let mut metastore = Self {
-            connection,
-            dir: dir.to_path_buf(),
-            place,
-            schemas: Schemas::new(),
-            log: Arc::new(SyncGroup::new(dir.join(layout::METASTORE_LOG))),
-            closed: false,
-        };
-        metastore.schemas = metastore.read_schemas()?;
-        Ok((metastore, identity))
+    ) -> Result<(Arc<Mutex<Self>>, PartitionIdentity)> {
+        let log = in_memory.is_none().then(|| dir.join(layout::METASTORE_LOG));
+        let file = log.as_ref().and_then(|_| std::fs::metadata(dir.join(layout::METASTORE)).ok());
+        let shared = Arc::new_cyclic(|shared| {
+            Mutex::new(Self {
+                open: in_memory.map(Open::in_memory).map(OnceCell::from).unwrap_or_default(),
+                shared: Weak::clone(shared),
+                dir: dir.to_path_buf(),
+                database: file.as_ref().map(FileIdentity::of),
+                // Until the database has said whose it is.
+                place: Arc::new(Place { table: String::new(), partition: dir.display().to_string() }),
+                schemas: Schemas::new(),
+                log: Arc::new(SyncGroup::new(log)),
+                kept_log: Cell::new(None),
+                tuning: Cell::default(),
+                read_only,
+                commit_failed: false,
+                closed: false,
+            })
+        });
+        let identity = shared.lock().read_header(convert)?;
+        Ok((shared, identity))
     }
 
-    /// Lets go of the database, after its log was written into it. Everything fails afterwards.
-    pub(crate) fn close(&mut self) {
-        if self.closed {
-            return;
+    /// Checks the format, and reads the identity and the schemas.
+    fn read_header(&mut self, convert: impl FnOnce() -> Result<()>) -> Result<PartitionIdentity> {
+        let (connection, dir) = (self.connection()?, &self.dir);
+        let format: i64 = setting(connection, "format").map_err(self.failed("read the format"))?;
+        if format::convertible(format) && !self.read_only {
+            convert()?;
+            format::convert(connection, format).map_err(self.failed("convert an older format"))?;
+            tracing::info!(path = %dir.display(), from = format, to = FORMAT, "converted the metastore");
+        } else if format != FORMAT {
+            return Err(Error::Format { path: dir.clone(), found: format, supported: FORMAT });
         }
-        self.closed = true;
-        // The last connection to a database writes its log into it.
-        match Connection::open_in_memory() {
-            Ok(nothing) => self.connection = nothing,
-            Err(error) => {
-                tracing::warn!(path = %self.dir.display(), %error, "the metastore stays open until its last user has gone")
-            }
+        let text = |key: &str| setting::<String>(connection, key).map_err(self.failed("read the identity"));
+        let (table, partition, id) = (text("table")?, text("partition")?, text("partition_id")?);
+        if !self.read_only {
+            connection.execute_batch(format::RUNS).map_err(self.failed("make the table of indexes"))?;
         }
+        self.place = Arc::new(Place { table: table.clone(), partition: partition.clone() });
+        let partition_id = id.parse().map_err(|_| self.damaged(format!("partition id '{id}' is no number")))?;
+        self.schemas = self.read_schemas()?;
+        Ok(PartitionIdentity { table, partition, partition_id })
     }
 
     /// Where commits are made durable, without the lock of the metastore.
@@ -171,25 +160,29 @@ impl Metastore {
 
     fn failed(&self, action: &'static str) -> impl FnOnce(rusqlite::Error) -> Error + use<> {
         let path = self.dir.clone();
-        let closed = self.closed.then(|| Arc::clone(&self.place));
-        move |source| match closed {
-            Some(place) => Error::Closed { place },
-            None => Error::Metastore { action, path, source },
-        }
+        move |source| refused(action, &path, source)
     }
 
-    fn begin(&mut self) -> Result<Transaction<'_>> {
-        if self.closed {
-            return Err(Error::Closed { place: Arc::clone(&self.place) });
-        }
+    fn begin(&self) -> Result<Transaction<'_>> {
+        let connection = self.connection()?;
         self.log.check().map_err(|source| Error::io("write to", self.dir.join(layout::METASTORE), source))?;
-        let failed = self.failed("begin a transaction");
-        self.connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(failed)
+        let begun = Transaction::new_unchecked(connection, TransactionBehavior::Immediate);
+        begun.map_err(|source| refused("begin a transaction", &self.dir, source))
     }
 }
 
-/// Makes a database. One in memory is answered; one on disk is complete and durable under a temporary name, from where
-/// [`Metastore::put_in_place`] takes it.
+/// SQLite's refusal, or the system's where that is behind it.
+fn refused(action: &'static str, dir: &Path, source: rusqlite::Error) -> Error {
+    if source.sqlite_error_code() == Some(ErrorCode::CannotOpen)
+        && let Some(refusal) = shortage()
+    {
+        return Error::io("open", dir.join(layout::METASTORE), refusal);
+    }
+    Error::Metastore { action, path: dir.to_path_buf(), source }
+}
+
+/// Makes a database with all tables. One in memory is answered; one on disk is complete and durable under a temporary
+/// name, from where [`Metastore::put_in_place`] takes it.
 fn new_database(
     dir: &Path,
     in_memory: bool,
@@ -198,11 +191,15 @@ fn new_database(
 ) -> Result<Option<Connection>> {
     let temporary = dir.join(layout::NEW_METASTORE);
     layout::remove_file(&temporary)?;
+    if !in_memory {
+        write_template(dir, &temporary)?;
+    }
     let make = || {
         let mut connection = if in_memory { Connection::open_in_memory() } else { Connection::open(&temporary) }?;
-        // Nobody counts on it under this name, so one sync at the end is enough.
-        connection.pragma_update(None, "synchronous", "OFF")?;
-        connection.pragma_update(None, "journal_mode", "MEMORY")?;
+        connection.execute_batch(UNSYNCED)?;
+        if in_memory {
+            format::create_tables(&connection)?;
+        }
         let tx = connection.transaction()?;
         fill(&tx)?;
         tx.commit()?;
@@ -213,7 +210,7 @@ fn new_database(
         connection.execute_batch("PRAGMA foreign_keys = ON; PRAGMA temp_store = MEMORY")?;
         Ok(Some(connection))
     };
-    let made = make().map_err(|source| Error::Metastore { action, path: dir.to_path_buf(), source })?;
+    let made = make().map_err(|source| refused(action, dir, source))?;
     if !in_memory {
         std::fs::File::open(&temporary)
             .and_then(|file| file.sync_all())
@@ -222,36 +219,29 @@ fn new_database(
     Ok(made)
 }
 
-/// Opens the database and reads from it once. `exclusive` keeps the index of the log in memory.
-fn connect(dir: &Path, read_only: bool, exclusive: bool) -> rusqlite::Result<Connection> {
-    let access = if read_only { OpenFlags::SQLITE_OPEN_READ_ONLY } else { OpenFlags::SQLITE_OPEN_READ_WRITE };
-    let flags = access | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(dir.join(layout::METASTORE), flags)?;
-    connection.busy_timeout(MetastoreTuning::default().busy_timeout)?;
-    connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
-    if exclusive {
-        connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
-    }
-    if !read_only {
-        connection.pragma_update(None, "journal_mode", "WAL")?;
-        connection.pragma_update(None, "synchronous", "FULL")?;
-        connection.pragma_update(None, "foreign_keys", true)?;
-    }
-    let _: i64 = setting(&connection, "format")?;
-    Ok(connection)
-}
+/// Nobody counts on a database under its temporary name, so one sync at the end is enough.
+const UNSYNCED: &str = "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY";
 
-fn out_of_space(error: &rusqlite::Error) -> bool {
-    use rusqlite::ErrorCode;
-    let code = error.sqlite_error_code();
-    matches!(code, Some(ErrorCode::DiskFull | ErrorCode::SystemIoFailure | ErrorCode::CannotOpen))
+/// Writes a database with empty tables. Copying the bytes of the first one is several times faster than creating them.
+fn write_template(dir: &Path, path: &Path) -> Result<()> {
+    static TEMPLATE: OnceLock<Vec<u8>> = OnceLock::new();
+    if let Some(template) = TEMPLATE.get() {
+        return std::fs::write(path, template).map_err(|source| Error::io("write", path, source));
+    }
+    let create = || {
+        let connection = Connection::open(path)?;
+        connection.execute_batch(UNSYNCED)?;
+        format::create_tables(&connection)?;
+        connection.close().map_err(|(_, source)| source)
+    };
+    create().map_err(|source| refused("create tables", dir, source))?;
+    let template = std::fs::read(path).map_err(|source| Error::io("read", path, source))?;
+    TEMPLATE.get_or_init(|| template);
+    Ok(())
 }
 
 fn setting<T: rusqlite::types::FromSql>(connection: &Connection, key: &str) -> rusqlite::Result<T> {
-    connection
-        .query_row("SELECT value FROM settings WHERE key = ?1", params![key], |row| row.get(0))
-        .optional()?
-        .ok_or(rusqlite::Error::QueryReturnedNoRows)
+    connection.prepare_cached("SELECT value FROM settings WHERE key = ?1")?.query_row(params![key], |row| row.get(0))
 }
 
 // SQLite integers are signed; counts and versions never reach the sign bit.

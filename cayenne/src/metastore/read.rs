@@ -23,7 +23,7 @@ impl Metastore {
     /// Reads everything but published writes.
     pub(crate) fn load(&self) -> Result<Loaded> {
         let versions = self
-            .connection
+            .connection()?
             .prepare("SELECT version, generation, rows, published_ms, superseded_ms, schema_id FROM versions ORDER BY version")
             .and_then(|mut statement| {
                 statement
@@ -42,7 +42,7 @@ impl Metastore {
             .map_err(self.failed("read versions"))?;
         let mut files = Vec::new();
         let mut statement = self
-            .connection
+            .connection()?
             .prepare(
                 "SELECT path, write_id, rows, bytes, sha256, column_stats, added_generation, removed_generation,
                         sequence, deleted_rows, schema_id, path IN (SELECT path FROM tail)
@@ -109,7 +109,7 @@ impl Metastore {
     fn each_vector(&self, mut visit: impl FnMut(&str, &RawVector) -> Result<()>) -> Result<()> {
         let failed = || self.failed("read deletion vectors");
         let mut statement = self
-            .connection
+            .connection()?
             .prepare(
                 "SELECT file, added_generation, removed_generation, rows, positions, sha256
                  FROM deletion_vectors ORDER BY file, added_generation",
@@ -135,7 +135,7 @@ impl Metastore {
 
     fn staged_deletes(&self) -> Result<Vec<StagedDelete>> {
         let raw: Vec<(String, String, Vec<u8>, Vec<u8>)> = self
-            .connection
+            .connection()?
             .prepare("SELECT write_id, file, positions, sha256 FROM staged_deletes ORDER BY write_id, file")
             .and_then(|mut statement| {
                 statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?)))?.collect()
@@ -200,7 +200,7 @@ impl Metastore {
     fn read_writes(&self, sql: &str, parameters: &[&dyn rusqlite::ToSql]) -> Result<Vec<WriteRecord>> {
         type Raw = (String, String, i64, [i64; 6], Vec<u8>, i64, Option<i64>, [Option<String>; 2], Option<Vec<u8>>);
         let raw: Vec<Raw> = self
-            .connection
+            .connection()?
             .prepare_cached(sql)
             .and_then(|mut statement| {
                 statement
@@ -266,13 +266,14 @@ impl Metastore {
 
     /// The bytes of a data file of the tail.
     pub(crate) fn tail_file(&self, path: &str) -> Result<Option<Vec<u8>>> {
-        let found = self.connection.query_row("SELECT content FROM tail WHERE path = ?1", [path], |row| row.get(0));
+        let select = self.connection()?.prepare_cached("SELECT content FROM tail WHERE path = ?1");
+        let found = select.and_then(|mut select| select.query_row([path], |row| row.get(0)));
         found.optional().map_err(self.failed("read the tail"))
     }
 
     /// Whether a data file is recorded.
     pub(crate) fn knows_file(&self, path: &str) -> Result<bool> {
-        self.connection
+        self.connection()?
             .query_row("SELECT EXISTS (SELECT 1 FROM files WHERE path = ?1)", [path], |row| row.get(0))
             .map_err(self.failed("look up a file"))
     }

@@ -11,13 +11,13 @@ impl Metastore {
     pub(super) fn runs(&self) -> Result<Vec<(String, RunRecord)>> {
         let failed = || self.failed("read indexes");
         let known: bool = self
-            .connection
+            .connection()?
             .query_row("SELECT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'lookup_runs')", [], |row| row.get(0))
             .map_err(failed())?;
         if !known {
             return Ok(Vec::new());
         }
-        self.connection
+        self.connection()?
             .prepare("SELECT file, definition, path, bytes, run FROM lookup_runs")
             .and_then(|mut statement| {
                 statement
@@ -62,6 +62,9 @@ impl Metastore {
 }
 
 pub(super) fn insert_runs(tx: &Transaction<'_>, file: &str, runs: &[RunRecord]) -> rusqlite::Result<()> {
+    if runs.is_empty() {
+        return Ok(());
+    }
     let mut insert = tx.prepare_cached(
         "INSERT OR REPLACE INTO lookup_runs (file, definition, path, bytes, run) VALUES (?1, ?2, ?3, ?4, ?5)",
     )?;

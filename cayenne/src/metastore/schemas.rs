@@ -24,7 +24,7 @@ impl Metastore {
     pub(super) fn read_schemas(&self) -> Result<Schemas> {
         type Raw = (i64, Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
         let raw: Vec<Raw> = self
-            .connection
+            .connection()?
             .prepare("SELECT schema_id, arrow_ipc, stored_ipc, defaults_ipc FROM schemas ORDER BY schema_id")
             .and_then(|mut statement| {
                 statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?)))?.collect()

@@ -23,7 +23,7 @@ impl Metastore {
     /// The contents of a file's entries of these names. `None` if one is missing or corrupt.
     pub(crate) fn statistics(&self, file: &str, names: &[String]) -> Option<Vec<Vec<u8>>> {
         let sql = "SELECT crc32, content FROM file_statistics WHERE file = ?1 AND name = ?2";
-        let mut select = self.connection.prepare(sql).ok()?;
+        let mut select = self.connection().ok()?.prepare(sql).ok()?;
         let mut contents = Vec::with_capacity(names.len());
         for name in names {
             let (crc32, content): (u32, Vec<u8>) =

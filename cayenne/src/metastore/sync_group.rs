@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex};
 
+use crate::descriptors::limit::is_out_of_descriptors;
+
 /// A commit that may not be durable yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[must_use = "what follows from a commit waits until it is durable"]
@@ -18,7 +20,10 @@ pub(crate) struct Committed(u64);
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct SyncGroup {
-    log: PathBuf,
+    /// `None` for a database in memory.
+    log: Option<PathBuf>,
+    /// The log, while its metastore is open.
+    held: Mutex<Option<Arc<File>>>,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -35,8 +40,13 @@ struct State {
 }
 
 impl SyncGroup {
-    pub(super) fn new(log: PathBuf) -> Self {
-        Self { log, state: Mutex::default(), changed: Condvar::new() }
+    pub(super) fn new(log: Option<PathBuf>) -> Self {
+        Self { log, held: Mutex::default(), state: Mutex::default(), changed: Condvar::new() }
+    }
+
+    /// Syncs go through this descriptor of the log from now on; without one each opens the log.
+    pub(super) fn hold(&self, log: Option<File>) {
+        *self.held.lock() = log.map(Arc::new);
     }
 
     /// A commit has been written to the log.
@@ -52,6 +62,11 @@ impl SyncGroup {
         (committed > 0).then_some(Committed(committed))
     }
 
+    /// Whether nothing is left to wait for.
+    pub(crate) fn is_durable(&self, commit: Committed) -> bool {
+        self.state.lock().synced >= commit.0
+    }
+
     /// Nothing may be committed after a failed sync, before the partition is opened again.
     pub(super) fn check(&self) -> io::Result<()> {
         self.state.lock().failed.as_ref().map_or(Ok(()), |failed| Err(again(failed)))
@@ -60,14 +75,23 @@ impl SyncGroup {
     /// Waits until a commit is durable. Blocks.
     ///
     /// # Errors
-    /// The log cannot be synced: it is not known whether the commit will be there after a crash.
+    /// The log cannot be synced: it is not known whether the commit will be there after a crash. If only a descriptor was
+    /// lacking, a later call may succeed.
     pub(crate) fn wait(&self, commit: Committed) -> io::Result<()> {
-        self.wait_with(commit, || match File::open(&self.log) {
-            Ok(log) => log.sync_data(),
+        self.wait_with(commit, || self.sync())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let held = self.held.lock().clone();
+        if let Some(log) = held {
+            return log.sync_data();
+        }
+        match self.log.as_ref().map(File::open) {
+            Some(Ok(log)) => log.sync_data(),
             // SQLite removes a log when all of it is in the database, and durable there.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
-        })
+            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
     }
 
     fn wait_with(&self, commit: Committed, sync: impl Fn() -> io::Result<()>) -> io::Result<()> {
@@ -89,11 +113,13 @@ impl SyncGroup {
             let outcome = sync();
             state = self.state.lock();
             state.syncing = false;
+            self.changed.notify_all();
             match outcome {
                 Ok(()) => state.synced = all,
+                // No sync was tried, so nothing was lost.
+                Err(error) if is_out_of_descriptors(&error) => return Err(error),
                 Err(error) => state.failed = Some(Arc::new(error)),
             }
-            self.changed.notify_all();
         }
     }
 }
@@ -115,7 +141,7 @@ mod tests {
 
     #[test]
     fn who_waits_at_the_same_time_shares_a_sync() {
-        let group = SyncGroup::new(PathBuf::from("none"));
+        let group = SyncGroup::new(None);
         let syncs = AtomicU64::new(0);
         let durable = AtomicU64::new(0);
         thread::scope(|scope| {
@@ -152,7 +178,7 @@ mod tests {
 
     #[test]
     fn commits_that_come_during_a_sync_wait_for_the_next_one() {
-        let group = SyncGroup::new(PathBuf::from("none"));
+        let group = SyncGroup::new(None);
         let first = group.committed();
         let later = Mutex::new(None);
         group
@@ -173,8 +199,18 @@ mod tests {
     }
 
     #[test]
+    fn a_lack_of_descriptors_is_no_failed_sync() {
+        let group = SyncGroup::new(None);
+        let commit = group.committed();
+        let error = group.wait_with(commit, || Err(rustix::io::Errno::MFILE.into())).unwrap_err();
+        assert!(is_out_of_descriptors(&error) && group.check().is_ok());
+        assert_eq!(group.state.lock().synced, 0);
+        group.wait_with(commit, || Ok(())).unwrap();
+    }
+
+    #[test]
     fn after_a_failed_sync_nothing_is_durable_any_more() {
-        let group = SyncGroup::new(PathBuf::from("none"));
+        let group = SyncGroup::new(None);
         let durable = group.committed();
         group.wait_with(durable, || Ok(())).unwrap();
         let commit = group.committed();

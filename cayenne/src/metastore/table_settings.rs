@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use rusqlite::{OptionalExtension, params};
+use rusqlite::OptionalExtension;
 
-use super::Metastore;
+use super::{Metastore, setting};
 use crate::error::{Error, Result};
 use crate::keys::spec::{ConflictDetection, DeletionMode, TableSettings};
 
@@ -65,9 +65,6 @@ impl Metastore {
     }
 
     fn optional_setting<T: rusqlite::types::FromSql>(&self, key: &str) -> Result<Option<T>> {
-        self.connection
-            .query_row("SELECT value FROM settings WHERE key = ?1", params![key], |row| row.get(0))
-            .optional()
-            .map_err(self.failed("read the settings of the table"))
+        setting(self.connection()?, key).optional().map_err(self.failed("read the settings of the table"))
     }
 }

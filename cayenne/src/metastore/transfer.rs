@@ -8,7 +8,7 @@ use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, params};
 use uuid::Uuid;
 
 use super::runs::insert_runs;
-use super::{FORMAT, Metastore, format, new_database, signed, unsigned};
+use super::{FORMAT, Metastore, new_database, signed, unsigned};
 use crate::error::{Error, Result};
 use crate::format::encoding::{Blob, Checksum};
 use crate::format::layout;
@@ -46,14 +46,14 @@ impl Metastore {
     ) -> Result<PartitionManifest> {
         let failed = || self.failed("export a version");
         let (write_id, kind, schema_id, published_ms): (Option<String>, String, i64, i64) = self
-            .connection
+            .connection()?
             .query_row(
                 "SELECT write_id, kind, schema_id, published_ms FROM versions WHERE version = ?1",
                 params![signed(version)],
                 |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?)),
             )
             .map_err(failed())?;
-        let schemas = self.export_schemas().map_err(failed())?;
+        let schemas = export_schemas(self.connection()?).map_err(failed())?;
         let schema_fingerprint = schemas
             .iter()
             .find(|schema| schema.id == schema_id)
@@ -75,7 +75,7 @@ impl Metastore {
             published_ms: unsigned(published_ms),
             rows: files.iter().map(|file| file.rows.saturating_sub(deleted(file))).sum(),
             bytes: files.iter().map(|file| file.bytes).sum(),
-            settings: self.export_settings().map_err(failed())?,
+            settings: export_settings(self.connection()?).map_err(failed())?,
             schema_id,
             schema_fingerprint,
             schemas,
@@ -98,11 +98,11 @@ impl Metastore {
         let Some(record) = self.write(write_id)?.filter(|record| record.version.is_none()) else { return Ok(None) };
         let id = write_id.to_string();
         let Some(write) = self.export_write(&id)? else { return Ok(None) };
-        let schemas = self.export_schemas().map_err(self.failed("export a write"))?;
+        let schemas = export_schemas(self.connection()?).map_err(self.failed("export a write"))?;
         let schema = schemas.into_iter().find(|schema| schema.id == write.schema_id);
         let schema = schema.ok_or_else(|| self.damaged(format!("there is no schema {}", write.schema_id)))?;
         let published_by = self
-            .connection
+            .connection()?
             .query_row("SELECT write_id FROM versions WHERE version = ?1", params![signed(version)], |row| {
                 row.get::<_, Option<String>>(0)
             })
@@ -110,7 +110,7 @@ impl Metastore {
             .map_err(self.failed("export a write"))?
             .flatten();
         let raw: Vec<(String, Vec<u8>, Vec<u8>)> = self
-            .connection
+            .connection()?
             .prepare("SELECT file, positions, sha256 FROM staged_deletes WHERE write_id = ?1 ORDER BY file")
             .and_then(|mut statement| {
                 statement.query_map(params![id], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))?.collect()
@@ -140,40 +140,6 @@ impl Metastore {
         }))
     }
 
-    fn export_settings(&self) -> rusqlite::Result<BTreeMap<String, Setting>> {
-        let mut statement = self.connection.prepare("SELECT key, value FROM settings")?;
-        let rows = statement.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, Value>(1)?)))?;
-        let mut settings = BTreeMap::new();
-        for row in rows {
-            let (key, value) = row?;
-            if OWN.contains(&key.as_str()) {
-                continue;
-            }
-            let setting = match value {
-                Value::Integer(number) => Setting::Number(number),
-                Value::Text(text) => Setting::Text(text),
-                other => return Err(rusqlite::Error::InvalidColumnType(1, key, other.data_type())),
-            };
-            settings.insert(key, setting);
-        }
-        Ok(settings)
-    }
-
-    fn export_schemas(&self) -> rusqlite::Result<Vec<ManifestSchema>> {
-        let mut statement = self
-            .connection
-            .prepare("SELECT schema_id, arrow_ipc, stored_ipc, defaults_ipc FROM schemas ORDER BY schema_id")?;
-        let schema = |row: &Row<'_>| {
-            Ok(ManifestSchema {
-                id: row.get(0)?,
-                columns: Blob(row.get(1)?),
-                stored: row.get::<_, Option<Vec<u8>>>(2)?.map(Blob),
-                defaults: row.get::<_, Option<Vec<u8>>>(3)?.map(Blob),
-            })
-        };
-        statement.query_map([], schema)?.collect()
-    }
-
     fn export_write(&self, id: &str) -> Result<Option<ManifestWrite>> {
         let write_id = self.parse_id(id)?;
         let write = |row: &Row<'_>| {
@@ -194,7 +160,7 @@ impl Metastore {
                 key_counts: row.get("key_counts")?,
             })
         };
-        self.connection
+        self.connection()?
             .query_row("SELECT * FROM writes WHERE write_id = ?1", params![id], write)
             .optional()
             .map_err(self.failed("export a write"))
@@ -204,7 +170,7 @@ impl Metastore {
         type Vector = (i64, i64, Vec<u8>, Vec<u8>);
         type Raw = (String, i64, Vec<u8>, i64, i64, Vec<u8>, String, i64, i64, Option<Vector>);
         let raw: Vec<Raw> = self
-            .connection
+            .connection()?
             .prepare(sql)
             .and_then(|mut statement| {
                 let file = |row: &Row<'_>| {
@@ -279,11 +245,40 @@ impl Metastore {
     }
 }
 
+fn export_settings(connection: &Connection) -> rusqlite::Result<BTreeMap<String, Setting>> {
+    let mut statement = connection.prepare("SELECT key, value FROM settings")?;
+    let rows = statement.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, Value>(1)?)))?;
+    let mut settings = BTreeMap::new();
+    for row in rows {
+        let (key, value) = row?;
+        if OWN.contains(&key.as_str()) {
+            continue;
+        }
+        let setting = match value {
+            Value::Integer(number) => Setting::Number(number),
+            Value::Text(text) => Setting::Text(text),
+            other => return Err(rusqlite::Error::InvalidColumnType(1, key, other.data_type())),
+        };
+        settings.insert(key, setting);
+    }
+    Ok(settings)
+}
+
+fn export_schemas(connection: &Connection) -> rusqlite::Result<Vec<ManifestSchema>> {
+    let mut statement =
+        connection.prepare("SELECT schema_id, arrow_ipc, stored_ipc, defaults_ipc FROM schemas ORDER BY schema_id")?;
+    let schema = |row: &Row<'_>| {
+        Ok(ManifestSchema {
+            id: row.get(0)?,
+            columns: Blob(row.get(1)?),
+            stored: row.get::<_, Option<Vec<u8>>>(2)?.map(Blob),
+            defaults: row.get::<_, Option<Vec<u8>>>(3)?.map(Blob),
+        })
+    };
+    statement.query_map([], schema)?.collect()
+}
+
 fn fill(tx: &Transaction<'_>, manifest: &PartitionManifest, runs: &[(String, RunRecord)]) -> rusqlite::Result<()> {
-    tx.execute_batch(format::TABLES)?;
-    tx.execute_batch(format::DELETE_TABLES)?;
-    tx.execute_batch(format::TAIL)?;
-    tx.execute_batch(format::RUNS)?;
     runs.iter().try_for_each(|(file, run)| insert_runs(tx, file, std::slice::from_ref(run)))?;
     let mut set = tx.prepare("INSERT INTO settings (key, value) VALUES (?1, ?2)")?;
     set.execute(params!["format", FORMAT])?;

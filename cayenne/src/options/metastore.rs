@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Settings of SQLite for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetastoreTuning {
-    /// Memory for pages.
+    /// Memory for pages. The default is lowered so that all open metastores of a process take at most 128 MiB.
     pub cache_bytes: u64,
     /// So much of the database is mapped into memory instead of read.
     pub mmap_bytes: u64,

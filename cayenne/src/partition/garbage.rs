@@ -10,7 +10,7 @@ use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
 use crate::format::layout;
 use crate::metastore::Expired;
-use crate::options::to_ms;
+use crate::options::{Retention, to_ms};
 use crate::partition::{Inner, Partition};
 
 /// What a garbage collection removed.
@@ -29,13 +29,18 @@ pub struct GarbageReport {
 impl Partition {
     /// Drops the versions that the retention lets go at `now` and that nobody has pinned, and removes the files
     /// that only they needed, or that were replaced and are not pinned. Readers of other versions are not disturbed.
-    /// Sees to the log of the metastore, too.
+    /// Sees to the log of the metastore, too. An idle one is opened only if a version or a file goes.
     ///
     /// # Errors
     /// [`Error::ReadOnly`](crate::Error::ReadOnly), and of the disk; what is then left behind goes at the next start.
     pub async fn collect_garbage(&self, now: SystemTime) -> Result<GarbageReport> {
         self.inner.check_writable()?;
         let now_ms = to_ms(now);
+        if self.inner.metastore.try_lock().is_some_and(|metastore| metastore.is_idle())
+            && !self.inner.state.lock().has_garbage(keeps(self.inner.options.retention, now_ms))
+        {
+            return Ok(GarbageReport::default());
+        }
         self.blocking("collecting garbage", move |inner| {
             let report = collect(inner, now_ms)?;
             let tuning = inner.tuning().metastore;
@@ -57,15 +62,19 @@ impl Partition {
     }
 }
 
+/// Whether a version stays, by its age and the time at which it was superseded. The current version has age 0, the one it
+/// superseded age 1.
+fn keeps(retention: Retention, now_ms: u64) -> impl Fn(u64, u64) -> bool {
+    let grace_ms = u64::try_from(retention.grace.as_millis()).unwrap_or(u64::MAX);
+    move |age, superseded_ms| age <= retention.versions || now_ms < superseded_ms.saturating_add(grace_ms)
+}
+
 pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> {
     let mut metastore = inner.metastore.lock();
     inner.step(Step::Expire)?;
-    let retention = inner.options.retention;
-    let grace_ms = u64::try_from(retention.grace.as_millis()).unwrap_or(u64::MAX);
-    // The current version has age 0, the one it superseded age 1.
-    let keep =
-        |age: u64, superseded_ms: u64| age <= retention.versions || now_ms < superseded_ms.saturating_add(grace_ms);
-    let expendable = inner.state.lock().expire(keep);
+    // First, so that memory forgets nothing that the metastore cannot be told of.
+    metastore.connection()?;
+    let expendable = inner.state.lock().expire(keeps(inner.options.retention, now_ms));
     if expendable.versions.is_empty() && expendable.files.is_empty() && expendable.vectors.is_empty() {
         return Ok(GarbageReport::default());
     }

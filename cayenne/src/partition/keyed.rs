@@ -145,6 +145,11 @@ impl Keyed {
         work(&mut self.index.lock())
     }
 
+    /// As [`with_index`](Self::with_index); `None` rather than wait for a large write that has the index.
+    pub(crate) fn try_with_index<T>(&self, work: impl FnOnce(&Indexed) -> T) -> Option<T> {
+        self.index.try_lock_for(std::time::Duration::from_micros(100)).map(|indexed| work(&indexed))
+    }
+
     /// Empties an index that was made for another budget or no longer suits the pinned version.
     pub(crate) fn reset_if_stale(&self, indexed: &mut Indexed, pin: &PinnedVersion) {
         let budget = self.budget();
@@ -177,6 +182,7 @@ impl Keyed {
             indexed.covered.extend(files.iter().map(|file| file.id));
             if followed {
                 indexed.generation = Some(generation);
+                indexed.index.mark_complete(generation);
             }
         });
     }

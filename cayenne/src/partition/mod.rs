@@ -10,7 +10,6 @@ pub(crate) mod verify;
 
 use std::collections::HashMap;
 use std::fmt;
-use std::fs::{File, TryLockError};
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,6 +22,7 @@ use uuid::Uuid;
 
 use self::keyed::Keyed;
 use self::pin::PinnedVersion;
+use crate::descriptors::directory_lock::PartitionLock;
 use crate::error::{Error, Place, Result};
 use crate::failpoint::{Outcome, Step};
 use crate::file::context::FileContext;
@@ -62,8 +62,8 @@ pub(crate) struct Inner {
     /// Rows were staged without a look at their keys, so the index of keys, which knows one row of each, must not answer.
     pub(crate) keys_repeat: AtomicBool,
     /// Locked by blocking work only, and before `state` where both are needed.
-    pub(crate) metastore: Mutex<Metastore>,
-    log: Arc<SyncGroup>,
+    pub(crate) metastore: Arc<Mutex<Metastore>>,
+    pub(crate) log: Arc<SyncGroup>,
     pub(crate) state: Mutex<State>,
     /// Runs of indexes.
     pub(crate) lookup: Catalog,
@@ -74,8 +74,14 @@ pub(crate) struct Inner {
     retired: AtomicBool,
     /// Nothing more is done with it.
     closed: AtomicBool,
-    /// Last, so that the directory is unlocked only after the metastore is closed.
     pub(crate) context: Arc<FileContext>,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        // Before the directory is unlocked, although the pool may have a hold on the metastore for a moment.
+        self.metastore.lock().close();
+    }
 }
 
 impl Deref for Inner {
@@ -137,11 +143,13 @@ impl Partition {
             return Self::open_with(dir, options, None, InMemory { database: create(true)?, ..InMemory::default() });
         }
         layout::create_directory(dir)?;
-        let lock = lock(dir)?;
+        let lock = PartitionLock::take(dir)?;
         if dir.join(layout::METASTORE).exists() {
             return Err(Error::AlreadyExists { path: dir.to_path_buf() });
         }
-        layout::create_directory(&dir.join(layout::FILES))?;
+        // Its entry is synced together with the metastore's.
+        let files = dir.join(layout::FILES);
+        std::fs::create_dir_all(&files).map_err(|source| Error::io("create directory", &files, source))?;
         create(false)?;
         Metastore::put_in_place(dir)?;
         Self::open_locked(dir, options, Some(lock))
@@ -156,7 +164,7 @@ impl Partition {
         if !dir.join(layout::METASTORE).exists() {
             return Err(Error::NotAPartition { path: dir.to_path_buf() });
         }
-        let lock = lock(dir)?;
+        let lock = PartitionLock::take(dir)?;
         Self::open_locked(dir, options, Some(lock))
     }
 
@@ -174,14 +182,19 @@ impl Partition {
         Self::open_locked(dir, options, None)
     }
 
-    pub(crate) fn open_locked(dir: &Path, options: PartitionOptions, lock: Option<File>) -> Result<Self> {
+    /// Whether a writer, in this process or another, has the partition in `dir` open. Blocks.
+    pub fn is_in_use(dir: &Path) -> bool {
+        matches!(PartitionLock::take(dir), Err(Error::InUse { .. }))
+    }
+
+    pub(crate) fn open_locked(dir: &Path, options: PartitionOptions, lock: Option<PartitionLock>) -> Result<Self> {
         Self::open_with(dir, PartitionOptions { in_memory: None, ..options }, lock, InMemory::default())
     }
 
     pub(crate) fn open_with(
         dir: &Path,
         options: PartitionOptions,
-        lock: Option<File>,
+        lock: Option<PartitionLock>,
         memory: InMemory,
     ) -> Result<Self> {
         let dir = std::path::absolute(dir).map_err(|source| Error::io("resolve", dir, source))?;
@@ -190,7 +203,8 @@ impl Partition {
             None | Some(Outcome::Continue) => Ok(()),
             Some(Outcome::Fail | Outcome::Crash) => Err(Error::Failpoint(Step::Convert)),
         };
-        let (metastore, identity) = Metastore::open(&dir, read_only, memory.database, convert)?;
+        let (shared, identity) = Metastore::open(&dir, read_only, memory.database, convert)?;
+        let metastore = shared.lock();
         let place = Arc::new(Place { table: identity.table.clone(), partition: identity.partition.clone() });
         let (settings, encoding) = metastore.table_settings()?;
         // Before the keys of staged writes are read, which would look corrupt.
@@ -217,15 +231,17 @@ impl Partition {
             }
             None => None,
         };
+        let (keys_repeat, log) = (metastore.keys_repeat()?, Arc::clone(metastore.log()));
+        drop(metastore);
         let partition = Self {
             inner: Arc::new(Inner {
                 identity,
                 settings,
                 keyed,
-                keys_repeat: AtomicBool::new(metastore.keys_repeat()?),
+                keys_repeat: AtomicBool::new(keys_repeat),
                 lookup: Catalog::new(options.memory_pool.clone()),
-                log: Arc::clone(metastore.log()),
-                metastore: Mutex::new(metastore),
+                log,
+                metastore: shared,
                 state: Mutex::new(state),
                 read_only,
                 damage: Mutex::default(),
@@ -254,15 +270,13 @@ impl Partition {
 
     /// Ends all work with the partition and releases its lock, whoever still has a clone, a writer or a pin: all that they do
     /// from now on is [`Error::Closed`], but for scans that were planned before, which go on as long as their files are there.
-    /// What was being committed is committed first. The log of the metastore is written into it. Blocks.
+    /// What was being committed is committed first. The log of a metastore that is not idle is written into it. Blocks.
     pub fn close(&self) {
         self.inner.closed.store(true, Ordering::SeqCst);
         // Whoever commits has this lock, and after it finds the metastore closed.
         self.inner.metastore.lock().close();
-        if let Some(lock) = &self.inner.lock
-            && let Err(error) = lock.unlock()
-        {
-            tracing::warn!(dir = %self.inner.dir.display(), %error, "the lock of a closed partition stays until its last user has gone");
+        if let Some(lock) = &self.inner.lock {
+            lock.release();
         }
     }
 
@@ -498,21 +512,6 @@ impl Inner {
         }
         layout::remove_partial(&self.dir.join(layout::FILES))?;
         layout::remove_file(&self.dir.join(layout::NEW_METASTORE))
-    }
-}
-
-pub(crate) fn lock(dir: &Path) -> Result<File> {
-    let path = dir.join(layout::LOCK);
-    let file = File::options()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(&path)
-        .map_err(|source| Error::io("open the lock file", &path, source))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(Error::InUse { path: dir.to_path_buf() }),
-        Err(TryLockError::Error(source)) => Err(Error::io("lock", &path, source)),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use crate::descriptors::directory_lock::PartitionLock;
 use crate::error::{Error, Result};
 use crate::format::layout;
 
@@ -52,7 +53,7 @@ fn refused(dir: &Path, entry: &Path, detail: &'static str) -> Error {
 /// # Errors
 /// [`Error::InUse`]; of the disk.
 pub fn set_metastore_aside(dir: &Path, aside: &Path) -> Result<()> {
-    let _lock = dir.exists().then(|| crate::partition::lock(dir)).transpose()?;
+    let _lock = dir.exists().then(|| PartitionLock::take(dir)).transpose()?;
     // What was set aside first is what may be worth a look; later ones are of attempts to replace it.
     let aside = &if aside.exists() { aside.join("later") } else { aside.to_path_buf() };
     // The database first: without its log it would pass for an older state.

@@ -35,12 +35,15 @@ pub struct VerifyReport {
 
 impl Partition {
     /// What is known to be wrong with the directory, without reading it: the metastore or the folder of files is gone, or a reader
-    /// or [`verify`](Self::verify) has met a damaged file that is still needed. Looks at two directory entries.
+    /// or [`verify`](Self::verify) has met a damaged file that is still needed. Opens no file.
     pub fn damage(&self) -> Option<String> {
         let inner = &self.inner;
         let is_gone = |name: &&str| !inner.in_memory() && matches!(inner.dir.join(name).try_exists(), Ok(false));
         if let Some(gone) = [layout::METASTORE, layout::FILES].into_iter().find(is_gone) {
             return Some(format!("{} is gone", inner.dir.join(gone).display()));
+        }
+        if inner.metastore.try_lock().is_some_and(|metastore| metastore.is_replaced()) {
+            return Some(format!("{} was replaced", inner.dir.join(layout::METASTORE).display()));
         }
         let file = inner.damage.lock().clone()?;
         let needed = inner.state.lock().living_files().any(|living| living.id == file.id);
@@ -80,6 +83,7 @@ fn verify(inner: &Arc<Inner>) -> Result<VerifyReport> {
         match verify_file(inner, &file) {
             Ok(bytes) => report.bytes += bytes,
             Err(_) if !still_known(inner, &file) => continue,
+            Err(error) if error.is_out_of_descriptors() => return Err(error),
             Err(error) => report.damaged.push(DamagedFile { file: file.name.clone(), problem: error.to_string() }),
         }
         report.files += 1;

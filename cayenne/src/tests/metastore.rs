@@ -34,7 +34,7 @@ async fn settings_are_in_force_and_the_log_is_drained_beside_commits() {
     assert!(content(layout::METASTORE_LOG).is_empty());
 
     let setting = |name| -> i64 {
-        partition.inner.metastore.lock().connection().pragma_query_value(None, name, |row| row.get(0)).unwrap()
+        partition.inner.metastore.lock().connection().unwrap().pragma_query_value(None, name, |row| row.get(0)).unwrap()
     };
     assert_eq!(["cache_size", "mmap_size", "busy_timeout", "wal_autocheckpoint"].map(setting), [-5120, 1 << 20, 20, 0]);
     let other = rusqlite::Connection::open(dir.path().join(layout::METASTORE)).unwrap();

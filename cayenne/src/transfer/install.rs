@@ -12,13 +12,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::fetch::Fetch;
 use super::source::FileSource;
+use crate::descriptors::directory_lock::PartitionLock;
 use crate::error::{Error, Result};
 use crate::failpoint::{Outcome, Step};
 use crate::format::layout;
 use crate::manifest::partition::PartitionManifest;
 use crate::metastore::Metastore;
 use crate::options::PartitionOptions;
-use crate::partition::{InMemory, Partition, lock};
+use crate::partition::{InMemory, Partition};
 
 /// How files are fetched.
 #[derive(Debug, Clone)]
@@ -131,7 +132,7 @@ impl Partition {
             let dir = dir.clone();
             blocking(manifest, move || {
                 layout::create_directory(&dir)?;
-                let lock = lock(&dir)?;
+                let lock = PartitionLock::take(&dir)?;
                 if dir.join(layout::METASTORE).exists() {
                     return Err(Error::AlreadyExists { path: dir });
                 }

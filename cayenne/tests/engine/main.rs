@@ -11,6 +11,7 @@ mod failing_step;
 mod file_order;
 mod format;
 mod gate;
+mod get;
 mod harness;
 mod in_memory;
 mod key_speed;

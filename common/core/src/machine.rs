@@ -1,6 +1,8 @@
 //! Default limits that follow from the machine: its memory or the limit of the process's cgroup, and the size of a disk.
 use std::{fs, path::Path};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 /// Taken for the memory of a machine that does not tell it.
 const ASSUMED_MEMORY: u64 = 8 << 30;
 /// With less, ordinary batches would be refused.
@@ -56,6 +58,21 @@ fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     // A container may have its own group mounted as the root, while `path` is the host's. No limit reads `max`.
     let limit = |group: &Path| fs::read_to_string(root.join(mount).join(group).join(file)).ok()?.trim().parse().ok();
     Path::new(path.trim_start_matches('/')).ancestors().filter_map(limit).min()
+}
+
+/// Raises the soft limit of open files to the hard one. The usual 1,024 is only there for programs that call `select`.
+///
+/// # Errors
+/// The system refuses; the limit stays.
+pub fn raise_descriptor_limit() -> std::io::Result<()> {
+    /// Linux's default for the most that a process may have.
+    const UNLIMITED: u64 = 1 << 20;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = maximum.unwrap_or(UNLIMITED);
+    if current.is_some_and(|current| current < wanted) {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum })?;
+    }
+    Ok(())
 }
 
 /// The most bytes that queries may spill into a directory: the size of its file system, not DataFusion's fixed 100 GiB.

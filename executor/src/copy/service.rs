@@ -22,7 +22,12 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-use crate::{fetch::MAX_RANGE, host::PartitionHost, ids::write_id, storage::from_storage};
+use crate::{
+    fetch::MAX_RANGE,
+    host::PartitionHost,
+    ids::write_id,
+    storage::{from_storage, out_of_descriptors},
+};
 
 /// Largest piece of a manifest.
 const PIECE: usize = 1 << 20;
@@ -119,6 +124,7 @@ impl TransferService {
             )));
         }
         read.await.inspect_err(|_| self.host.report_damage()).map_err(|error| match error.kind() {
+            _ if cayenne::is_out_of_descriptors(&error) => out_of_descriptors(&format!("reading file {file}"), &error),
             io::ErrorKind::NotFound | io::ErrorKind::InvalidData => Error::corrupt(format!("file {file}: {error}")),
             _ => Error::internal(format!("reading file {file}: {error}")),
         })
@@ -140,6 +146,13 @@ impl Transfer for TransferService {
             Ok(proto::ExportChunk { export_id: id.to_string(), manifest: piece })
         });
         Ok(Response::new(stream::iter(pieces).boxed()))
+    }
+
+    async fn compare(&self, request: Request<proto::CompareRequest>) -> Result<Response<proto::CompareReply>, Status> {
+        self.host.check_lease()?;
+        let followed = request.into_inner().partitions;
+        let other = followed.iter().filter(|files| self.host.has_other_files(files));
+        Ok(Response::new(proto::CompareReply { partition_ids: other.map(|files| files.partition_id).collect() }))
     }
 
     async fn read(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {

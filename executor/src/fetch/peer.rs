@@ -14,7 +14,7 @@ use ancho_common::{
     ids::{PartitionId, WriteId},
     plan::channels::Channels,
 };
-use ancho_proto::v1::{ExportRequest, ReadRequest, transfer_client::TransferClient};
+use ancho_proto::v1::{CompareRequest, ExportRequest, FollowedFiles, ReadRequest, transfer_client::TransferClient};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cayenne::{FileSource, ManifestFile, ManifestRun, PartitionManifest};
@@ -78,6 +78,20 @@ impl Peer {
             export_id = piece.export_id;
         }
         Ok((json, Self { client, export_id, throttle: None, fetched: AtomicU64::new(0) }))
+    }
+
+    /// Asks which of these partitions have other files there. Of a release that cannot tell, all of them.
+    pub(crate) async fn compare(channels: &Channels, url: &str, partitions: &[FollowedFiles]) -> Result<Vec<u64>> {
+        let mut client = TransferClient::new(channels.get(url)?);
+        let silent = |_| Error::unavailable(format!("executor {url} does not answer"));
+        let request = CompareRequest { partitions: partitions.to_vec() };
+        match timeout(PATIENCE, client.compare(request)).await.map_err(silent)? {
+            Ok(reply) => Ok(reply.into_inner().partition_ids),
+            Err(status) if status.code() == Code::Unimplemented => {
+                Ok(partitions.iter().map(|files| files.partition_id).collect())
+            }
+            Err(status) => Err(status.into()),
+        }
     }
 
     /// Bytes that came.

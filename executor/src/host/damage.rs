@@ -1,6 +1,9 @@
 //! Damage that shows while a partition is open. The partition is reported as hindered, which gets it replaced if a replica, the
 //! store or a source has its rows. Whoever met the damage is told to try again, and then hears from the schedulers how it stands.
-use std::time::{Duration, Instant};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
@@ -12,6 +15,9 @@ use super::{Duty, PartitionHost, slot::Slot};
 
 /// For so long after damage was seen, failures are put down to it: requests may outlast the partition's replacement.
 const AFTERMATH: Duration = Duration::from_secs(5);
+
+/// Partitions whose directories are checked in one sweep.
+const CHECKED_IN_TURN: usize = 256;
 
 impl PartitionHost {
     /// Whether what was just staged is on a disk that somebody will find it on: an open metastore takes writes also after it was
@@ -35,7 +41,7 @@ impl PartitionHost {
     }
 
     /// Looks at partitions again as soon as they are reported or verified, for as long as it is polled.
-    pub(crate) async fn replace_damaged(self: std::sync::Arc<Self>) {
+    pub(crate) async fn replace_damaged(self: Arc<Self>) {
         loop {
             self.damage_reported.notified().await;
             for slot in self.all_slots() {
@@ -48,8 +54,19 @@ impl PartitionHost {
 
     /// Stops serving partitions that are damaged.
     pub(crate) fn report_damage(&self) {
-        for slot in self.all_slots() {
-            let Some(damage) = damage(&slot) else { continue };
+        self.report_damage_of(&self.all_slots());
+    }
+
+    /// As [`report_damage`](Self::report_damage), of the next few partitions.
+    pub(super) fn report_damage_in_turn(&self) {
+        let slots = self.all_slots();
+        let turn = self.damage_turn.fetch_add(1, Ordering::Relaxed) % slots.len().div_ceil(CHECKED_IN_TURN).max(1);
+        self.report_damage_of(slots.chunks(CHECKED_IN_TURN).nth(turn).unwrap_or_default());
+    }
+
+    fn report_damage_of(&self, slots: &[Arc<Slot>]) {
+        for slot in slots {
+            let Some(damage) = damage(slot) else { continue };
             let Some(assignment) =
                 slot.assignment().filter(|assignment| assignment.duty == Duty::Hold || assignment.is_protected())
             else {
@@ -63,7 +80,7 @@ impl PartitionHost {
                 error!(%damage, "a damaged partition is not served any more");
                 // Readers try again until it is known whether it can be replaced.
                 slot.hinder(assignment.epoch, Some(Error::stale_route(damage.message)));
-                self.announce();
+                self.announce_slot(slot);
                 self.damage_reported.notify_one();
             }
         }

@@ -1,12 +1,12 @@
 //! What a follower does: it stages each write that the primary has sealed, and takes over the files that the primary has
 //! rewritten, since writes name the rows that they delete by file and position.
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
 };
-use ancho_proto::v1::ExportRequest;
+use ancho_proto::v1::{ExportRequest, FollowedFiles};
 use cayenne::{Alignment, InstallOptions, Partition, PartitionManifest, StagedManifest};
 use futures::{StreamExt, stream};
 use tracing::{debug, warn};
@@ -18,6 +18,8 @@ use crate::{fetch::Peer, storage::from_storage};
 const ALIGN_EVERY: Duration = Duration::from_secs(1);
 /// … and after how many such rounds that of any other one.
 const IDLE_ROUNDS: u64 = 10;
+/// Partitions that one call asks a primary about.
+const COMPARED_AT_ONCE: usize = 1000;
 /// Partitions that are aligned at a time.
 const AT_ONCE: usize = 4;
 /// How long versions and assignments of a partition may wait for the primary's answer.
@@ -64,25 +66,49 @@ impl PartitionHost {
 
     /// Takes over what primaries rewrite, for as long as it is polled.
     pub(crate) async fn follow_primaries(self: Arc<Self>) {
-        let mut seen: HashMap<PartitionId, u64> = HashMap::new();
         for round in 1_u64.. {
             tokio::time::sleep(ALIGN_EVERY).await;
-            if round.is_multiple_of(IDLE_ROUNDS) {
-                seen.clear();
+            let changed = std::mem::take(&mut *self.changed_followers.lock());
+            let due = match round.is_multiple_of(IDLE_ROUNDS) {
+                true => self.all_slots(),
+                false => changed.into_iter().filter_map(|id| self.slot(id)).collect(),
+            };
+            let mut by_primary: BTreeMap<String, Vec<FollowedFiles>> = BTreeMap::new();
+            for (url, files) in due.iter().filter_map(|slot| followed_files(slot)) {
+                by_primary.entry(url).or_default().push(files);
             }
-            let mut due = self.all_slots();
-            due.retain(|slot| seen.insert(slot.id, slot.committed()) != Some(slot.committed()));
             let host = &self;
-            let align = |slot: Arc<Slot>| async move {
-                if let Some(assignment) = slot.assignment()
-                    && let Some(url) = &assignment.primary
-                    && let Err(error) = host.align(&slot, &Primary { url, epoch: assignment.epoch }).await
+            let follow = |(url, partitions): (String, Vec<FollowedFiles>)| async move {
+                if let Err(error) = host.follow_primary(&url, &partitions).await {
+                    debug!(%url, %error, "a primary does not say which files it has rewritten");
+                }
+            };
+            stream::iter(by_primary).for_each_concurrent(AT_ONCE, follow).await;
+        }
+    }
+
+    /// Aligns those of these partitions that have other files at their primary.
+    async fn follow_primary(&self, url: &str, partitions: &[FollowedFiles]) -> Result<()> {
+        for some in partitions.chunks(COMPARED_AT_ONCE) {
+            let other = Peer::compare(self.copies.channels(), url, some).await?;
+            let align = |id: u64| async move {
+                if let Some(slot) = self.slot(PartitionId(id))
+                    && let Some((url, epoch)) = slot.primary()
+                    && let Err(error) = self.align(&slot, &Primary { url: &url, epoch }).await
                 {
                     debug!(place = %slot.place(), %error, "the primary's files are not taken over yet");
                 }
             };
-            stream::iter(due).for_each_concurrent(AT_ONCE, align).await;
+            stream::iter(other).for_each_concurrent(AT_ONCE, align).await;
         }
+        Ok(())
+    }
+
+    /// Whether a follower is to ask for the files of a partition that is held here. Touches no disk.
+    pub(crate) fn has_other_files(&self, theirs: &FollowedFiles) -> bool {
+        let held = self.slot(PartitionId(theirs.partition_id)).filter(|slot| slot.epoch() == Some(theirs.epoch));
+        let Some(partition) = held.and_then(|slot| slot.partition().ok()) else { return false };
+        !partition.pin(Some(theirs.version)).is_ok_and(|pin| pin.files_digest().as_bytes()[..] == theirs.digest[..])
     }
 
     /// Makes the files here those of the primary. They are fetched while writes go on; only the swap holds versions up.
@@ -97,7 +123,7 @@ impl PartitionHost {
         let swapped = self.swap(slot, &partition, primary, alignment).await;
         drop(work);
         self.note_written(&partition);
-        self.announce();
+        self.announce_slot(slot);
         swapped
     }
 
@@ -150,6 +176,14 @@ impl PartitionHost {
         alignment.fetch(&manifest, Arc::new(peer), &self.copies.install_options()).await.map_err(not_aligned)?;
         Ok(Some(manifest))
     }
+}
+
+/// The primary of a partition that follows one, and the files that it has here.
+fn followed_files(slot: &Slot) -> Option<(String, FollowedFiles)> {
+    let (url, epoch) = slot.primary()?;
+    let pin = slot.fit_partition().ok()?.pin(None).ok()?;
+    let digest = pin.files_digest().as_bytes().iter().copied().collect();
+    Some((url, FollowedFiles { partition_id: slot.id.0, epoch, version: pin.version(), digest }))
 }
 
 fn not_aligned(error: cayenne::Error) -> Error {

@@ -11,6 +11,7 @@
 //! * `open` – what is on disk at start
 //! * `reconcile` – disk brought in line with a set of assignments
 //! * `seen` – the newest cluster state that it has acted on; `rejoin`: what it does after a restore
+//! * `report` – what the schedulers are told of the partitions
 //! * `restore` – partitions whose rows are not on this disk
 //! * `publish` – staged writes become versions, strictly one after the other
 //! * `scan` – plans over pinned versions
@@ -23,19 +24,23 @@
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
 mod adopt;
+pub mod assigned;
 pub mod assignment;
 mod columns;
 mod damage;
 mod follow;
+mod mailbox;
 mod open;
 mod publish;
 mod reconcile;
 mod rejoin;
+mod report;
 mod restore;
 mod row_names;
 mod scan;
 mod seen;
 mod serve;
+mod shares;
 mod slot;
 mod sweep;
 mod table_params;
@@ -46,9 +51,9 @@ mod usage;
 mod verify;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicUsize},
     time::{Duration, Instant},
 };
 
@@ -61,17 +66,14 @@ use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-pub(crate) use self::seen::{SeenFile, Told};
 use self::slot::Slot;
 pub use self::{
     assignment::{Assignment, Assignments, Duty, Wanted},
     table_params::TableTuning,
     verify::verify_directory,
 };
+pub(crate) use self::{mailbox::Mailbox, seen::SeenFile};
 use crate::{fetch::Copies, lease::Lease, options::RestoreLimits, snapshots::Snapshots};
-
-/// Hindrances that are reported. They travel with every beat; when there are more, one cause is behind them all.
-const MOST_HINDRANCES: usize = 200;
 
 /// A partition that can be served now.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -178,10 +180,18 @@ pub struct PartitionHost {
     /// Index of the last set of assignments that was applied; `None` before the first.
     applied: Mutex<Option<u64>>,
     seen: Arc<SeenFile>,
-    reconciling: tokio::sync::Mutex<()>,
+    reconciling: tokio::sync::Mutex<reconcile::Reconciled>,
     /// When a partition that can be replaced was last seen damaged.
     damaged_at: Mutex<Option<Instant>>,
     damage_reported: tokio::sync::Notify,
+    /// Counts the sweeps' checks for damage.
+    damage_turn: AtomicUsize,
+    /// Followers that were written to or assigned since they last compared their files with the primary's.
+    changed_followers: Mutex<BTreeSet<PartitionId>>,
+    /// Held while a report is renewed: one that tries a slot's work lock must not take another one's try for work.
+    reporting: Mutex<report::Reporting>,
+    /// Grows when a partition begins or ceases to be served under an epoch; new versions do not count.
+    served: watch::Sender<u64>,
     loaded: watch::Sender<Arc<Vec<LoadedPartition>>>,
     hindered: watch::Sender<Arc<Vec<HinderedPartition>>>,
     /// Grows with every change that a waiting request may be waiting for.
@@ -213,6 +223,11 @@ impl PartitionHost {
         self.loaded.subscribe()
     }
 
+    /// Changes when [`loaded`](Self::loaded) has other partitions or epochs.
+    pub(crate) fn served(&self) -> watch::Receiver<u64> {
+        self.served.subscribe()
+    }
+
     /// What is assigned and cannot be served now, the first 200 by id; changes are sent when they happen.
     #[must_use]
     pub fn hindered(&self) -> watch::Receiver<Arc<Vec<HinderedPartition>>> {
@@ -240,6 +255,10 @@ impl PartitionHost {
         self.all_slots().iter().map(|slot| info(slot)).collect()
     }
 
+    pub(crate) fn partition_count(&self) -> usize {
+        self.slots.read().len()
+    }
+
     /// Where the memory of writes is accounted.
     pub(crate) fn memory_pool(&self) -> Option<Arc<dyn MemoryPool>> {
         self.options.partitions.memory_pool.clone()
@@ -264,26 +283,6 @@ impl PartitionHost {
         self.slots.read().values().cloned().collect()
     }
 
-    /// Something changed: waiting requests look again, and the report upwards is renewed if it differs.
-    fn announce(&self) {
-        self.renew_report();
-        self.changes.send_modify(|n| *n += 1);
-    }
-
-    /// Renews the report upwards if it differs. Whoever releases a slot's work lock calls it (or `announce`), changed
-    /// or not: the report of another one may have left the slot out because it was locked.
-    fn renew_report(&self) {
-        let slots = self.all_slots();
-        self.hindered.send_if_modified(|former| {
-            let newer = slots.iter().filter_map(|slot| report_hindrance(slot, former)).take(MOST_HINDRANCES).collect();
-            replace(former, newer)
-        });
-        self.loaded.send_if_modified(|former| {
-            let newer = slots.iter().filter_map(|slot| report(slot, former)).collect();
-            replace(former, newer)
-        });
-    }
-
     /// Looks until `look` finds something or `wait` is over.
     async fn wait_for<T>(&self, wait: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
         let deadline = Instant::now() + wait;
@@ -299,42 +298,6 @@ impl PartitionHost {
             }
         }
     }
-}
-
-/// A partition that is being worked on keeps its former report: half-way to its next version it would look unfit, and
-/// taking that back and forth costs the cluster a commit each.
-fn report(slot: &Slot, former: &[LoadedPartition]) -> Option<LoadedPartition> {
-    if slot.work.try_lock().is_err() {
-        let kept = former.iter().find(|l| l.partition == slot.id);
-        return kept.filter(|l| slot.epoch() == Some(l.epoch)).cloned();
-    }
-    loaded(slot)
-}
-
-fn report_hindrance(slot: &Slot, former: &[HinderedPartition]) -> Option<HinderedPartition> {
-    if slot.work.try_lock().is_err() {
-        return former.iter().find(|h| h.partition == slot.id).cloned();
-    }
-    slot.hindered()
-}
-
-/// Answers whether that is another list.
-fn replace<T: PartialEq>(former: &mut Arc<Vec<T>>, newer: Vec<T>) -> bool {
-    let changed = **former != newer;
-    if changed {
-        *former = Arc::new(newer);
-    }
-    changed
-}
-
-fn loaded(slot: &Slot) -> Option<LoadedPartition> {
-    let epoch = slot.epoch()?;
-    let version = slot.fit_partition().ok()?.version();
-    (slot.standing(version) == tenure::Standing::Current).then_some(LoadedPartition {
-        partition: slot.id,
-        epoch,
-        version,
-    })
 }
 
 fn info(slot: &Slot) -> PartitionInfo {

@@ -25,6 +25,7 @@ use crate::{
     identity::DataDir,
     lease::Lease,
     snapshots::Snapshots,
+    storage::from_storage,
 };
 
 /// Partitions opened at the same time: each waits for the disk most of the time.
@@ -84,7 +85,11 @@ impl PartitionHost {
             seen: Arc::new(super::SeenFile::open(data_dir.path())?),
             damaged_at: Mutex::new(None),
             damage_reported: tokio::sync::Notify::new(),
-            reconciling: tokio::sync::Mutex::new(()),
+            reconciling: tokio::sync::Mutex::default(),
+            damage_turn: Default::default(),
+            changed_followers: Mutex::default(),
+            reporting: Mutex::default(),
+            served: watch::Sender::new(0),
             loaded: watch::Sender::new(Arc::default()),
             hindered: watch::Sender::new(Arc::default()),
             changes: watch::Sender::new(0),
@@ -138,6 +143,10 @@ pub(super) fn open_one(id: PartitionId, path: &Path, options: cayenne::Partition
         Err(e) if e.is_unsupported_format() => {
             warn!(path = %path.display(), error = %e, "a partition of another release is kept and not served");
             Store::Unsupported(ancho_common::error::Error::unsupported(format!("partition id {id}: {e}")))
+        }
+        Err(e) if e.is_retryable() => {
+            warn!(path = %path.display(), error = %e, "a partition cannot be opened for now");
+            Store::Unsupported(from_storage(&format!("opening partition id {id}"), e))
         }
         Err(e) => {
             error!(path = %path.display(), error = %e, "partition cannot be opened and is not served");

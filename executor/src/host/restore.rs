@@ -100,7 +100,7 @@ impl PartitionHost {
             if let Some(host) = host.upgrade()
                 && hindered.still_missing(hindrance)
             {
-                host.announce();
+                host.announce_slot(&hindered);
             }
         };
         let (host, restored) = (Arc::downgrade(self), Arc::clone(slot));

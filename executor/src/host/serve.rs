@@ -106,9 +106,14 @@ impl PartitionHost {
             let settled = known > epoch || (known == epoch && looked_at);
             settled.then_some(slot)
         };
-        let slot = match self.wait_for(self.options.assignment_wait, ready).await {
-            Some(slot) => slot,
-            None => self.slot(partition).ok_or_else(|| self.unknown(partition))?,
+        let slot = loop {
+            let served = *self.served.borrow();
+            match self.wait_for(self.options.assignment_wait, ready).await {
+                Some(slot) => break slot,
+                // Thousands of new partitions take longer than one wait: it is among them while they keep coming.
+                None if *self.served.borrow() != served && self.reconciling.try_lock().is_err() => {}
+                None => break self.slot(partition).ok_or_else(|| self.unknown(partition))?,
+            }
         };
         self.check_lease()?;
         self.check_epoch(&slot, epoch)?;
@@ -149,37 +154,6 @@ impl PartitionHost {
         if let Some(slot) = self.slot(partition) {
             slot.note_staged(write, epoch);
         }
-    }
-
-    /// Whether a write is durable and not visible in any partition.
-    pub(crate) fn is_staged(&self, write: WriteId) -> bool {
-        let mut open = self.all_slots().into_iter().filter_map(|slot| slot.partition().ok());
-        open.any(|partition| partition.staged_write(write.0).is_some())
-    }
-
-    /// Drops a write wherever it is staged. Fine if it is nowhere.
-    ///
-    /// # Errors
-    /// `Conflict` when it is known to be committed: then nothing is dropped.
-    pub(crate) async fn discard(&self, write: WriteId) -> Result<()> {
-        let slots = self.all_slots();
-        if let Some(slot) = slots.iter().find(|slot| slot.is_committed(write)) {
-            return Err(Error::conflict(format!("{}: write {write} is committed and stays", slot.place())));
-        }
-        let mut first_error = Ok(());
-        for slot in slots {
-            let Ok(partition) = slot.partition() else { continue };
-            if partition.staged_write(write.0).is_none() {
-                continue;
-            }
-            let _work = slot.work.lock().await;
-            match partition.discard(write.0).await {
-                Ok(()) => slot.note_discarded(write),
-                Err(e) => first_error = first_error.and(Err(from_storage(&slot.place(), e))),
-            }
-        }
-        self.renew_report();
-        first_error
     }
 
     pub(super) fn unknown(&self, partition: PartitionId) -> Error {

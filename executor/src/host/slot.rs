@@ -37,7 +37,8 @@ pub(super) enum Store {
     Open(Partition),
     /// A partition that cannot be opened, and why. It stays on disk for repair.
     Damaged(String),
-    /// A partition in the format of another release. It may be intact, so nothing replaces or removes it.
+    /// A partition in the format of another release, or one that cannot be opened for now, as for lack of descriptors. It may be
+    /// intact, so nothing replaces it.
     Unsupported(Error),
 }
 
@@ -118,6 +119,13 @@ impl Slot {
 
     pub(super) fn assignment(&self) -> Option<Assignment> {
         self.state.lock().assignment.clone()
+    }
+
+    /// The URL of the primary that it follows, and the epoch.
+    pub(super) fn primary(&self) -> Option<(String, u64)> {
+        let state = self.state.lock();
+        let assignment = state.assignment.as_ref()?;
+        Some((assignment.primary.clone()?, assignment.epoch))
     }
 
     pub(super) fn epoch(&self) -> Option<u64> {

@@ -1,42 +1,20 @@
 //! Partitions follow the parameters of their table, and compaction looks after them.
-use std::collections::HashMap;
-
 use ancho_common::{
     error::{Error, Result},
-    ids::{PartitionId, TableId},
+    ids::PartitionId,
 };
 use cayenne::{CompactionReport, CompactionStats, Partition};
 use futures::future::join_all;
 use tracing::warn;
 
-use super::{Assignment, PartitionHost};
+use super::{Assignment, PartitionHost, shares::Shares};
 use crate::storage::from_storage;
-
-/// How many partitions share what is given to a table, or to all.
-#[derive(Debug, Default)]
-pub(super) struct Shares {
-    of_table: HashMap<TableId, usize>,
-    /// Partitions that keep an index of keys and have no memory of their own for it.
-    keyed: usize,
-}
-
-impl Shares {
-    pub(super) fn of(assignments: impl Iterator<Item = Assignment>) -> Self {
-        let mut shares = Self::default();
-        for assignment in assignments {
-            *shares.of_table.entry(assignment.table_id).or_default() += 1;
-            let keyed = !assignment.settings.primary_key.is_empty();
-            shares.keyed += usize::from(keyed && assignment.tuning.key_memory_bytes.is_none());
-        }
-        shares
-    }
-}
 
 impl PartitionHost {
     /// Puts the parameters of an assignment in force and has compaction look after the partition.
     pub(super) fn tend(&self, partition: &Partition, assignment: &Assignment, shares: &Shares) {
-        let partitions = shares.of_table.get(&assignment.table_id).copied().unwrap_or(1);
-        let key_share = self.options.key_memory_bytes / shares.keyed.max(1);
+        let partitions = shares.of_table(assignment.table_id);
+        let key_share = self.options.key_memory_bytes / shares.keyed().max(1);
         let tuning = assignment.tuning.for_partition(&self.options.partitions, partitions, key_share);
         let tuning = cayenne::Tuning { follows: assignment.primary.is_some(), ..tuning };
         if *partition.tuning() != tuning
@@ -45,6 +23,7 @@ impl PartitionHost {
             // How rows are laid down is no reason to keep them from anybody.
             warn!(place = %assignment.place(), %error, "parameters of the table are not in force");
         }
+        self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {
             runner.add(partition);
             if partition.lacks_indexes().unwrap_or(false) || partition.lacks_keys().unwrap_or(false) {
@@ -63,8 +42,16 @@ impl PartitionHost {
 
     /// Something was published in a partition.
     pub(super) fn note_written(&self, partition: &Partition) {
+        self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {
             runner.written(partition);
+        }
+    }
+
+    /// Has a follower compare its files with the primary's soon.
+    fn note_follower(&self, partition: &Partition) {
+        if partition.tuning().follows {
+            self.changed_followers.lock().insert(PartitionId(partition.identity().partition_id));
         }
     }
 

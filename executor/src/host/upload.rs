@@ -37,7 +37,7 @@ impl PartitionHost {
         if pin.partition().tuning().memory_bound.is_some() {
             return Err(Error::unsupported("a dataset with `mode: memory` has no snapshots; give it `mode: file`"));
         }
-        let _one = self.snapshots().uploads.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
+        let _one = self.snapshots().upload_turn(pin.summary().bytes).await?;
         let mut manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
         let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {
             Some(former) => files_of(&store, &former).await,

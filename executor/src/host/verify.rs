@@ -1,5 +1,8 @@
 //! Partitions are read again, to see whether they still hold what was written to them.
-use std::path::{Path, PathBuf};
+use std::{
+    collections::HashSet,
+    path::{Path, PathBuf},
+};
 
 use ancho_common::{
     error::{Error, Result},
@@ -17,9 +20,10 @@ impl PartitionHost {
     /// `NotFound` for a partition that is not here. Damage is no error but what was looked for.
     pub async fn verify(&self, wanted: &[PartitionId]) -> Result<Vec<proto::VerifiedPartition>> {
         let slots = self.all_slots();
-        if let Some(missing) = wanted.iter().find(|id| !slots.iter().any(|slot| slot.id == **id)) {
+        if let Some(missing) = wanted.iter().find(|id| self.slot(**id).is_none()) {
             return Err(Error::not_found(format!("partition id {missing} is not on executor {}", self.executor_id)));
         }
+        let wanted: HashSet<PartitionId> = wanted.iter().copied().collect();
         let mut verified = Vec::new();
         // One after the other: the disk has others to serve.
         for slot in slots.iter().filter(|slot| wanted.is_empty() || wanted.contains(&slot.id)) {

@@ -28,7 +28,7 @@ use ancho_common::{
 use ancho_proto::v1 as proto;
 use cayenne::{InstallLimit, InstallOptions};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::{
     journal::{Journal, Uploader},
@@ -38,8 +38,11 @@ pub(crate) use self::{
 use self::{source::StoredFiles, turns::Turns};
 use crate::{fetch::Throttle, options::RestoreLimits};
 
-/// Partitions that are uploaded at a time.
-const UPLOADS: usize = 2;
+/// Partitions that are uploaded at a time. Small ones mostly wait for the store's answers.
+const LARGE_UPLOADS: u32 = 2;
+const SMALL_UPLOADS: u32 = 16;
+/// Most bytes of a small one.
+const SMALL_BYTES: u64 = 4 << 20;
 
 /// Partitions of snapshots that are read at a time.
 const READS: usize = 4;
@@ -49,7 +52,7 @@ const READS: usize = 4;
 pub(crate) struct Snapshots {
     /// Opened stores, by what was said of them.
     stores: Mutex<HashMap<String, SnapshotStore>>,
-    pub(crate) uploads: Semaphore,
+    uploads: Semaphore,
     turns: Turns,
     throttle: Arc<Throttle>,
     /// Keys of manifests that could not be restored.
@@ -70,13 +73,19 @@ impl Snapshots {
             reads: Arc::new(Semaphore::new(READS)),
             scratch,
             stores: Mutex::default(),
-            uploads: Semaphore::new(UPLOADS),
+            uploads: Semaphore::new(SMALL_UPLOADS as usize),
             turns: Turns::new(limits.partitions),
             throttle,
             damaged: Mutex::default(),
             memory: InstallLimit::bytes(limits.memory_bytes),
             running: Mutex::default(),
         }
+    }
+
+    /// Waits until a partition of this size may be uploaded.
+    pub(crate) async fn upload_turn(&self, bytes: u64) -> Result<SemaphorePermit<'_>> {
+        let permits = if bytes <= SMALL_BYTES { 1 } else { SMALL_UPLOADS / LARGE_UPLOADS };
+        self.uploads.acquire_many(permits).await.map_err(|e| Error::internal(e.to_string()))
     }
 
     /// A query waits for these partitions.

@@ -10,7 +10,7 @@ use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
-use crate::storage::from_storage;
+use crate::storage::{from_storage, out_of_descriptors};
 
 /// Files of a partition that are on their way at a time.
 const FILES_IN_FLIGHT: usize = 3;
@@ -30,7 +30,13 @@ pub(crate) async fn upload_files(
         } else {
             // It may have no file of its own.
             let read = source.read(file, 0..file.bytes).await;
-            let bytes = read.map_err(|e| Error::corrupt(format!("reading data file {}: {e}", file.name())))?;
+            let bytes = read.map_err(|e| {
+                let doing = format!("reading data file {}", file.name());
+                match cayenne::is_out_of_descriptors(&e) {
+                    true => out_of_descriptors(&doing, &e),
+                    false => Error::corrupt(format!("{doing}: {e}")),
+                }
+            })?;
             object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
             store.write(&object.key, bytes).await?;
         }

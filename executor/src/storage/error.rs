@@ -2,11 +2,22 @@
 use ancho_common::error::{Condition, Error, ErrorKind};
 use datafusion::error::DataFusionError;
 
+/// The error of a request that found no descriptor for a file. Nothing is damaged, and others close theirs soon.
+pub(crate) fn out_of_descriptors(doing: &str, error: &dyn std::fmt::Display) -> Error {
+    Error::unavailable(format!(
+        "{doing}: {error}; the executor may have {} files open: try again, or raise that limit (`ulimit -n`, LimitNOFILE)",
+        cayenne::descriptor_limit()
+    ))
+}
+
 /// Kind and text of an engine error; `doing` says which request met it.
 pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
     use cayenne::Error as E;
     if let Some(refused) = refused_rows(&error) {
         return refused;
+    }
+    if error.is_out_of_descriptors() {
+        return out_of_descriptors(doing, &error);
     }
     let kind = match &error {
         full if full.is_disk_full() => ErrorKind::Exhausted,
@@ -50,6 +61,9 @@ pub(crate) fn failure(table: &str, error: DataFusionError) -> DataFusionError {
 }
 
 pub(crate) fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(Error) -> Error) -> DataFusionError {
+    if cayenne::is_out_of_descriptors(&error) {
+        return out_of_descriptors(&format!("reading table {table}"), &error).into();
+    }
     match error {
         DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {
             Ok(storage) => told(from_storage(&format!("reading table {table}"), *storage)).into(),
@@ -92,6 +106,16 @@ mod tests {
     use std::{io, sync::Arc};
 
     use super::*;
+
+    #[test]
+    fn a_lack_of_descriptors_is_retryable_and_names_the_limit() {
+        let lack = || io::Error::from(nix::errno::Errno::EMFILE);
+        let opening = from_storage("staging", cayenne::Error::Io { action: "open", path: "f".into(), source: lack() });
+        for told in [opening, Error::from(failure("t", DataFusionError::IoError(lack())))] {
+            assert_eq!(told.kind, ErrorKind::Unavailable, "{told}");
+            assert!(told.message.contains(&format!("may have {} files open", cayenne::descriptor_limit())), "{told}");
+        }
+    }
 
     #[test]
     fn kinds_tell_callers_what_to_do() {

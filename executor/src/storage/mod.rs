@@ -8,5 +8,5 @@ pub(crate) use self::alter::schema_change;
 pub(crate) use self::{
     alter::alter,
     effect::Effect,
-    error::{failure, failure_as, from_storage},
+    error::{failure, failure_as, from_storage, out_of_descriptors},
 };

@@ -2,6 +2,7 @@
 mod changes;
 mod copying;
 mod hosting;
+mod lookups;
 mod sessions;
 mod upkeep;
 mod writes;

@@ -46,6 +46,8 @@ pub struct ProcessBuilder {
     clock_library: Option<PathBuf>,
     environment: Vec<(String, String)>,
     secure: bool,
+    open_files: Option<(u64, u64)>,
+    in_memory: bool,
 }
 
 impl ProcessBuilder {
@@ -167,6 +169,26 @@ impl ProcessBuilder {
         node
     }
 
+    /// The soft and the hard limit of open files that every node starts with.
+    #[must_use]
+    pub fn open_files(mut self, soft: u64, hard: u64) -> Self {
+        self.open_files = Some((soft, hard));
+        self
+    }
+
+    /// The folders of the nodes are on a file system in memory, if there is one with 8 GiB free.
+    #[must_use]
+    pub fn in_memory(mut self) -> Self {
+        self.in_memory = true;
+        self
+    }
+
+    fn home(&self) -> PathBuf {
+        let memory = Path::new("/dev/shm");
+        let free = nix::sys::statvfs::statvfs(memory).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
+        if self.in_memory && free >= 8 << 30 { memory.to_owned() } else { env::temp_dir() }
+    }
+
     /// An environment variable of every node.
     #[must_use]
     pub fn env(mut self, name: &str, value: &str) -> Self {
@@ -180,7 +202,8 @@ impl ProcessBuilder {
     /// The binary is not built, or a node is not ready in time; its log is shown.
     pub async fn start(mut self) -> anyhow::Result<Processes> {
         let binary = binary()?;
-        let dir = tempfile::Builder::new().prefix("ancho-").tempdir().context("make a folder for the cluster")?;
+        let dir = tempfile::Builder::new().prefix("ancho-").tempdir_in(self.home());
+        let dir = dir.context("make a folder for the cluster")?;
         let logs = dir.path().join("logs");
         fs::create_dir_all(&logs).with_context(|| format!("create {}", logs.display()))?;
         if self.secure {
@@ -342,6 +365,8 @@ struct Node {
     metrics_port: u16,
     log: PathBuf,
     host: Option<(Arc<Network>, usize)>,
+    /// Soft and hard limit.
+    open_files: Option<(u64, u64)>,
     child: Option<Child>,
 }
 
@@ -363,7 +388,13 @@ impl Node {
         let log = log.as_mut().map_err(|e| anyhow::anyhow!("open {}: {e}", self.log.display()))?;
         writeln!(log, "==== started: ancho {}", self.arguments.join(" "))?;
         self.set_clock(0)?;
-        let child = Command::new(&self.binary)
+        let mut command = Command::new(&self.binary);
+        if let Some((soft, hard)) = self.open_files {
+            command = Command::new("sh");
+            let script = format!(r#"ulimit -S -n {soft} && ulimit -H -n {hard} && exec "$0" "$@""#);
+            command.arg("-c").arg(script).arg(&self.binary);
+        }
+        let child = command
             .args(&self.arguments)
             .envs(self.environment.iter().map(|(k, v)| (k, v)))
             .stdin(Stdio::null())
@@ -450,6 +481,7 @@ impl Processes {
             metrics_port: 0,
             log: self.logs.join(format!("{name}.log")),
             host: None,
+            open_files: self.builder.open_files,
             child: None,
         }
     }

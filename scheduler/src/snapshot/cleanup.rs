@@ -14,8 +14,12 @@ use ancho_common::{
     },
 };
 use ancho_control::state::{ClusterState, Dropped};
+use futures::{StreamExt, TryStreamExt, stream};
 
-use super::{contents::head_of, inventory::Inventory};
+use super::{
+    contents::head_of,
+    inventory::{AT_ONCE, Inventory},
+};
 
 /// Removes what nobody names of a table's folder, and answers how many objects and bytes that were. `now_ms` is the store's clock.
 /// Snapshots older than `grace` whose objects somebody has removed leave the list.
@@ -44,9 +48,8 @@ pub async fn clean(store: &SnapshotStore, folder: &str, now_ms: u64, grace: Dura
         change_head(store, folder, head.epoch, &head, |head| Ok(head.forget(&gone).into())).await?;
     }
     let left = unnamed(&found, &named, now_ms, grace);
-    for object in &left {
-        store.remove(&object.key).await?;
-    }
+    let keys: Vec<String> = left.iter().map(|object| object.key.clone()).collect();
+    stream::iter(keys).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await?;
     Ok((left.len(), left.iter().map(|object| object.bytes).sum()))
 }
 

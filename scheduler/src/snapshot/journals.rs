@@ -1,15 +1,16 @@
 //! What no journal names any more goes from the object store: former checkpoints and the writes before the newest one, uploads
 //! that were never committed, partitions of tables that were dropped. The leader sees to it, and to the snapshots of such tables.
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
     time::Duration,
 };
 
 use ancho_common::{
-    error::Result,
+    error::{Error, Result},
     ids::PartitionId,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names},
+    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names, store::Listed},
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -24,21 +25,21 @@ use super::{
 
 /// Time between two clean-ups.
 const EVERY: Duration = Duration::from_secs(3600);
-/// Objects that are removed at a time.
+/// Journals that are worked on at a time.
 const AT_ONCE: usize = 32;
 
 /// Cleans up for as long as it is polled.
 pub async fn run(node: RaftNode) {
     // A location stays known after the last table that named it is gone.
-    let mut locations: Vec<SnapshotLocation> = Vec::new();
+    let mut locations: Vec<(SnapshotLocation, Tidy)> = Vec::new();
     loop {
         tokio::time::sleep(EVERY).await;
         let state = node.state();
         let own =
             state.tables.values().filter_map(|table| ancho_control::state::locations::location_of(&state, table).ok());
         for location in own.chain(state.snapshots.location.clone()).collect::<Vec<_>>() {
-            if !locations.contains(&location) {
-                locations.push(location);
+            if !locations.iter().any(|(known, _)| *known == location) {
+                locations.push((location, Tidy::default()));
             }
         }
         if !node.leadership().borrow().is_leader {
@@ -62,12 +63,12 @@ pub async fn run(node: RaftNode) {
                 tracing::warn!(folder = dropped.folder, %error, "the snapshots of a dropped table stay for now");
             }
         }
-        for location in &locations {
+        for (location, tidy) in &mut locations {
             let cleaned = async {
                 let state = node.linearizable().await?;
                 // An older catalog would name objects that this state does not.
                 node.save_catalog().await?;
-                clean(&location.open()?, &state, GRACE).await
+                clean_changed(&location.open()?, &state, GRACE, tidy).await
             };
             match cleaned.await {
                 Ok(objects) => tracing::debug!(%location, objects, "removed what no journal names"),
@@ -81,41 +82,130 @@ pub async fn run(node: RaftNode) {
 /// later commits name is either named by this state too, or younger.
 ///
 /// # Errors
-/// A store does not answer, or a manifest cannot be read: then nothing is removed.
+/// A store does not answer, or a manifest cannot be read: then nothing of that journal is removed. The others are cleaned.
 pub async fn clean(store: &SnapshotStore, state: &ClusterState, grace: Duration) -> Result<usize> {
+    clean_changed(store, state, grace, &mut Tidy::default()).await
+}
+
+/// The journals of a location that named all old objects of their folders, each with the [`fingerprint`] of that time.
+type Tidy = HashMap<PartitionId, u64>;
+
+/// The old objects of one folder that are not manifests of a journal.
+struct Candidates {
+    folder: String,
+    keys: Vec<String>,
+    /// That of the folder's partition, if there is one, and its store.
+    journal: Option<(PartitionId, Arc<Journal>, Result<SnapshotStore>)>,
+}
+
+/// As [`clean`], without reading the manifests of journals that are as they were when they were found tidy.
+async fn clean_changed(store: &SnapshotStore, state: &ClusterState, grace: Duration, tidy: &mut Tidy) -> Result<usize> {
     let folder = names::journals(&state.cluster_id);
     let found = Inventory::of(store, &folder).await?;
     if found.0.is_empty() {
         return Ok(0);
     }
-    let (now_ms, named) = (store.now_ms(&folder).await?, named(state).await?);
-    let gone: Vec<String> =
-        unnamed(&found, &named, now_ms, grace).into_iter().map(|object| object.key.clone()).collect();
-    let count = gone.len();
-    stream::iter(gone).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await?;
-    Ok(count)
-}
-
-/// Keys that journals name, at whatever location: two spellings may be one place.
-async fn named(state: &ClusterState) -> Result<BTreeSet<String>> {
-    let mut named = BTreeSet::new();
-    for table in state.tables.values() {
-        for partition in table.partitions.values() {
-            let Some(journal) = &partition.journal else { continue };
-            let (store, folder) = (journal.location.open()?, names::journal(&state.cluster_id, partition.id));
-            let mut objects = manifests(&journal.checkpoint, &journal.entries);
-            let needed = objects.len();
-            objects.extend(journal.former.iter().flat_map(|former| manifests(&former.0, &former.1)));
-            for (position, object) in objects.into_iter().enumerate() {
-                let files = files_of(&store, object).await;
-                // What is only there to fall back on may be what was found damaged.
-                let files = if position < needed { files? } else { unless_damaged(files)?.unwrap_or_default() };
-                named.extend(files.iter().map(|file| names::file(&folder, file.id)));
-                named.insert(object.key.clone());
+    let old = unnamed(&found, &BTreeSet::new(), store.now_ms(&folder).await?, grace);
+    let mut work = Vec::new();
+    for candidates in changed(state, &folder, &old, tidy) {
+        work.push(clean_folder(store, candidates));
+    }
+    let outcomes: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
+    let (mut removed, mut failures) = (0, Vec::new());
+    for outcome in outcomes {
+        match outcome {
+            Ok((objects, now_tidy)) => {
+                removed += objects;
+                tidy.extend(now_tidy);
             }
+            Err(error) => failures.push(error),
         }
     }
+    let failed = failures.len();
+    let first = failures.into_iter().next();
+    first.map_or(Ok(removed), |error: Error| Err(error.context(&format!("the first of {failed} journals"))))
+}
+
+/// The folders that may have something to remove. Leaves in `tidy` those that are known not to.
+fn changed(state: &ClusterState, root: &str, old: &[&Listed], tidy: &mut Tidy) -> Vec<Candidates> {
+    // At whatever location: two spellings may be one place.
+    let mut journals = HashMap::new();
+    let mut named = HashSet::new();
+    for partition in state.tables.values().flat_map(|table| table.partitions.values()) {
+        let Some(journal) = &partition.journal else { continue };
+        journals.insert(names::journal(&state.cluster_id, partition.id), (partition.id, journal));
+        named.extend(all_manifests(journal).into_iter().map(|manifest| manifest.key.as_str()));
+    }
+    let mut folders: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for key in old.iter().map(|object| object.key.as_str()).filter(|key| !named.contains(key)) {
+        let end = key.match_indices('/').map(|(at, _)| at).find(|at| *at > root.len());
+        folders.entry(&key[..end.unwrap_or(key.len())]).or_default().push(key.to_owned());
+    }
+    let (former, mut stores, mut changed) = (std::mem::take(tidy), Stores::default(), Vec::new());
+    for (folder, keys) in folders {
+        let journal = journals.get(folder).copied();
+        if let Some((id, journal)) = journal
+            && let Some(known) = former.get(&id).filter(|known| **known == fingerprint(journal, &keys))
+        {
+            tidy.insert(id, *known);
+            continue;
+        }
+        let journal = journal.map(|(id, journal)| (id, Arc::clone(journal), stores.open(&journal.location)));
+        changed.push(Candidates { folder: folder.to_owned(), keys, journal });
+    }
+    changed
+}
+
+/// Removes the candidates that the journal does not name. Answers how many those were, and the entry for [`Tidy`].
+async fn clean_folder(store: &SnapshotStore, candidates: Candidates) -> Result<(usize, Option<(PartitionId, u64)>)> {
+    let Candidates { folder, keys, journal } = candidates;
+    let (mut named, mut owner) = (HashSet::new(), None);
+    if let Some((id, journal, own_store)) = journal {
+        named = named_files(&own_store?, &folder, &journal).await?;
+        owner = Some((id, journal));
+    }
+    let (kept, gone): (Vec<String>, Vec<String>) = keys.into_iter().partition(|key| named.contains(key));
+    for key in &gone {
+        store.remove(key).await?;
+    }
+    Ok((gone.len(), owner.map(|(id, journal)| (id, fingerprint(&journal, &kept)))))
+}
+
+/// The keys of the files that a journal names.
+async fn named_files(store: &SnapshotStore, folder: &str, journal: &Journal) -> Result<HashSet<String>> {
+    let needed = manifests(&journal.checkpoint, &journal.entries).len();
+    let mut named = HashSet::new();
+    for (position, manifest) in all_manifests(journal).into_iter().enumerate() {
+        let files = files_of(store, manifest).await;
+        // What is only there to fall back on may be what was found damaged.
+        let files = if position < needed { files? } else { unless_damaged(files)?.unwrap_or_default() };
+        named.extend(files.iter().map(|file| names::file(folder, file.id)));
+    }
     Ok(named)
+}
+
+/// Changes when a journal may have ceased to name one of these keys: until its next checkpoint it only grows. A collision
+/// only delays a removal.
+fn fingerprint(journal: &Journal, keys: &[String]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    let former = journal.former.as_ref().map(|former| &former.0.manifest.key);
+    (&journal.checkpoint.manifest.key, former, keys).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// One client for each location.
+#[derive(Default)]
+struct Stores(Vec<(SnapshotLocation, Result<SnapshotStore>)>);
+
+impl Stores {
+    fn open(&mut self, location: &SnapshotLocation) -> Result<SnapshotStore> {
+        if let Some((_, store)) = self.0.iter().find(|(known, _)| known == location) {
+            return store.clone();
+        }
+        let store = location.open();
+        self.0.push((location.clone(), store.clone()));
+        store
+    }
 }
 
 /// Those of these partitions whose journals lack an object that a restore needs, each with the reason.
@@ -123,10 +213,11 @@ pub(crate) async fn incomplete(
     state: &ClusterState,
     partitions: &BTreeSet<PartitionId>,
 ) -> Result<BTreeMap<PartitionId, String>> {
-    let mut checks = Vec::new();
+    let (mut checks, mut stores) = (Vec::new(), Stores::default());
     for partition in state.tables.values().flat_map(|table| table.partitions.values()) {
         if let Some(journal) = partition.journal.clone().filter(|_| partitions.contains(&partition.id)) {
-            checks.push(first_missing(names::journal(&state.cluster_id, partition.id), partition.id, journal));
+            let store = stores.open(&journal.location)?;
+            checks.push(first_missing(store, names::journal(&state.cluster_id, partition.id), partition.id, journal));
         }
     }
     let found: Vec<_> = stream::iter(checks).buffer_unordered(AT_ONCE).try_collect().await?;
@@ -134,11 +225,11 @@ pub(crate) async fn incomplete(
 }
 
 async fn first_missing(
+    store: SnapshotStore,
     folder: String,
     id: PartitionId,
     journal: Arc<Journal>,
 ) -> Result<Option<(PartitionId, String)>> {
-    let store = journal.location.open()?;
     let there = Inventory::of(&store, &folder).await?;
     for manifest in manifests(&journal.checkpoint, &journal.entries) {
         let missing = match unless_damaged(files_of(&store, manifest).await)? {
@@ -152,6 +243,13 @@ async fn first_missing(
         }
     }
     Ok(None)
+}
+
+/// Those that a restore needs, then those to fall back on.
+fn all_manifests(journal: &Journal) -> Vec<&StoredObject> {
+    let mut all = manifests(&journal.checkpoint, &journal.entries);
+    all.extend(journal.former.iter().flat_map(|former| manifests(&former.0, &former.1)));
+    all
 }
 
 fn manifests<'a>(checkpoint: &'a Checkpoint, entries: &'a [JournalEntry]) -> Vec<&'a StoredObject> {
@@ -215,5 +313,49 @@ mod tests {
         let clean = async |seconds| clean_of(&cluster.0, seconds).await;
         assert_eq!((clean(3600).await, clean(0).await, clean(0).await), (0, 2, 0));
         assert!(store.look(&manifests[0].key).await.unwrap().is_none());
+    }
+
+    #[tokio::test]
+    async fn a_tidy_journal_is_not_read_again_and_a_damaged_one_holds_up_no_other() {
+        let dir = tempfile::tempdir().unwrap();
+        let location = SnapshotLocation::parse(&format!("file://{}", dir.path().display()), &BTreeMap::new()).unwrap();
+        let store = location.open().unwrap();
+        let mut cluster = Cluster::with_executors(&["a"]);
+        cluster.ok(Command::InitCluster { cluster_id: "one".into() });
+        cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
+        let mut journals = Vec::new();
+        for name in ["t", "u"] {
+            let durability = |value: &str| BTreeMap::from([("durability".to_owned(), value.to_owned())]);
+            let table = cluster.create(NewTable { params: durability("local"), ..new_table(name, 1, &["a"]) });
+            cluster.load_all();
+            cluster.ok(write(table, WriteId::new(), vec![cluster.replicated(table, 0)]));
+            cluster.ok(Command::SetParams {
+                table,
+                schema_version: 0,
+                params: durability("object_store"),
+                definition: None,
+            });
+            let (folder, file) =
+                (names::journal(&cluster.0.cluster_id, cluster.partition(table, 0).id), uuid::Uuid::new_v4());
+            let json = format!(r#"{{"files": [{{"id": "{file}", "bytes": 4, "sha256": ""}}]}}"#);
+            let manifest = StoredObject::of(names::checkpoint(&folder, file), json.as_bytes());
+            store.write(&manifest.key, json.into()).await.unwrap();
+            store.write(&names::file(&folder, file), "rows".into()).await.unwrap();
+            cluster.ok(cluster.journaled(table, &location, 1, &manifest));
+            journals.push((names::file(&folder, uuid::Uuid::new_v4()), manifest));
+        }
+        let (mut tidy, now) = (super::Tidy::default(), std::time::Duration::ZERO);
+        assert_eq!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.unwrap(), 0);
+
+        // Reading it would fail.
+        store.write(&journals[0].1.key, "damaged".into()).await.unwrap();
+        assert_eq!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.unwrap(), 0);
+
+        for (stray, _) in &journals {
+            store.write(stray, "rows".into()).await.unwrap();
+        }
+        assert!(super::clean_changed(&store, &cluster.0, now, &mut tidy).await.is_err());
+        assert!(store.look(&journals[0].0).await.unwrap().is_some(), "nobody knows what the damaged journal needs");
+        assert!(store.look(&journals[1].0).await.unwrap().is_none());
     }
 }

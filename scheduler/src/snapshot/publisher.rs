@@ -41,7 +41,7 @@ use crate::{
 };
 
 /// Partitions of a table that are uploaded at a time.
-const UPLOADS: usize = 16;
+const UPLOADS: usize = 32;
 /// How often what is left over of a table's snapshots is looked for.
 const CLEAN_EVERY: Duration = Duration::from_secs(3600);
 /// Largest answer of an executor: the ids of many data files.

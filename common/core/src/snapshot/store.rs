@@ -7,6 +7,7 @@ use object_store::{
     Error as StoreError, GetOptions, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, PutPayload, UpdateVersion,
     path::Path,
 };
+use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 
 use super::{folder::Folder, set::StoredObject};
@@ -162,7 +163,12 @@ impl SnapshotStore {
     /// # Errors
     /// As [`write`](Self::write); `Corrupt` where the file is not what `object` says: then nothing was written.
     pub async fn write_file(&self, object: &StoredObject, path: PathBuf) -> Result<()> {
-        let local = |e: std::io::Error| Error::internal(format!("reading {}: {e}", path.display()));
+        let local = |e: std::io::Error| match Errno::from_io_error(&e) {
+            Some(Errno::MFILE | Errno::NFILE) => {
+                Error::unavailable(format!("reading {}: {e}; try again, or raise `ulimit -n`", path.display()))
+            }
+            _ => Error::internal(format!("reading {}: {e}", path.display())),
+        };
         let file = Arc::new(File::open(&path).map_err(local)?);
         let length = file.metadata().map_err(local)?.len();
         if length != object.bytes {
