@@ -1,7 +1,9 @@
 //! Making staged writes visible, and forgetting them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
@@ -14,6 +16,12 @@ use crate::options::WriteMode;
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::{Inner, Partition};
 use crate::stats::WriteSummary;
+
+/// How long a version waits for the sync of a later write before it gets one of its own.
+const SYNC_DELAY: Duration = Duration::from_millis(100);
+
+/// Bounds the threads and descriptors of delayed syncs, which a write of many partitions has many of.
+static DELAYED_SYNCS: Semaphore = Semaphore::const_new(4);
 
 /// A write that is durable and not visible.
 #[derive(Debug, Clone, PartialEq)]
@@ -64,6 +72,24 @@ impl Published {
             None => Ok(()),
             Some(commit) => partition.blocking("syncing the metastore", move |inner| inner.make_durable(commit)).await,
         }
+    }
+
+    /// Makes the version durable in the background. Finishing a later write syncs the same log, so a busy partition needs no
+    /// sync for its versions, and never has more that are not durable than it had writes staged at once.
+    pub fn sync_later(self) {
+        let Some(commit) = self.commit else { return };
+        let (log, place) = (Arc::clone(&self.partition.inner.log), Arc::clone(&self.partition.inner.place));
+        tokio::spawn(async move {
+            tokio::time::sleep(SYNC_DELAY).await;
+            if log.is_durable(commit) {
+                return;
+            }
+            let _turn = DELAYED_SYNCS.acquire().await;
+            // The log remembers a failed sync, and refuses the next commit.
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || log.wait(commit)).await {
+                tracing::warn!(partition = %place, %error, "a version could not be synced");
+            }
+        });
     }
 }
 

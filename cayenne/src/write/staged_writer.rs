@@ -104,6 +104,16 @@ impl Partition {
         if let Some(record) = sealed {
             return Err(already_sealed(&self.inner, record));
         }
+        self.begin_new_write(write_id, mode, options)
+    }
+
+    /// As [`begin_write_with`](Self::begin_write_with), without asking the metastore: an id that was used before is only refused
+    /// by [`StagedWriter::finish`].
+    ///
+    /// # Errors
+    /// As [`begin_write_with`](Self::begin_write_with), except [`Error::WriteSealed`].
+    pub fn begin_new_write(&self, write_id: Uuid, mode: WriteMode, options: WriteOptions) -> Result<StagedWriter> {
+        self.inner.check_writable()?;
         self.inner.check_space()?;
         if mode == WriteMode::Alter {
             let detail = "columns are changed by Partition::alter, and a write of rows cannot".to_owned();

@@ -40,11 +40,48 @@ impl PartitionHost {
         self.check_held(partition, epoch)?;
         let stored = self.reach(&slot, version, made_by).await?;
         // Nothing is published meanwhile.
-        let _work = slot.work.lock().await;
+        let work = slot.work.lock().await;
         let current = stored.version();
         let checked = stored.rebase(write.0, current).await;
+        drop(work);
+        self.announce_slot(&slot);
         let written = checked.map_err(|e| from_storage(&format!("checking write {write}"), e))?;
         Ok((current, Effect::of(&written)))
+    }
+
+    /// Whether a write is durable and not visible in one of these partitions.
+    pub(crate) fn is_staged_in(&self, write: WriteId, partitions: &[PartitionId]) -> bool {
+        let mut open = partitions.iter().filter_map(|id| self.slot(*id)?.partition().ok());
+        open.any(|partition| partition.staged_write(write.0).is_some())
+    }
+
+    /// Drops a write from these partitions, or from all. Fine if it is nowhere.
+    ///
+    /// # Errors
+    /// `Conflict` when it is known to be committed: then nothing is dropped.
+    pub(crate) async fn discard_in(&self, write: WriteId, partitions: Option<&[PartitionId]>) -> Result<()> {
+        let slots: Vec<Arc<Slot>> = match partitions {
+            Some(partitions) => partitions.iter().filter_map(|id| self.slot(*id)).collect(),
+            None => self.all_slots(),
+        };
+        if let Some(slot) = slots.iter().find(|slot| slot.is_committed(write)) {
+            return Err(Error::conflict(format!("{}: write {write} is committed and stays", slot.place())));
+        }
+        let mut first_error = Ok(());
+        for slot in slots {
+            let Ok(partition) = slot.partition() else { continue };
+            if partition.staged_write(write.0).is_none() {
+                continue;
+            }
+            let work = slot.work.lock().await;
+            match partition.discard(write.0).await {
+                Ok(()) => slot.note_discarded(write),
+                Err(e) => first_error = first_error.and(Err(from_storage(&slot.place(), e))),
+            }
+            drop(work);
+            self.announce_slot(&slot);
+        }
+        first_error
     }
 
     /// Brings a partition to at least a version, whose write may be named.
@@ -67,24 +104,22 @@ impl PartitionHost {
         let mut changes = self.changes.subscribe();
         loop {
             changes.borrow_and_update();
-            let advanced = {
-                let _work = slot.work.lock().await;
-                advance(slot, &partition, version, write.map(|id| (version, id))).await
-            };
-            match advanced {
-                Ok(None) => self.renew_report(),
-                Ok(Some(newest)) => {
+            let named = write.map(|id| (version, id));
+            // Announcing wakes all who wait here, so only those do it who have something to publish.
+            if slot.next_version(&partition, version, named).is_some() {
+                let work = slot.work.lock().await;
+                let advanced = advance(slot, &partition, version, named).await;
+                drop(work);
+                if matches!(advanced, Ok(Some(_))) {
                     self.note_written(&partition);
                     if partition.version() == slot.committed() {
                         slot.caught_up();
                     }
-                    self.announce();
-                    // Without the lock: other versions that come meanwhile become durable together.
-                    durable(newest).await?;
                 }
-                Err(error) => {
-                    self.renew_report();
-                    return Err(error);
+                self.announce_slot(slot);
+                // It is committed and its write is durable, so after a crash it is published again.
+                if let Some(newest) = advanced? {
+                    newest.sync_later();
                 }
             }
             if partition.version() >= version {

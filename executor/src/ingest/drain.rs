@@ -44,7 +44,8 @@ impl Ingest {
 
     fn may_commit(&self, write: &OpenWrite) -> bool {
         let unsealed = write.is_receiving() || !write.is_settled(Duration::ZERO);
-        write.check().is_ok() && (unsealed || (!write.is_settled(ABANDONED) && self.host.is_staged(write.id)))
+        let is_staged = || self.host.is_staged_in(write.id, &write.partitions());
+        write.check().is_ok() && (unsealed || (!write.is_settled(ABANDONED) && is_staged()))
     }
 }
 

@@ -27,6 +27,8 @@ const ENCODER_SHARE: u64 = 4;
 const BUFFER_SHARE: u64 = 8;
 /// What an encoder keeps back for a column at most, about.
 const COLUMN_BYTES: u64 = 4 << 20;
+/// Files that are open at once, however narrow they are: each takes a descriptor.
+const MOST_FILES: u32 = 128;
 /// A part waits with its file until it has at least this many bytes of rows …
 const LEAST_BUFFER: usize = 1 << 20;
 /// … and never with more than these.
@@ -85,7 +87,7 @@ impl Encoders {
 
     /// Waits until a file with so many columns may be opened. A table with more columns than all permits gets all.
     pub(super) async fn acquire(&self, columns: u32) -> Result<EncoderPermit> {
-        let wanted = columns.clamp(1, self.total);
+        let wanted = self.share(columns).min(self.total);
         let closed = |_| Error::unavailable("the executor is stopping and writes no more rows; try again");
         if let Ok(permit) = Arc::clone(&self.columns).try_acquire_many_owned(wanted) {
             return Ok(EncoderPermit { _columns: permit });
@@ -122,7 +124,12 @@ impl Encoders {
 
     /// Whether every open part could have a file of so many columns at once.
     pub(super) fn has_files_for_all(&self, columns: u32) -> bool {
-        self.parts.load(Ordering::Relaxed).saturating_mul(columns as usize) <= self.total as usize
+        self.parts.load(Ordering::Relaxed).saturating_mul(self.share(columns) as usize) <= self.total as usize
+    }
+
+    /// The permits that a file of so many columns counts for.
+    fn share(&self, columns: u32) -> u32 {
+        columns.max(self.total.div_ceil(MOST_FILES))
     }
 
     fn count(&self, change: impl FnOnce(&AtomicUsize)) {
@@ -199,6 +206,7 @@ mod tests {
     use std::time::Duration;
 
     use arrow::datatypes::Field;
+    use futures::FutureExt;
 
     use super::*;
 
@@ -219,6 +227,13 @@ mod tests {
         assert!(!encoders.is_wanted());
         drop(one);
         encoders.acquire(4).await.unwrap();
+    }
+
+    #[test]
+    fn much_memory_opens_no_more_files() {
+        let encoders = Encoders::new(1 << 40, None);
+        let open: Vec<_> = (0..1000).map_while(|_| encoders.acquire(1).now_or_never()).collect();
+        assert_eq!(open.len(), MOST_FILES as usize);
     }
 
     #[test]

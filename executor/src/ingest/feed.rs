@@ -111,7 +111,7 @@ async fn run(
     receiver: &mut mpsc::Receiver<Message>,
 ) -> Result<Staged> {
     let given_up = || Err(Error::conflict(format!("write {} was given up", write.id)));
-    let mut part = PartWriter::begin(partition, form, encoders, turns).await?;
+    let mut part = PartWriter::begin(partition, form, encoders, turns)?;
     loop {
         let message = tokio::select! {
             biased;

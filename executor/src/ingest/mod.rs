@@ -8,6 +8,8 @@
 //!   scheduler ──────┴── Seal … commit … Publish | Discard ◄──────────────┘
 //! ```
 //!
+//! A small write has no senders: `Prepare` brings its rows and seals them.
+//!
 //! Between seal and commit, `Replicate` has followers stage the same, and `Journal` brings it into the object store.
 //!
 //! Rows to delete come as batches of their names, on the same way. If another write is committed between a seal and its
@@ -32,12 +34,13 @@ use std::{sync::Arc, time::Duration};
 use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
+    plan::changes::KeyRule,
 };
 use ancho_proto::v1::{
     self as proto,
     executor_server::{Executor as ExecutorService, ExecutorServer},
 };
-use futures::future::try_join_all;
+use futures::{StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::{info, warn};
 
@@ -51,6 +54,14 @@ pub const MAX_MESSAGE: usize = 64 << 20;
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
 /// A sealed write is remembered in memory for this long, so that sealing it again answers the same.
 const SETTLED_LIMIT: Duration = Duration::from_secs(3600);
+
+/// Parts of one call that are worked on at once. Each takes a blocking thread and descriptors.
+const PARTS_AT_ONCE: usize = 16;
+
+/// Runs all the work of a call, a few parts at a time, and gives the outcomes in order.
+async fn bounded<F: Future>(work: Vec<F>) -> Vec<F::Output> {
+    stream::iter(work).buffered(PARTS_AT_ONCE).collect().await
+}
 
 /// The gRPC service for writes. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -105,6 +116,7 @@ impl Ingest {
 
     /// Gives up writes that nobody works on any more.
     pub(crate) async fn reap(&self) {
+        self.registry.forget_replicated(SETTLED_LIMIT);
         for write in self.registry.all() {
             if write.give_up(IDLE_LIMIT) {
                 warn!(write = %write.id, "gave up a write that nobody went on with");
@@ -125,18 +137,23 @@ impl Ingest {
 
     async fn discard_write(&self, id: WriteId, reason: &str) -> Result<()> {
         let open = self.registry.drop_write(id, reason);
+        // A write that was forgotten, or staged by an earlier start, may be anywhere.
+        let mut partitions = self.registry.take_replicated(id);
         if let Some(write) = open {
             write.abort(Error::conflict(format!("write {id} was dropped: {reason}"))).await;
+            partitions.get_or_insert_default().extend(write.partitions());
         }
-        self.host.discard(id).await
+        self.host.discard_in(id, partitions.as_deref()).await
     }
 
     /// Stages a part that its primary has sealed.
     async fn replicate_part(&self, request: proto::ReplicateRequest) -> Result<()> {
         let id = write_id(&request.write_id)?;
-        self.host.replicate(PartitionId(request.partition_id), request.epoch, request.schema_version, id).await?;
+        let partition = PartitionId(request.partition_id);
+        self.registry.replicate(id, partition);
+        self.host.replicate(partition, request.epoch, request.schema_version, id).await?;
         if self.registry.was_dropped(id) {
-            self.host.discard(id).await?;
+            self.host.discard_in(id, Some(&[partition])).await?;
             return Err(Error::conflict(format!("write {id} was dropped while it was replicated")));
         }
         Ok(())
@@ -151,9 +168,10 @@ impl Ingest {
             let partition = PartitionId(p.partition_id);
             let (base_version, Effect { added, removed }) =
                 self.host.rebase(partition, p.epoch, p.version, made_by, write).await?;
-            Ok(proto::RebasedPartition { partition_id: p.partition_id, base_version, added, removed })
+            Ok::<_, Error>(proto::RebasedPartition { partition_id: p.partition_id, base_version, added, removed })
         });
-        try_join_all(rebasing).await
+        let rebasing: Vec<_> = rebasing.collect();
+        bounded(rebasing).await.into_iter().collect()
     }
 
     async fn compact_all(&self, request: &proto::CompactRequest) -> Result<proto::CompactReply> {
@@ -172,9 +190,9 @@ impl Ingest {
 
     async fn publish_all(&self, request: &proto::PublishRequest) -> Result<()> {
         let id = write_id(&request.write_id)?;
-        let publishing =
-            request.partitions.iter().map(|p| self.host.publish(PartitionId(p.partition_id), p.version, id));
-        try_join_all(publishing).await?;
+        let publishing: Vec<_> =
+            request.partitions.iter().map(|p| self.host.publish(PartitionId(p.partition_id), p.version, id)).collect();
+        bounded(publishing).await.into_iter().collect::<Result<()>>()?;
         self.registry.forget(id);
         Ok(())
     }
@@ -192,8 +210,17 @@ impl ExecutorService for Ingest {
     async fn seal(&self, request: Request<proto::SealRequest>) -> Result<Response<proto::SealReply>, Status> {
         let this = self.clone();
         // On its own task: a caller that goes away must not leave a partition half sealed.
-        let sealing = tokio::spawn(async move { this.seal_write(request.into_inner()).await });
+        let sealing =
+            tokio::spawn(async move { this.seal_write(request.into_inner(), KeyRule::LastArrival, Vec::new()).await });
         let sealed = sealing.await.map_err(|e| Error::internal(format!("sealing stopped: {e}")))?;
+        Ok(Response::new(sealed.map_err(|e| self.host.excuse(e))?))
+    }
+
+    async fn prepare(&self, request: Request<proto::PrepareRequest>) -> Result<Response<proto::SealReply>, Status> {
+        let this = self.clone();
+        // On its own task, as sealing is.
+        let preparing = tokio::spawn(async move { this.prepare_write(request.into_inner()).await });
+        let sealed = preparing.await.map_err(|e| Error::internal(format!("sealing stopped: {e}")))?;
         Ok(Response::new(sealed.map_err(|e| self.host.excuse(e))?))
     }
 

@@ -1,6 +1,6 @@
 //! One write in progress: its senders, its parts, and the first thing that went wrong with it.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
@@ -146,6 +146,11 @@ impl OpenWrite {
         SenderStream { write: Arc::clone(self), sender: sender.to_owned(), fault: Some(None) }
     }
 
+    /// The partitions that it has a part in.
+    pub(super) fn partitions(&self) -> Vec<PartitionId> {
+        self.state.lock().parts.keys().copied().collect()
+    }
+
     pub(super) fn is_receiving(&self) -> bool {
         !self.state.lock().receiving.is_empty()
     }
@@ -223,7 +228,7 @@ impl OpenWrite {
 
     /// Refuses to seal what is not complete: a fault, senders still connected, or partitions with rows that the request
     /// leaves out.
-    pub(super) fn check_sealable(&self, named: &[PartitionId]) -> Result<()> {
+    pub(super) fn check_sealable(&self, named: &BTreeSet<PartitionId>) -> Result<()> {
         self.check()?;
         let state = self.state.lock();
         if let Some(sender) = state.receiving.keys().next() {

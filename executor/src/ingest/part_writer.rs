@@ -60,7 +60,7 @@ pub(super) struct Staged {
 }
 
 impl PartWriter {
-    pub(super) async fn begin(
+    pub(super) fn begin(
         partition: &Partition,
         form: &WriteForm,
         encoders: &Arc<Encoders>,
@@ -68,10 +68,8 @@ impl PartWriter {
     ) -> Result<Self> {
         let doing = format!("staging write {}", form.id);
         let base_version = partition.version();
-        let writer = partition
-            .begin_write_with(form.id.0, form.mode, form.options)
-            .await
-            .map_err(|e| fault(partition, &doing, e))?;
+        let writer =
+            partition.begin_new_write(form.id.0, form.mode, form.options).map_err(|e| fault(partition, &doing, e))?;
         Ok(Self {
             table: partition.identity().table.clone(),
             doing,

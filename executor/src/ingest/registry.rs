@@ -2,11 +2,12 @@
 use std::{
     collections::{HashMap, VecDeque},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use ancho_common::{
     error::{Error, Result},
-    ids::WriteId,
+    ids::{PartitionId, WriteId},
     plan::changes::KeyRule,
 };
 use parking_lot::Mutex;
@@ -26,6 +27,8 @@ pub(super) struct Registry {
 struct Inner {
     closed: bool,
     writes: HashMap<WriteId, Arc<OpenWrite>>,
+    /// Where this executor has staged writes as a follower, and since when.
+    replicated: HashMap<WriteId, (Instant, Vec<PartitionId>)>,
     dropped: HashMap<WriteId, String>,
     order: VecDeque<WriteId>,
 }
@@ -52,6 +55,21 @@ impl Registry {
         self.inner.lock().writes.contains_key(&id)
     }
 
+    /// A part of a write is about to be staged by a follower.
+    pub(super) fn replicate(&self, id: WriteId, partition: PartitionId) {
+        self.inner.lock().replicated.entry(id).or_insert_with(|| (Instant::now(), Vec::new())).1.push(partition);
+    }
+
+    /// Forgets where writes were replicated whose end never came, as for sealed ones.
+    pub(super) fn forget_replicated(&self, age: Duration) {
+        self.inner.lock().replicated.retain(|_, (since, _)| since.elapsed() <= age);
+    }
+
+    /// Takes out where a write was replicated.
+    pub(super) fn take_replicated(&self, id: WriteId) -> Option<Vec<PartitionId>> {
+        self.inner.lock().replicated.remove(&id).map(|(_, partitions)| partitions)
+    }
+
     /// Whether it was dropped lately.
     pub(super) fn was_dropped(&self, id: WriteId) -> bool {
         self.inner.lock().dropped.contains_key(&id)
@@ -68,7 +86,9 @@ impl Registry {
 
     /// Ends it successfully.
     pub(super) fn forget(&self, id: WriteId) {
-        self.inner.lock().writes.remove(&id);
+        let mut inner = self.inner.lock();
+        inner.writes.remove(&id);
+        inner.replicated.remove(&id);
     }
 
     /// Ends it and refuses everything that still comes for it.

@@ -1,4 +1,4 @@
-//! `Seal`: the end of a write's rows. What is held must be exactly what was sent.
+//! `Seal` and `Prepare`: the end of a write's rows. What is held must be exactly what was sent.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -8,33 +8,57 @@ use ancho_common::{
 };
 use ancho_proto::v1 as proto;
 use cayenne::{TransactionPart, WriteSummary};
-use futures::future::join_all;
 
 use super::{
-    Ingest, columns,
+    Ingest, bounded, columns,
     open_write::{OpenWrite, Received, SealStep, WriteScope},
     part_writer::Staged,
 };
 use crate::{ids::write_id, metric, storage::Effect};
 
 impl Ingest {
-    /// Seals the named partitions of a write, or drops the whole write on this executor.
-    pub(super) async fn seal_write(&self, request: proto::SealRequest) -> Result<proto::SealReply> {
+    /// Publishes what is committed, so that keys are checked against it, and seals the write with the rows that came along.
+    pub(super) async fn prepare_write(&self, request: proto::PrepareRequest) -> Result<proto::SealReply> {
+        let proto::PrepareRequest { seal, committed, key_rule, batches } = request;
+        let seal = seal.ok_or_else(|| Error::invalid("a write is prepared without saying which"))?;
+        self.host.check_lease()?;
+        let mut publishing = Vec::with_capacity(committed.len());
+        for commit in &committed {
+            let made_by = write_id(&commit.write_id)?;
+            publishing.push(self.host.publish(PartitionId(commit.partition_id), commit.version, made_by));
+        }
+        // A partition that cannot get there fails the seal or the commit, which say why.
+        bounded(publishing).await;
+        self.seal_write(seal, KeyRule::from_number(key_rule)?, batches).await
+    }
+
+    /// Stages `batches` and seals the named partitions of a write, or drops the whole write on this executor. `key_rule` counts
+    /// only if no sender came for the write.
+    pub(super) async fn seal_write(
+        &self,
+        request: proto::SealRequest,
+        key_rule: KeyRule,
+        batches: Vec<proto::StageBatch>,
+    ) -> Result<proto::SealReply> {
         let id = write_id(&request.write_id)?;
         self.host.check_lease()?;
         let overwrite = request.partitions.first().is_some_and(|p| p.overwrite);
         if request.partitions.iter().any(|p| p.overwrite != overwrite) {
             return Err(Error::invalid(format!("write {id}: some partitions are sealed to be overwritten, some not")));
         }
-        if !self.registry.knows(id) && self.host.is_staged(id) {
+        let named: Vec<PartitionId> = request.partitions.iter().map(|p| PartitionId(p.partition_id)).collect();
+        if !self.registry.knows(id) && self.host.is_staged_in(id, &named) {
             // Not ours to drop: its commit may be under way.
             return Err(Error::conflict(format!("write {id} was sealed before and its answer is not known any more")));
         }
-        // A write that no sender came for has no rows, so no rule matters.
         let scope = WriteScope { table: TableId(request.table_id), schema_version: request.schema_version, overwrite };
-        let write = self.registry.open(id, scope, KeyRule::LastArrival)?;
+        let write = self.registry.open(id, scope, key_rule)?;
         self.awaited.follow(id, &request.partitions);
-        match self.seal_parts(&write, &request.partitions).await {
+        let sealing = async {
+            self.stage_batches(&write, batches).await?;
+            self.seal_parts(&write, &request.partitions).await
+        };
+        match sealing.await {
             Ok(partitions) => Ok(proto::SealReply { incarnation: self.incarnation.to_string(), partitions }),
             Err(error) => {
                 self.drop_write(id, &error.message).await;
@@ -49,15 +73,13 @@ impl Ingest {
         parts: &[proto::SealPartition],
     ) -> Result<Vec<proto::SealedPartition>> {
         let _sealing = write.sealing.lock().await;
-        let named: Vec<PartitionId> = parts.iter().map(|p| PartitionId(p.partition_id)).collect();
-        write.check_sealable(&named)?;
-        let mut steps = Vec::with_capacity(parts.len());
+        write.check_sealable(&parts.iter().map(|p| PartitionId(p.partition_id)).collect())?;
+        let mut finishing = Vec::with_capacity(parts.len());
         for part in parts {
-            steps.push((part, self.seal_step(write, part).await?));
+            let step = self.seal_step(write, part).await?;
+            finishing.push(Box::pin(self.finish(write, part, step)));
         }
-        // All writers are told to finish before the first one is waited for; they work side by side.
-        let finished = join_all(steps.into_iter().map(|(part, step)| self.finish(write, part, step))).await;
-        let sealed = finished.into_iter().collect::<Result<_>>()?;
+        let sealed = bounded(finishing).await.into_iter().collect::<Result<_>>()?;
         // Discarded meanwhile: the answer must not invite a commit.
         write.check()?;
         Ok(sealed)

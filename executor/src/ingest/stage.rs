@@ -19,6 +19,9 @@ use super::{
 };
 use crate::ids::write_id;
 
+/// The sender of rows that come with the seal.
+const SCHEDULER: &str = "scheduler";
+
 /// Where rows of one partition go, found once per stream.
 struct Route {
     epoch: u64,
@@ -56,6 +59,15 @@ impl Ingest {
                 Err(error)
             }
         }
+    }
+
+    /// Stages rows that came with the seal.
+    pub(super) async fn stage_batches(&self, write: &Arc<OpenWrite>, batches: Vec<proto::StageBatch>) -> Result<()> {
+        let mut routes = HashMap::new();
+        for batch in batches {
+            self.take_in(write, SCHEDULER, &mut routes, batch).await?;
+        }
+        Ok(())
     }
 
     async fn receive(

@@ -276,6 +276,31 @@ async fn a_discarded_write_is_gone_and_a_committed_one_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_call_publishes_the_last_commit_and_stages_and_seals_the_next_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.assign(1, vec![assignment(1, 1, 0, &[])]).await;
+    let prepare = |write: WriteId, expected_rows: u64, committed: Vec<proto::CommittedVersion>| {
+        let partitions = vec![proto::SealPartition { partition_id: 1, epoch: 1, expected_rows, ..Default::default() }];
+        let seal = proto::SealRequest { write_id: write.to_string(), table_id: TABLE, partitions, schema_version: 0 };
+        let batches = vec![proto::StageBatch { partition_id: 1, epoch: 1, ipc: ipc(&rows(0..10)), deletes: false }];
+        let request = proto::PrepareRequest { seal: Some(seal), committed, key_rule: 0, batches };
+        let mut client = node.client.clone();
+        async move { client.prepare(request).await.map(|reply| reply.into_inner().partitions) }
+    };
+    let first = WriteId::new();
+    assert_eq!(prepare(first, 10, Vec::new()).await.unwrap()[0].rows, 10);
+    assert_eq!((node.partition(1).version, node.partition(1).staged), (Some(0), 1));
+
+    let committed = vec![proto::CommittedVersion { partition_id: 1, version: 1, write_id: first.to_string() }];
+    prepare(WriteId::new(), 10, committed).await.unwrap();
+    assert_eq!((node.partition(1).version, node.partition(1).staged), (Some(1), 1));
+
+    prepare(WriteId::new(), 11, Vec::new()).await.unwrap_err();
+    assert_eq!(node.partition(1).staged, 1, "a write that lacks rows leaves nothing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wrong_epochs_and_lapsed_sessions_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;

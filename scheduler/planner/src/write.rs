@@ -12,8 +12,10 @@ use std::{
 
 use ancho_common::plan::{
     changes::WriteForm,
+    scan::CayenneScanExec,
     write::{PartitionWriteExec, WriteTarget, output_schema},
 };
+use ancho_control::state::Partition;
 use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
@@ -28,7 +30,10 @@ use datafusion::{
     physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner},
 };
 
-use crate::optimizer::join_selection::ChosenJoinPlanner;
+use crate::{
+    distribute::topology::{FEW_PARTITIONS, Topology},
+    optimizer::join_selection::ChosenJoinPlanner,
+};
 
 /// Writes the rows of its input.
 #[derive(Clone)]
@@ -115,14 +120,48 @@ impl ExtensionPlanner for WritePlanner {
         node: &dyn UserDefinedLogicalNode,
         _: &[&LogicalPlan],
         inputs: &[Arc<dyn ExecutionPlan>],
-        _: &dyn Session,
+        session: &dyn Session,
         _: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let (Some(write), [input]) = (node.as_any().downcast_ref::<WriteNode>(), inputs) else { return Ok(None) };
-        let exec = PartitionWriteExec::try_new(Arc::clone(input), Arc::clone(&write.target))?;
+        let topology = session.config().get_extension::<Topology>();
+        let routed = topology.and_then(|topology| with_routes(&topology, &write.target, input));
+        let target = routed.map_or_else(|| Arc::clone(&write.target), Arc::new);
+        let exec = PartitionWriteExec::try_new(Arc::clone(input), target)?;
         // The optimizer would drop a sort that nothing requires.
         let is_ordered = write.target.form == WriteForm::Rows && ends_with_sort(&write.input);
         Ok(Some(Arc::new(if is_ordered { exec.keeping_order() } else { exec })))
+    }
+}
+
+/// The target with the routes that its tasks cannot ask for, those of the partitions that rows to delete may come from. A
+/// small table gets all, which saves the tasks a call.
+fn with_routes(topology: &Topology, target: &WriteTarget, input: &Arc<dyn ExecutionPlan>) -> Option<WriteTarget> {
+    let state = &topology.state;
+    let table = state.tables.get(&target.table_id).filter(|_| target.routes.is_empty())?;
+    let is_small = table.partitions.len() <= FEW_PARTITIONS;
+    let partitions: Vec<&Partition> = if target.form == WriteForm::Rows {
+        // Asking for any other tells why it takes no rows.
+        let is_ready = |partition: &&Partition| state.owners_are_ready(partition);
+        is_small.then(|| table.partitions.values().filter(is_ready).collect())?
+    } else if let Some(scan) = only_scan(input).filter(|scan| !is_small && scan.source().table_id == table.id) {
+        scan.source().partitions.iter().filter_map(|placed| table.partitions.get(&placed.scan.partition)).collect()
+    } else {
+        table.partitions.values().filter(|partition| state.serving_primary(partition).is_some()).collect()
+    };
+    let routes = partitions.into_iter().filter_map(|partition| state.route_to(partition)).collect();
+    Some(WriteTarget { routes, ..target.clone() })
+}
+
+/// The scan that all rows of a plan come from.
+fn only_scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&CayenneScanExec> {
+    loop {
+        let children = plan.children();
+        match children[..] {
+            [] => return plan.downcast_ref::<CayenneScanExec>(),
+            [child] => plan = child,
+            _ => return None,
+        }
     }
 }
 

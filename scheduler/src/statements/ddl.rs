@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 
 use ancho_common::{
     error::{Condition, Error, Result},
+    partition::limit::check_new_partitions,
     spec::settings,
     table_options::{CLUSTER_BY, TableOptions, UnsupportedTypeAction, check_table_option},
 };
@@ -85,6 +86,7 @@ pub async fn create_request(
     let primary_key = primary_key(&create.constraints, &schema);
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
+    check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
     Box::pin(declarations.add_to(session, &mut table)).await?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };

@@ -45,7 +45,8 @@ impl Writer {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
         self.protect(&Calls::default(), target, &mut parts).await?;
         for _ in 0..MOST_REBASES {
-            let command = Command::CommitWrite {
+            let is_shared = commit.group.len() > 1;
+            let mut command = Command::CommitWrite {
                 table: target.table_id,
                 write_id: target.write_id,
                 overwrite: commit.kind.overwrites(),
@@ -59,19 +60,32 @@ impl Writer {
                     _ => None,
                 },
                 based_on: commit.based_on,
-                request: Some(commit.request.clone()),
+                request: (!is_shared).then(|| commit.request.clone()),
                 schema_version: target.schema_version,
             };
+            if is_shared {
+                command = Command::CommitGroup { requests: commit.group.clone(), command: Box::new(command) };
+            }
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
             let outdated = match propose(&self.node, self.positioned(command)).await {
                 Ok(Outcome::Committed { parts }) => {
-                    self.publish(target, sent, &parts).await;
+                    if commit.group.is_empty() {
+                        self.publish(target, sent, &parts).await;
+                    } else {
+                        self.publish_behind(target, sent, &parts).await;
+                    }
                     return Ok(commit.request.rows);
                 }
-                Ok(Outcome::Repeated { rows }) => {
+                // Of a shared commit this says that the very same write was committed before.
+                Ok(Outcome::Repeated { rows }) if is_shared => return Ok(rows),
+                Ok(Outcome::Repeated { rows }) if commit.group.is_empty() => {
                     staged.reopen();
                     return Ok(rows);
+                }
+                Ok(Outcome::Repeated { .. } | Outcome::Overlaps { .. }) => {
+                    staged.reopen();
+                    return Err(Error::conflict("a request of a group of inserts was applied before"));
                 }
                 Ok(Outcome::Outdated { parts }) => parts,
                 Ok(Outcome::Closing { partitions }) => {
@@ -85,7 +99,9 @@ impl Writer {
                 Err(error) => {
                     // What may have been committed must stay staged: the owners learn the outcome from the state.
                     if error.kind == ErrorKind::Unknown {
-                        return Err(unknown(&commit.request, &error));
+                        // Each member of a group is told with its own request.
+                        let is_alone = commit.group.is_empty();
+                        return Err(if is_alone { unknown_outcome(&commit.request, &error) } else { error });
                     }
                     staged.reopen();
                     return Err(error);
@@ -139,7 +155,9 @@ impl Writer {
                 }
                 // What may have been committed must stay staged: the owners learn the outcome from the state.
                 Err(error) if error.kind == ErrorKind::Unknown => {
-                    return Err(request.as_ref().map_or_else(|| error.clone(), |request| unknown(request, &error)));
+                    return Err(request
+                        .as_ref()
+                        .map_or_else(|| error.clone(), |request| unknown_outcome(request, &error)));
                 }
                 Err(error) => {
                     self.discard_transaction(own).await;
@@ -205,7 +223,7 @@ impl Writer {
 }
 
 /// What a client is told who is to find out by itself.
-fn unknown(request: &WriteRequest, error: &Error) -> Error {
+pub(crate) fn unknown_outcome(request: &WriteRequest, error: &Error) -> Error {
     let id = &request.id;
     Error::unknown(format!(
         "it is not known whether the write was applied; SELECT * FROM system.writes WHERE request_id = '{id}' tells, and \

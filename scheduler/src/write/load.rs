@@ -8,6 +8,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
+    partition::limit::check_new_partitions,
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
@@ -49,6 +50,10 @@ impl TableLoad {
         owner: Option<String>,
     ) -> Result<Begun> {
         let name = table.name.clone();
+        // What has too many from before can still be refreshed and restored.
+        if !node.state().tables.values().any(|known| known.partition_spec == table.partition_spec) {
+            check_new_partitions(&name.to_string(), 0, table.partitions.len())?;
+        }
         let mut command = Command::CreateTable(Box::new(NewTable { loading: true, ..table }));
         ancho_control::state::locations::check_place(&node.state(), &command)?;
         if let Some(user) = owner {

@@ -13,17 +13,19 @@ mod fitting;
 pub(crate) mod keys;
 mod literal;
 pub mod load;
+mod new_partitions;
 pub mod optimize;
 mod owners;
 pub(crate) mod progress;
 mod protect;
 mod send;
+mod small;
 mod staged;
 mod target;
 pub mod transaction;
 mod unique;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Condition, Error, Result},
@@ -31,7 +33,7 @@ use ancho_common::{
     plan::{
         changes::{KeyRule, WriteForm},
         channels::Channels,
-        router::SentRows,
+        router::{SentRows, UnsentRows},
         write::WriteTarget,
     },
 };
@@ -40,14 +42,20 @@ use ancho_control::{
     state::{ClusterState, Dataset, PositionUpdate, StagedPart, Table, WriteRequest, lookup::still_loading},
 };
 use ancho_frontend::{caller::Caller, returned::not_kept};
-use ancho_planner::{attempt::Attempt, distribute::topology::StagedWrites, refusal::PlanResult, session::Sessions};
+use ancho_planner::{
+    attempt::Attempt,
+    distribute::{partitioners::Partitioners, topology::StagedWrites},
+    refusal::PlanResult,
+    session::Sessions,
+};
 use ancho_proto::v1::TransactionPart;
 use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
+use tokio::sync::Semaphore;
 
 use self::{
     progress::StreamProgress,
     protect::check_followers,
-    send::Sent,
+    send::{Delivery, Sent},
     staged::Staged,
     target::{based_on, target, target_with},
     transaction::OwnWrite,
@@ -56,6 +64,7 @@ use self::{
 
 pub(super) use self::target::planned;
 pub(crate) use self::target::{check_not_streamed, in_columns, routes};
+pub(crate) use self::{commit::unknown_outcome, small::GroupError};
 
 /// What kind of write it is.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -116,7 +125,19 @@ struct Commit<'a> {
     /// The table, and its version, that the rows were made from and that they put an end to.
     based_on: Option<(TableId, u64)>,
     request: WriteRequest,
+    /// All requests of a group of small inserts, which is answered before it is published. Empty for any other write.
+    group: Vec<WriteRequest>,
 }
+
+impl<'a> Commit<'a> {
+    fn new(kind: WriteKind<'a>, request: WriteRequest) -> Self {
+        Self { kind, based_on: None, request, group: Vec::new() }
+    }
+}
+
+/// Commits of one scheduler that are answered and not yet published. A partition remembers many more by write id, so an owner
+/// that missed them all still catches up.
+const MOST_UNPUBLISHED: u32 = 16;
 
 /// Carries writes out.
 #[derive(Debug, Clone)]
@@ -128,13 +149,33 @@ pub struct Writer {
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,
+    partitioners: Partitioners,
+    /// A permit for each commit that is published behind its answer.
+    unpublished: Arc<Semaphore>,
+    /// How long ingested rows wait for the owner of their partition.
+    partition_wait: Duration,
 }
 
 impl Writer {
     /// Through this node and these connections.
     #[must_use]
     pub fn new(node: RaftNode, channels: Channels) -> Self {
-        Self { node, channels, positions: Vec::new(), streams: Arc::default(), sessions: None }
+        Self {
+            node,
+            channels,
+            positions: Vec::new(),
+            streams: Arc::default(),
+            sessions: None,
+            partitioners: Partitioners::default(),
+            unpublished: Arc::new(Semaphore::new(MOST_UNPUBLISHED as usize)),
+            partition_wait: Duration::ZERO,
+        }
+    }
+
+    /// The same, whose ingestion waits so long for an owner: its rows come once, so it cannot be tried again.
+    #[must_use]
+    pub fn waiting(self, partition_wait: Duration) -> Self {
+        Self { partition_wait, ..self }
     }
 
     /// The same, able to write to tables with constraints.
@@ -176,8 +217,9 @@ impl Writer {
         }
         let based_on = based_on(state, table, &input, kind)?;
         let new_target = || target(state, table, kind);
-        let sent = self.stage(attempt, (table, kind), in_key_order(table, input)?, new_target, caller).await?;
-        let commit = |rows| Commit { kind, based_on, request: asked_by(caller, rows) };
+        let input = in_key_order(table, input)?;
+        let sent = self.stage(attempt, (table, kind), input, new_target, Delivery::default(), caller).await?;
+        let commit = |rows| Commit { based_on, ..Commit::new(kind, asked_by(caller, rows)) };
         let touched: Vec<PartitionId> = sent.rows.keys().copied().collect();
         match self.end(table, sent, commit, caller).await {
             // A key that it did not find may have been added since; run again, it finds it.
@@ -219,7 +261,8 @@ impl Writer {
         own: &StagedWrites,
     ) -> PlanResult<Option<OwnWrite>> {
         let new_target = || self.target_within(state, table, kind);
-        let sent = self.stage(attempt, (table, kind), in_key_order(table, input)?, new_target, caller).await?;
+        let input = in_key_order(table, input)?;
+        let sent = self.stage(attempt, (table, kind), input, new_target, Delivery::AHEAD, caller).await?;
         Ok(self.end_within(sent, (table, own), caller).await?)
     }
 
@@ -269,8 +312,9 @@ impl Writer {
         if table.load.is_some() && !kind.fills() {
             return Err(still_loading(table));
         }
-        let sent = self.stage_stream((table, kind), target(state, table, kind)?, rows, caller).await?;
-        let commit = |rows| Commit { kind, based_on: None, request: asked_by(caller, rows) };
+        let delivery = Delivery { ahead: false, wait: self.partition_wait };
+        let sent = self.stage_stream((table, kind), target(state, table, kind)?, rows, delivery, caller).await?;
+        let commit = |rows| Commit::new(kind, asked_by(caller, rows));
         self.end(table, sent, commit, caller).await
     }
 
@@ -286,7 +330,8 @@ impl Writer {
         own: &StagedWrites,
     ) -> Result<Option<OwnWrite>> {
         let target = self.target_within(state, table, WriteKind::Append)?;
-        let sent = self.stage_stream((table, WriteKind::Append), target, rows, caller).await?;
+        let delivery = Delivery { ahead: true, wait: self.partition_wait };
+        let sent = self.stage_stream((table, WriteKind::Append), target, rows, delivery, caller).await?;
         self.end_within(sent, (table, own), caller).await
     }
 
@@ -297,13 +342,13 @@ impl Writer {
         (table, own): (&Table, &StagedWrites),
         caller: &Caller,
     ) -> Result<Option<OwnWrite>> {
-        let Sent { target, mut staged, rows: sent, keys } = sent;
+        let Sent { target, mut staged, rows: sent, unsent, keys } = sent;
         staged.touch(sent.values().map(|s| s.route.url.clone()));
         if sent.is_empty() {
             staged.settle();
             return Ok(None);
         }
-        let parts = caller.unless_gone(self.seal_within((table, own), &target, &sent, keys.as_ref())).await;
+        let parts = caller.unless_gone(self.seal_within((table, own), &target, (&sent, unsent), keys.as_ref())).await;
         // Some owners may have sealed: what the transaction had staged there cannot be had back.
         let parts = parts.map_err(self::transaction::given_up)?;
         staged.settle();
@@ -315,7 +360,7 @@ impl Writer {
         &self,
         (table, own): (&Table, &StagedWrites),
         target: &WriteTarget,
-        sent: &BTreeMap<PartitionId, SentRows>,
+        (sent, unsent): (&BTreeMap<PartitionId, SentRows>, UnsentRows),
         keys: Option<&WrittenKeys>,
     ) -> Result<Vec<StagedPart>> {
         let within = |partition: PartitionId| TransactionPart {
@@ -323,7 +368,7 @@ impl Writer {
             snapshot: table.partitions.get(&partition).map_or(0, |p| p.version),
             over: own.get(&partition).map(ToString::to_string).unwrap_or_default(),
         };
-        let mut parts = self.seal(target, sent, Some(&within)).await?;
+        let mut parts = self.seal(target, sent, unsent, Some(&within)).await?;
         if let Some(keys) = keys {
             Box::pin(self.verify_unique(table, target, &mut parts, keys)).await?;
         }
@@ -338,7 +383,7 @@ impl Writer {
         commit: impl FnOnce(u64) -> Commit<'a>,
         caller: &Caller,
     ) -> Result<u64> {
-        let Sent { target, mut staged, rows: mut sent, keys } = sent;
+        let Sent { target, mut staged, rows: mut sent, unsent, keys } = sent;
         let target = target.as_ref();
         // Deleting rows makes no duplicate.
         let keys = keys.filter(|_| target.form != WriteForm::Deletes);
@@ -376,16 +421,16 @@ impl Writer {
         }
         let committing = async {
             let parts = match &keys {
-                None => caller.unless_gone(self.seal(target, &sent, None)).await?,
+                None => caller.unless_gone(self.seal(target, &sent, unsent, None)).await?,
                 Some(keys) => {
                     let own = StagedWrites::new();
-                    caller.unless_gone(self.seal_within((table, &own), target, &sent, Some(keys))).await?
+                    caller.unless_gone(self.seal_within((table, &own), target, (&sent, unsent), Some(keys))).await?
                 }
             };
             self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged).await
         };
         let rows = ancho_common::trace::Span::child("commit").run(Box::pin(committing)).await?;
-        if caller.may_repeat() && caller.returned().is_some() {
+        if commit.group.is_empty() && caller.may_repeat() && caller.returned().is_some() {
             self.check_first(target, caller, rows).await?;
         }
         Ok(rows)
@@ -417,13 +462,12 @@ impl Writer {
             .filter(|route| full(route.partition).is_some())
             .map(|route| (route.partition, SentRows::none(route.clone())))
             .collect();
-        let request = asked_by(caller, table.rows());
-        let commit = Commit { kind: WriteKind::Overwrite, based_on: None, request };
+        let commit = Commit::new(WriteKind::Overwrite, asked_by(caller, table.rows()));
         if sent.is_empty() {
             return self.found_nothing(&target, &commit, caller).await;
         }
         let mut staged = Staged::new(self, &target);
-        let mut parts = caller.unless_gone(self.seal(&target, &sent, None)).await?;
+        let mut parts = caller.unless_gone(self.seal(&target, &sent, UnsentRows::new(), None)).await?;
         // The rows that are counted here are those that go.
         for part in &mut parts {
             part.base = full(part.partition).map(|p| p.version);
@@ -449,8 +493,9 @@ impl Writer {
         let target = target_with(table, kind, routes(state, table)?);
         let routes = target.routes.iter().filter(|route| lacks(&route.partition));
         let rows = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
-        let sent = Sent { staged: Staged::new(self, &target), target: Arc::new(target), rows, keys: None };
-        let commit = |rows| Commit { kind, based_on: None, request: asked_by(&caller, rows) };
+        let staged = Staged::new(self, &target);
+        let sent = Sent { staged, target: Arc::new(target), rows, unsent: UnsentRows::new(), keys: None };
+        let commit = |rows| Commit::new(kind, asked_by(&caller, rows));
         self.end(table, sent, commit, &caller).await.map(drop)
     }
 
@@ -459,8 +504,7 @@ impl Writer {
     /// # Errors
     /// Those of the log.
     pub async fn nothing(&self, table: &Table, caller: &Caller) -> Result<u64> {
-        let request = asked_by(caller, 0);
-        let commit = Commit { kind: WriteKind::Append, based_on: None, request };
+        let commit = Commit::new(WriteKind::Append, asked_by(caller, 0));
         self.found_nothing(&target_with(table, commit.kind, Vec::new()), &commit, caller).await
     }
 

@@ -14,6 +14,8 @@ use super::{Writer, routes};
 /// `Unavailable` while a partition has no serving owner; what an owner raises, naming it. Partitions that were rewritten
 /// before stay so.
 pub(crate) async fn optimize(writer: &Writer, state: &ClusterState, table: &Table) -> Result<()> {
+    // The request names no version.
+    writer.published().await;
     let mut by_owner: HashMap<String, Vec<CompactPartition>> = HashMap::new();
     for route in routes(state, table)? {
         let filled = table.partitions.get(&route.partition).is_some_and(|partition| partition.version > 0);

@@ -1,30 +1,45 @@
 //! What a write asks of the owners of its partitions: seal, rebase, publish, discard.
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use ancho_common::{
+    compute::network,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, WriteId},
-    plan::{router::SentRows, write::WriteTarget},
-    trace,
+    plan::{
+        router::{SentRows, UnsentRows},
+        write::WriteTarget,
+    },
+    release::ClusterVersion,
+    trace::{self, TraceContext},
 };
-use ancho_control::state::{ColumnSummary, CommittedPart, Protection, StagedPart};
+use ancho_control::state::{ColumnSummary, CommittedPart, Protection, StagedPart, Table};
 use ancho_proto::v1::{
-    DiscardRequest, PublishPartition, PublishRequest, RebasePartition, RebaseRequest, SealPartition, SealReply,
-    SealRequest, TransactionPart, executor_client::ExecutorClient,
+    CommittedVersion, DiscardRequest, PrepareRequest, PublishPartition, PublishRequest, RebasePartition, RebaseRequest,
+    SealPartition, SealReply, SealRequest, TransactionPart, executor_client::ExecutorClient,
 };
 use futures::future::{join_all, try_join_all};
+use tokio::runtime::Handle;
 
-use super::{Writer, scheduler_name};
+use super::{MOST_UNPUBLISHED, Writer, scheduler_name};
 
 /// Largest answer of an executor: statistics of many partitions with long bounds.
 const MAX_REPLY: usize = 64 << 20;
 
 impl Writer {
-    /// `within` says where a statement stands in its transaction.
+    /// Whether all executors know `Prepare`.
+    pub(super) fn owners_prepare(&self) -> bool {
+        self.node.state().cluster_version() >= ClusterVersion::V2
+    }
+
+    /// `unsent` rows go along. `within` says where a statement stands in its transaction.
     pub(super) async fn seal(
         &self,
         target: &WriteTarget,
         sent: &BTreeMap<PartitionId, SentRows>,
+        mut unsent: UnsentRows,
         within: Option<&(dyn Fn(PartitionId) -> TransactionPart + Sync)>,
     ) -> Result<Vec<StagedPart>> {
         let mut by_owner: HashMap<(ExecutorId, String), Vec<SealPartition>> = HashMap::new();
@@ -38,17 +53,31 @@ impl Writer {
                 within: within.map(|within| within(part.route.partition)),
             });
         }
-        let calls = by_owner.into_iter().map(|((executor, url), partitions)| async move {
-            let request = SealRequest {
+        let prepares = !unsent.is_empty() || self.owners_prepare();
+        let table = self.node.state().tables.get(&target.table_id).cloned();
+        let mut calls = Vec::with_capacity(by_owner.len());
+        for ((executor, url), partitions) in by_owner {
+            let committed = table.as_ref().map(|table| newest_commits(table, &partitions)).unwrap_or_default();
+            let batches = unsent.remove(&executor).unwrap_or_default();
+            let seal = SealRequest {
                 write_id: target.write_id.to_string(),
                 table_id: target.table_id.0,
                 partitions,
                 schema_version: target.schema_version,
             };
-            let mut client = self.client(&url)?;
-            let reply = client.seal(trace::request(request)).await.map_err(|status| self.failed(&url, status))?;
-            staged_parts(&executor, reply.into_inner(), sent)
-        });
+            calls.push(async move {
+                let mut client = self.client(&url)?;
+                let reply = if prepares {
+                    let key_rule = target.key_rule.number();
+                    client
+                        .prepare(trace::request(PrepareRequest { seal: Some(seal), committed, key_rule, batches }))
+                        .await
+                } else {
+                    client.seal(trace::request(seal)).await
+                };
+                staged_parts(&executor, reply.map_err(|status| self.failed(&url, status))?.into_inner(), sent)
+            });
+        }
         Ok(try_join_all(calls).await?.into_iter().flatten().collect())
     }
 
@@ -81,8 +110,10 @@ impl Writer {
                 self.client(&url)?.rebase(trace::request(request)).await.map_err(|status| self.failed(&url, status))?;
             Ok::<_, Error>(reply.into_inner().partitions)
         });
-        for rebased in try_join_all(calls).await?.into_iter().flatten() {
-            if let Some(part) = parts.iter_mut().find(|part| part.partition.0 == rebased.partition_id) {
+        let replies = try_join_all(calls).await?;
+        let by_id: HashMap<_, _> = replies.into_iter().flatten().map(|part| (part.partition_id, part)).collect();
+        for part in parts {
+            if let Some(rebased) = by_id.get(&part.partition.0) {
                 part.base = Some(rebased.base_version);
                 (part.rows, part.deleted) = (rebased.added, rebased.removed);
             }
@@ -97,6 +128,39 @@ impl Writer {
         sent: &BTreeMap<PartitionId, SentRows>,
         parts: &[CommittedPart],
     ) {
+        self.send_publications(target.write_id, self.publications(target, sent, parts)).await;
+    }
+
+    /// As [`publish`](Self::publish), but returns at once, unless too many commits are unpublished already.
+    pub(super) async fn publish_behind(
+        &self,
+        target: &WriteTarget,
+        sent: &BTreeMap<PartitionId, SentRows>,
+        parts: &[CommittedPart],
+    ) {
+        // Without `Prepare` the next write could meet a partition that is behind.
+        let permit = Arc::clone(&self.unpublished).try_acquire_owned().ok().filter(|_| self.owners_prepare());
+        let Some(permit) = permit else { return self.publish(target, sent, parts).await };
+        let (writer, write_id, by_owner) = (self.clone(), target.write_id, self.publications(target, sent, parts));
+        let publishing = async move {
+            writer.send_publications(write_id, by_owner).await;
+            drop(permit);
+        };
+        network().unwrap_or_else(Handle::current).spawn(TraceContext::current().scope(Box::pin(publishing)));
+    }
+
+    /// Waits until the owners have been told of all commits that this scheduler has answered.
+    pub(super) async fn published(&self) {
+        drop(self.unpublished.acquire_many(MOST_UNPUBLISHED).await);
+    }
+
+    /// What each owner is to publish, by its URL.
+    fn publications(
+        &self,
+        target: &WriteTarget,
+        sent: &BTreeMap<PartitionId, SentRows>,
+        parts: &[CommittedPart],
+    ) -> HashMap<String, Vec<PublishPartition>> {
         let mut by_owner: HashMap<String, Vec<PublishPartition>> = HashMap::new();
         for part in parts {
             let Some(sent) = sent.get(&part.partition) else { continue };
@@ -108,12 +172,16 @@ impl Writer {
                 });
             }
         }
+        by_owner
+    }
+
+    async fn send_publications(&self, write_id: WriteId, by_owner: HashMap<String, Vec<PublishPartition>>) {
         let calls = by_owner.into_iter().map(|(url, partitions)| async move {
-            let request = PublishRequest { write_id: target.write_id.to_string(), partitions };
+            let request = PublishRequest { write_id: write_id.to_string(), partitions };
             let outcome =
                 async { self.client(&url)?.publish(trace::request(request)).await.map_err(Error::from) }.await;
             if let Err(error) = outcome {
-                tracing::warn!(%url, %error, table = %target.table, "an owner was not told of a commit");
+                tracing::warn!(%url, %error, write = %write_id, "an owner was not told of a commit");
             }
         });
         join_all(calls).await;
@@ -141,6 +209,17 @@ impl Writer {
 /// Names the executor that an error comes from, unless the rows themselves are at fault.
 pub(super) fn said_by(url: &str, error: Error) -> Error {
     if error.condition.is_some() { error } else { error.context(&format!("executor {url}")) }
+}
+
+/// The newest commit of each of these partitions that has one.
+fn newest_commits(table: &Table, parts: &[SealPartition]) -> Vec<CommittedVersion> {
+    let newest = |part: &SealPartition| {
+        let partition = table.partitions.get(&PartitionId(part.partition_id)).filter(|p| p.epoch == part.epoch)?;
+        let commit = partition.commits.last()?;
+        let write_id = commit.write_id.to_string();
+        Some(CommittedVersion { partition_id: part.partition_id, version: commit.version, write_id })
+    };
+    parts.iter().filter_map(newest).collect()
 }
 
 fn staged_parts(

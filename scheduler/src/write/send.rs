@@ -1,18 +1,19 @@
 //! Sends the rows of a write to their owners: from the tasks that produce them, or through this scheduler.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ancho_common::{
-    error::{Error, ErrorKind, Result},
-    ids::PartitionId,
+    error::{Condition, Error, ErrorKind, Result},
+    ids::{PartitionId, TableId},
     plan::{
         changes::WriteForm,
-        router::{RowRouter, SentRows},
+        router::{RowRouter, SentRows, UnsentRows},
         write::{WriteTarget, decode_sent},
     },
 };
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
+use arrow::array::RecordBatch;
 use datafusion::{
     execution::SendableRecordBatchStream, logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter,
 };
@@ -20,12 +21,12 @@ use futures::TryStreamExt;
 
 use super::{
     WriteKind, Writer,
-    assigner::RaftAssigner,
+    assigner::LocalAssigner,
     constraints::Guard,
     fitting::Fitting,
     literal, scheduler_name,
     staged::Staged,
-    target::{fitted, staging},
+    target::{check_writable, fitted, staging},
     unique::WrittenKeys,
 };
 
@@ -35,9 +36,28 @@ pub(super) struct Sent {
     pub(super) staged: Staged,
     /// What was sent where.
     pub(super) rows: BTreeMap<PartitionId, SentRows>,
+    /// Those of these rows that go with the seal.
+    pub(super) unsent: UnsentRows,
     /// What is still to be compared with the stored rows, if the table has unique constraints.
     pub(super) keys: Option<WrittenKeys>,
 }
+
+/// How this scheduler sends rows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Delivery {
+    /// Even a few go ahead of the seal. A transaction survives a row that an owner refuses, but not a seal that fails.
+    pub(super) ahead: bool,
+    /// How long rows that come only once wait for their owner.
+    pub(super) wait: Duration,
+}
+
+impl Delivery {
+    /// For a statement of a transaction.
+    pub(super) const AHEAD: Self = Self { ahead: true, wait: Duration::ZERO };
+}
+
+/// What went where, and what is still to go.
+type Routed = (BTreeMap<PartitionId, SentRows>, UnsentRows);
 
 impl Writer {
     /// Stages the rows of a plan as a new write. Their order only speeds up later scans, so rows that cannot be sorted
@@ -48,24 +68,61 @@ impl Writer {
         (table, kind): (&Table, WriteKind<'_>),
         mut input: LogicalPlan,
         new_target: impl Fn() -> Result<Arc<WriteTarget>> + Send,
+        delivery: Delivery,
         caller: &Caller,
     ) -> PlanResult<Sent> {
-        loop {
+        let newest = self.newest_partition(table.id);
+        let (mut are_keys_counted, mut from_here) = (false, false);
+        let failure = loop {
             let target = new_target()?;
             let mut guard = Box::pin(self.guard(table, kind)).await?;
             let staged = Staged::new(self, &target);
-            let unsorted = without_final_sort(&input).filter(|_| target.form == WriteForm::Rows);
-            let outcome = Box::pin(self.send(attempt, input, &target, guard.as_mut(), caller)).await;
-            match (outcome, unsorted) {
-                (Err(failure), Some(unsorted)) if failure.error.kind == ErrorKind::Exhausted => {
-                    tracing::info!(table = %target.table, error = %failure.error, "writing the rows unsorted");
-                    input = unsorted;
+            let is_guarded = guard.is_some() && target.form != WriteForm::Deletes;
+            // Rows that are returned are in this scheduler already.
+            let passes_here = from_here || is_guarded || caller.returned().is_some();
+            let rows = match literal::rows(attempt.session(), &input, &target) {
+                Some(rows) => Some(stream_of(rows)),
+                None if passes_here => {
+                    Some(caller.unless_gone(Box::pin(attempt.stream(fitted(input.clone(), &target)?))).await?)
                 }
-                (outcome, _) => {
-                    return Ok(Sent { target, staged, rows: outcome?, keys: guard.and_then(|guard| guard.keys) });
+                None => None,
+            };
+            let outcome: PlanResult<Routed> = if let Some(rows) = rows {
+                let fitting = Fitting::new(&target.table, &target.schema, &target.schema)?;
+                let router = self.router(table, &target, delivery)?;
+                let routing = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller);
+                Box::pin(routing).await.map_err(Into::into)
+            } else {
+                Box::pin(self.send(attempt, staging(input.clone(), &target)?, table.id, caller)).await
+            };
+            let failure = match outcome {
+                Ok(routed) => return Ok(self.sent(target, staged, routed, guard)?),
+                Err(failure) => failure,
+            };
+            drop(staged);
+            let adds_only = target.form == WriteForm::Rows;
+            if failure.error.condition == Some(Condition::ManyNewPartitions) && !from_here {
+                // Keys that differ from one run to the next can only be counted as the rows pass.
+                from_here = are_keys_counted || !adds_only;
+                are_keys_counted = true;
+                if !from_here {
+                    let creating = Box::pin(self.create_partitions(attempt, table, fitted(input.clone(), &target)?));
+                    if let Err(failure) = caller.unless_gone(creating).await {
+                        break failure;
+                    }
                 }
+            } else if adds_only
+                && failure.error.kind == ErrorKind::Exhausted
+                && let Some(unsorted) = without_final_sort(&input)
+            {
+                tracing::info!(table = %target.table, error = %failure.error, "writing the rows unsorted");
+                input = unsorted;
+            } else {
+                break failure;
             }
-        }
+        };
+        self.undo_partitions(table.id, newest, &failure.error).await;
+        Err(failure)
     }
 
     /// Stages rows that come to this scheduler, whose columns are matched by name.
@@ -74,49 +131,82 @@ impl Writer {
         (table, kind): (&Table, WriteKind<'_>),
         target: Arc<WriteTarget>,
         rows: SendableRecordBatchStream,
+        delivery: Delivery,
         caller: &Caller,
     ) -> Result<Sent> {
         let fitting = Fitting::new(&target.table, &rows.schema(), &target.schema)?;
         let mut guard = Box::pin(self.guard(table, kind)).await?;
-        let staged = Staged::new(self, &target);
-        let rows = self.route(rows, &fitting, &target, guard.as_mut(), caller).await?;
-        Ok(Sent { target, staged, rows, keys: guard.and_then(|guard| guard.keys) })
+        let router = self.router(table, &target, delivery)?;
+        let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
+        let outcome = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller).await;
+        match outcome {
+            Ok(routed) => self.sent(target, staged, routed, guard),
+            Err(error) => {
+                drop(staged);
+                self.undo_partitions(table.id, newest, &error).await;
+                Err(error)
+            }
+        }
     }
 
-    async fn send(
+    /// The write, unless the state says already that it cannot be committed.
+    fn sent(
         &self,
-        attempt: &Attempt,
-        input: LogicalPlan,
-        target: &Arc<WriteTarget>,
-        guard: Option<&mut Guard>,
-        caller: &Caller,
-    ) -> PlanResult<BTreeMap<PartitionId, SentRows>> {
-        let is_guarded = guard.is_some() && target.form != WriteForm::Deletes;
-        let rows: SendableRecordBatchStream = if let Some(rows) = literal::rows(attempt.session(), &input, target) {
-            Box::pin(RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)])))
-        } else if is_guarded || caller.returned().is_some() {
-            // Rows that are returned are in this scheduler already.
-            caller.unless_gone(Box::pin(attempt.stream(fitted(input, target)?))).await?
-        } else {
-            let plan = staging(input, target)?;
-            return caller.unless_gone(Box::pin(run_staging(attempt, plan))).await;
-        };
-        let fitting = Fitting::new(&target.table, &target.schema, &target.schema)?;
-        Ok(self.route(rows, &fitting, target, guard, caller).await?)
+        target: Arc<WriteTarget>,
+        mut staged: Staged,
+        (rows, unsent): Routed,
+        guard: Option<Guard>,
+    ) -> Result<Sent> {
+        staged.touch(rows.values().map(|sent| sent.route.url.clone()));
+        let state = self.node.state();
+        if let Some(table) = state.tables.get(&target.table_id) {
+            for partition in rows.keys().filter_map(|id| table.partitions.get(id)) {
+                // A plan has the routes of the partitions that it reads, whatever has become of their followers.
+                if target.form != WriteForm::Rows {
+                    check_writable(&state, table, partition)?;
+                }
+                table.check_copies(partition)?;
+            }
+        }
+        Ok(Sent { target, staged, rows, unsent, keys: guard.and_then(|guard| guard.keys) })
+    }
+
+    /// Lets the tasks of a plan send its rows.
+    async fn send(&self, attempt: &Attempt, plan: LogicalPlan, table: TableId, caller: &Caller) -> PlanResult<Routed> {
+        match caller.unless_gone(Box::pin(run_staging(attempt, plan))).await {
+            Ok(sent) => Ok((sent, UnsentRows::new())),
+            Err(failure) => Err(self.unready_owner(table, &failure.error).map_or(failure, Into::into)),
+        }
+    }
+
+    /// A task only hears that a partition takes no rows. The state says why, and whether waiting helps.
+    fn unready_owner(&self, table: TableId, error: &Error) -> Option<Error> {
+        if error.kind != ErrorKind::Unavailable || error.condition.is_some() || error.failed_call().is_some() {
+            return None;
+        }
+        let state = self.node.state();
+        let table = state.tables.get(&table)?;
+        table.partitions.values().find_map(|partition| check_writable(&state, table, partition).err())
+    }
+
+    /// The sender of rows that pass through this scheduler.
+    pub(super) fn router(&self, table: &Table, target: &Arc<WriteTarget>, delivery: Delivery) -> Result<RowRouter> {
+        let assigner = Arc::new(LocalAssigner { node: self.node.clone(), wait: delivery.wait });
+        let router = RowRouter::new(Arc::clone(target), self.partitioners.of(table)?, assigner, self.channels.clone());
+        Ok(router.called_by(scheduler_name(&self.node)))
     }
 
     /// Sends batches of the target's form from here.
     async fn route(
         &self,
         mut rows: SendableRecordBatchStream,
-        fitting: &Fitting,
-        target: &Arc<WriteTarget>,
+        (fitting, target): (&Fitting, &WriteTarget),
+        mut router: RowRouter,
         mut guard: Option<&mut Guard>,
+        delivery: Delivery,
         caller: &Caller,
-    ) -> Result<BTreeMap<PartitionId, SentRows>> {
-        let assigner = Arc::new(RaftAssigner::new(self.node.clone()));
-        let router = RowRouter::try_new(Arc::clone(target), assigner, self.channels.clone())?;
-        let mut router = router.called_by(scheduler_name(&self.node));
+    ) -> Result<Routed> {
+        let goes_ahead = delivery.ahead || !self.owners_prepare();
         let routed = async {
             while let Some(batch) = rows.try_next().await? {
                 let changes = target.form.split(&batch)?;
@@ -134,12 +224,22 @@ impl Writer {
                     router.delete(&names, false).await?;
                 }
             }
-            router.finish().await
+            if goes_ahead {
+                router.finish().await.map(|report| (report, UnsentRows::new()))
+            } else {
+                router.finish_unless_small().await
+            }
         };
+        let (report, unsent) = caller.unless_gone(routed).await?;
         let mut sent = BTreeMap::new();
-        add_report(&mut sent, caller.unless_gone(routed).await?)?;
-        Ok(sent)
+        add_report(&mut sent, report)?;
+        Ok((sent, unsent))
     }
+}
+
+/// One batch as a stream.
+pub(super) fn stream_of(rows: RecordBatch) -> SendableRecordBatchStream {
+    Box::pin(RecordBatchStreamAdapter::new(rows.schema(), futures::stream::iter([Ok(rows)])))
 }
 
 /// Runs the plan of a write, whose tasks report as they go.

@@ -1,30 +1,33 @@
 //! A write that ends before its commit leaves nothing behind.
+use std::collections::BTreeSet;
+
+use ancho_common::{
+    ids::{TableId, WriteId},
+    plan::write::WriteTarget,
+};
+use ancho_control::state::{ClusterState, Executor};
+use futures::future::join_all;
 
 use super::Writer;
-use ancho_common::{ids::WriteId, plan::write::WriteTarget};
 
 /// Discards what was staged if the write ends before its commit, also when the caller is gone.
 pub(super) struct Staged {
     writer: Writer,
     write_id: WriteId,
-    urls: Vec<String>,
+    table: TableId,
+    /// The executors that have parts of it; `None` until the senders have said so.
+    urls: Option<BTreeSet<String>>,
     settled: bool,
 }
 
 impl Staged {
     pub(super) fn new(writer: &Writer, target: &WriteTarget) -> Self {
-        let mut urls: Vec<String> = target.routes.iter().map(|r| r.url.clone()).collect();
-        urls.sort();
-        urls.dedup();
-        Self { writer: writer.clone(), write_id: target.write_id, urls, settled: false }
+        Self { writer: writer.clone(), write_id: target.write_id, table: target.table_id, urls: None, settled: false }
     }
 
+    /// Notes executors that have parts. The first call names all that rows were sent to.
     pub(super) fn touch(&mut self, urls: impl Iterator<Item = String>) {
-        for url in urls {
-            if !self.urls.contains(&url) {
-                self.urls.push(url);
-            }
-        }
+        self.urls.get_or_insert_default().extend(urls);
     }
 
     pub(super) fn settle(&mut self) {
@@ -36,17 +39,26 @@ impl Staged {
     }
 }
 
+/// The executors that rows of a table may have been sent to.
+fn possible_receivers(state: &ClusterState, table: TableId) -> BTreeSet<String> {
+    let url = |executor: &Executor| executor.url.clone();
+    match state.tables.get(&table) {
+        Some(table) => table.partitions.owners().filter_map(|(id, _)| state.executors.get(id)).map(url).collect(),
+        None => state.live_executors().map(url).collect(),
+    }
+}
+
 impl Drop for Staged {
     fn drop(&mut self) {
         if self.settled {
             return;
         }
-        let (writer, write_id, urls) = (self.writer.clone(), self.write_id, std::mem::take(&mut self.urls));
+        let (writer, write_id) = (self.writer.clone(), self.write_id);
+        let urls = self.urls.take().unwrap_or_else(|| possible_receivers(&writer.node.state(), self.table));
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
-                for url in urls {
-                    writer.discard(write_id, &url).await;
-                }
+                let calls: Vec<_> = urls.iter().map(|url| writer.discard(write_id, url)).collect();
+                join_all(calls).await;
             });
         }
     }

@@ -8,7 +8,10 @@ use ancho_common::{
     plan::{changes::WriteForm, router::Route, write::WriteTarget},
     text_types::TextType,
 };
-use ancho_control::state::{ClusterState, Table, read_only};
+use ancho_control::{
+    sessions::unserved,
+    state::{ClusterState, Partition, Table, read_only},
+};
 use ancho_planner::{catalog::federation::stored_table, write::WriteNode};
 use arrow::datatypes::FieldRef;
 use datafusion::{
@@ -22,7 +25,7 @@ use datafusion::{
 
 use super::{WriteKind, protect::check_followers};
 
-/// A new write of a table.
+/// A new write of a table. Only one that overwrites has routes: others find those of the partitions that they touch.
 pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -> Result<Arc<WriteTarget>> {
     if table.is_published_elsewhere() && !matches!(kind, WriteKind::Refresh(_)) {
         return Err(read_only(table));
@@ -38,6 +41,9 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
             "dataset {0} shows a pinned snapshot, and would not show this write; UNPIN SNAPSHOT OF {0} first",
             table.name
         )));
+    }
+    if !kind.overwrites() {
+        return Ok(Arc::new(target_with(table, kind, Vec::new())));
     }
     let routes = routes(state, table)?;
     check_followers(state, table)?;
@@ -74,23 +80,27 @@ pub(super) fn target_with(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>
     }
 }
 
-/// Primaries of all partitions of a table; a write needs every one of them.
+/// Primaries of all partitions of a table, for work that needs every one of them.
 pub(crate) fn routes(state: &ClusterState, table: &Table) -> Result<Vec<Route>> {
-    table
-        .partitions
-        .values()
-        .map(|p| {
-            let owner =
-                state.serving_primary(p).ok_or_else(|| ancho_control::sessions::wait::unserved(state, table, p))?;
-            Ok(Route {
-                key: p.key.clone(),
-                partition: p.id,
-                epoch: p.epoch,
-                executor: owner.id.clone(),
-                url: owner.url.clone(),
-            })
-        })
-        .collect()
+    let route = |partition: &Partition| {
+        let route = state.serving_primary(partition).and_then(|_| state.route_to(partition));
+        route.ok_or_else(|| unserved(state, table, partition))
+    };
+    table.partitions.values().map(route).collect()
+}
+
+/// Whether a write to a partition could be committed now, as far as its owners are concerned.
+pub(super) fn check_writable(state: &ClusterState, table: &Table, partition: &Partition) -> Result<()> {
+    if !state.owners_are_ready(partition) {
+        return Err(unserved(state, table, partition));
+    }
+    table.check_copies(partition)
+}
+
+/// The route of a partition that passes [`check_writable`].
+pub(super) fn writable_route(state: &ClusterState, table: &Table, partition: &Partition) -> Result<Route> {
+    check_writable(state, table, partition)?;
+    state.route_to(partition).ok_or_else(|| unserved(state, table, partition))
 }
 
 /// The table whose rows this write puts an end to, at the version that the state shows, if its own rows are made from

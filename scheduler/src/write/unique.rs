@@ -87,7 +87,7 @@ impl Writer {
             part.base = Some(partition.version);
             partitions.insert(part.partition, partition);
         }
-        self.find_duplicates(Table { partitions, ..table.clone() }, target, keys).await
+        self.find_duplicates(Table { partitions: partitions.into(), ..table.clone() }, target, keys).await
     }
 
     /// Verifies a write again after its rebase. If these versions are newer than its bases, its commit is outdated anyway.
@@ -97,12 +97,12 @@ impl Writer {
         sent: &BTreeMap<PartitionId, SentRows>,
         keys: &WrittenKeys,
     ) -> Result<()> {
-        let mut table = Arc::unwrap_or_clone(self.newest(target).await?);
+        let table = self.newest(target).await?;
         if table.schema_version != target.schema_version {
             return Err(Error::conflict(format!("table {} was altered meanwhile; nothing was written", table.name)));
         }
-        table.partitions.retain(|id, _| sent.contains_key(id));
-        self.find_duplicates(table, target, keys).await
+        let partitions = sent.keys().filter_map(|id| Some((*id, table.partitions.get(id)?.clone()))).collect();
+        self.find_duplicates(Table { partitions, ..Table::clone(&table) }, target, keys).await
     }
 
     async fn newest(&self, target: &WriteTarget) -> Result<Arc<Table>> {

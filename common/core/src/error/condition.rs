@@ -61,6 +61,7 @@ conditions! {
     TooComplex = "54001": "a statement is [too complex](limits.md)",
     UnorderedWindowInput = "XXA01": "internal: the input of a window is not known to be sorted; the scheduler replans the statement",
     BadSelectivity = "XXA02": "internal: a filter is estimated to add rows; the scheduler replans the statement",
+    ManyNewPartitions = "XXA03": "internal: a task needs many new partitions; the scheduler counts them and runs the write again",
 }
 
 impl Condition {

@@ -48,6 +48,31 @@ impl Partitioner {
         Ok(keep)
     }
 
+    /// The only keys that rows which pass all `filters` can have, if the filters fix every partition expression and leave at
+    /// most `most` keys. [`may_match`](Self::may_match) may exclude more.
+    #[must_use]
+    pub fn fixed_keys(&self, filters: &[Expr], most: usize) -> Option<Vec<PartitionKey>> {
+        let mut keys = vec![PartitionKey::default()];
+        for expr in self.expressions() {
+            let listed = |conjunct| match self.test(expr, conjunct)? {
+                Test::In(images) => Some(images),
+                _ => None,
+            };
+            let images = filters.iter().flat_map(split_conjunction).filter_map(listed).min_by_key(BTreeSet::len)?;
+            if keys.len().saturating_mul(images.len()) > most {
+                return None;
+            }
+            let mut longer = Vec::with_capacity(keys.len() * images.len());
+            for key in &keys {
+                for image in &images {
+                    longer.push(PartitionKey(key.0.iter().chain([image]).cloned().collect()));
+                }
+            }
+            keys = longer;
+        }
+        Some(keys)
+    }
+
     /// Step 1: the conjunct computed on the partition columns themselves.
     fn apply_identity(&self, conjunct: &Expr, keys: &[PartitionKey], keep: &mut [bool]) -> Result<()> {
         let identity = |index: usize| {
@@ -300,7 +325,7 @@ mod tests {
             ("f in (-0.0, 1.5)", true),
             ("f is null", true),
         ];
-        let mut pruned = 0;
+        let (mut pruned, mut fixed) = (0, 0);
         for spec in specs {
             let spec = PartitionSpec::new(spec.iter().map(ToString::to_string).collect());
             let partitioner = Partitioner::try_new(all.schema(), &spec).unwrap();
@@ -310,15 +335,19 @@ mod tests {
                 let expr = context.parse_sql_expr(filter, &df_schema).unwrap();
                 let physical = context.create_physical_expr(expr.clone(), &df_schema).unwrap();
                 let coerced = simplified(expr, &df_schema).unwrap();
+                let listed = partitioner.fixed_keys(std::slice::from_ref(&coerced), 100);
+                fixed += usize::from(listed.is_some());
                 let keep = partitioner.may_match(&[coerced], &keys).unwrap();
                 for ((key, part), kept) in parts.iter().zip(&keep) {
                     let mask = physical.evaluate(part).unwrap().into_array(part.num_rows()).unwrap();
                     let matching = filter_record_batch(part, mask.as_boolean()).unwrap().num_rows();
                     assert!(*kept || matching == 0, "{spec:?} {filter}: {key} holds {matching} rows");
+                    assert!(!kept || listed.as_ref().is_none_or(|keys| keys.contains(key)), "{spec:?} {filter}: {key}");
                     pruned += usize::from(!kept);
                 }
             }
         }
         assert!(pruned > 300, "pruning does something ({pruned})");
+        assert!(fixed >= 10, "filters fix keys ({fixed})");
     }
 }

@@ -141,6 +141,12 @@ impl Partitioner {
         }
     }
 
+    /// Whether all expressions are buckets, so that the keys do not grow with the rows.
+    #[must_use]
+    pub fn is_bucketed(&self) -> bool {
+        self.expressions.iter().all(|expr| matches!(expr.kind, Kind::Bucket(_)))
+    }
+
     /// All keys, if they are known without looking at rows: one for an unpartitioned table, every combination of
     /// buckets if all expressions are buckets.
     #[must_use]

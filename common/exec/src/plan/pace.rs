@@ -326,6 +326,7 @@ impl Stream for InTurns {
     type Item = Result<RecordBatch>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        ancho_core::compute::give_way();
         let now = Instant::now();
         match self.turn {
             Some(begun) if now.duration_since(begun) >= TURN => {

@@ -2,7 +2,8 @@
 //! part to its owner. Names of rows to delete go to the owner of the partition that the row was read from. Every row
 //! and every name is counted on both sides; a difference fails the write.
 use std::{
-    collections::{BTreeMap, HashMap},
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap, HashSet},
     fmt::Debug,
     sync::Arc,
 };
@@ -11,7 +12,7 @@ use ancho_core::{
     compute::refresh,
     error::{Error, Result},
     ids::{ExecutorId, PartitionId, TableId},
-    partition::{PartitionKey, Partitioner},
+    partition::{PartitionKey, Partitioner, limit::MAX_PARTITIONS},
     row_ids, text_types,
     trace::TraceContext,
 };
@@ -35,12 +36,20 @@ use super::{channels::Channels, write::WriteTarget};
 
 pub use ancho_core::partition::route::Route;
 
-/// Creates partitions for keys that a write meets for the first time.
+/// Finds or creates the partitions that a write has no route for.
 #[async_trait]
 pub trait PartitionAssigner: Debug + Send + Sync {
     /// The routes of these keys, in their order; missing partitions are created and placed.
     async fn ensure(&self, table: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>>;
+
+    /// The route of a partition that rows were read from, if this assigner knows the table.
+    async fn locate(&self, _table: TableId, _partition: PartitionId) -> Result<Option<Route>> {
+        Ok(None)
+    }
 }
+
+/// The encoded rows of a small write by owner, which go there with the seal.
+pub type UnsentRows = BTreeMap<ExecutorId, Vec<StageBatch>>;
 
 /// The assigner in a session, for write nodes that run there.
 #[derive(Debug, Clone)]
@@ -52,6 +61,10 @@ const FLUSH_ROWS: usize = 65_536;
 const FLUSH_BYTES: usize = 1 << 20;
 /// … or when everything held back is this large, or finds no room in the pool.
 const HELD_BYTES: usize = 32 << 20;
+/// Rows wait up to this size for their new partitions, so that too many of them are refused before one is made.
+const DEFERRED_BYTES: usize = 8 << 20;
+/// A write up to this size is not worth a stream.
+const SMALL_WRITE_BYTES: usize = 1 << 20;
 /// Batches in flight to one executor.
 const IN_FLIGHT: usize = 2;
 
@@ -92,6 +105,16 @@ struct Held {
     bytes: usize,
 }
 
+/// Batches that wait for routes, in their order.
+#[derive(Debug, Default)]
+struct Deferred {
+    batches: Vec<RecordBatch>,
+    bytes: usize,
+    /// The keys without a route, as they came.
+    keys: Vec<PartitionKey>,
+    seen: HashSet<PartitionKey>,
+}
+
 struct Connection {
     sender: mpsc::Sender<StageRequest>,
     call: JoinHandle<Result<StageReply>>,
@@ -102,7 +125,7 @@ struct Connection {
 /// Sends the rows of one stream of a write.
 pub struct RowRouter {
     target: Arc<WriteTarget>,
-    partitioner: Partitioner,
+    partitioner: Arc<Partitioner>,
     assigner: Arc<dyn PartitionAssigner>,
     channels: Channels,
     /// What errors call this node.
@@ -114,6 +137,9 @@ pub struct RowRouter {
     sources: HashMap<PartitionId, Route>,
     held: HashMap<(PartitionId, Content), Held>,
     held_bytes: usize,
+    deferred: Deferred,
+    /// Takes the place of the connections.
+    unsent: Option<UnsentRows>,
     memory: Option<MemoryReservation>,
     sent: BTreeMap<PartitionId, SentRows>,
     connections: HashMap<ExecutorId, Connection>,
@@ -126,9 +152,20 @@ impl RowRouter {
     /// The partition expressions do not fit the schema.
     pub fn try_new(target: Arc<WriteTarget>, assigner: Arc<dyn PartitionAssigner>, channels: Channels) -> Result<Self> {
         let partitioner = Partitioner::try_new(Arc::clone(&target.schema), &target.partition_spec)?;
+        Ok(Self::new(target, Arc::new(partitioner), assigner, channels))
+    }
+
+    /// The same with the table's partitioner, which takes longer to make than a small write.
+    #[must_use]
+    pub fn new(
+        target: Arc<WriteTarget>,
+        partitioner: Arc<Partitioner>,
+        assigner: Arc<dyn PartitionAssigner>,
+        channels: Channels,
+    ) -> Self {
         let routes = target.routes.iter().map(|r| (r.key.clone(), r.clone())).collect();
         let sources = target.routes.iter().map(|r| (r.partition, r.clone())).collect();
-        Ok(Self {
+        Self {
             partitioner,
             assigner,
             channels,
@@ -139,11 +176,13 @@ impl RowRouter {
             sources,
             held: HashMap::new(),
             held_bytes: 0,
+            deferred: Deferred::default(),
+            unsent: None,
             memory: None,
             sent: BTreeMap::new(),
             connections: HashMap::new(),
             target,
-        })
+        }
     }
 
     /// The same, with the name of this node for transport errors.
@@ -170,7 +209,40 @@ impl RowRouter {
     pub async fn push(&mut self, batch: &RecordBatch) -> Result<()> {
         let batch = text_types::normalized(&self.target.schema, batch)?;
         let parts = self.partitioner.split(&batch)?;
-        self.ensure_routes(&parts).await?;
+        for (key, _) in &parts {
+            if !self.routes.contains_key(key) && self.deferred.seen.insert(key.clone()) {
+                self.deferred.keys.push(key.clone());
+            }
+        }
+        if self.deferred.keys.is_empty() || self.partitioner.is_bucketed() {
+            self.route_deferred().await?;
+            return self.hold_rows(parts).await;
+        }
+        self.deferred.bytes += batch.get_array_memory_size();
+        self.deferred.batches.push(batch.into_owned());
+        if self.deferred.bytes > DEFERRED_BYTES || self.deferred.keys.len() > MAX_PARTITIONS || self.is_full() {
+            self.route_deferred().await?;
+        }
+        Ok(())
+    }
+
+    /// Asks for all missing routes at once, and takes the rows that waited for them.
+    async fn route_deferred(&mut self) -> Result<()> {
+        if self.deferred.keys.is_empty() {
+            return Ok(());
+        }
+        let Deferred { batches, keys, .. } = std::mem::take(&mut self.deferred);
+        for route in self.assigner.ensure(self.target.table_id, &keys).await? {
+            self.routes.insert(route.key.clone(), route);
+        }
+        for batch in batches {
+            let parts = self.partitioner.split(&batch)?;
+            self.hold_rows(parts).await?;
+        }
+        Ok(())
+    }
+
+    async fn hold_rows(&mut self, parts: Vec<(PartitionKey, RecordBatch)>) -> Result<()> {
         for (key, rows) in parts {
             let Some(route) = self.routes.get(&key).cloned() else {
                 return Err(Error::internal(format!("table {}: key {key} has no route", self.target.table)));
@@ -186,6 +258,10 @@ impl RowRouter {
     /// A row is of a partition that the write does not know, or an owner refuses names.
     pub async fn delete(&mut self, names: &RecordBatch, replaced: bool) -> Result<()> {
         for (partition, names) in by_partition(names)? {
+            if !self.sources.contains_key(&partition) {
+                let found = self.assigner.locate(self.target.table_id, partition).await?;
+                self.sources.extend(found.map(|route| (partition, route)));
+            }
             let Some(route) = self.sources.get(&partition).cloned() else {
                 return Err(Error::internal(format!(
                     "table {}: a row to delete is of partition {partition}, which the write does not know",
@@ -216,15 +292,48 @@ impl RowRouter {
 
     /// Sends the largest parts until what is held back is small enough.
     async fn relieve(&mut self) -> Result<()> {
-        while self.held_bytes > HELD_BYTES
-            || self.memory.as_ref().is_some_and(|m| m.try_resize(self.held_bytes).is_err())
-        {
-            let Some((partition, content)) = self.held.iter().max_by_key(|(_, h)| h.bytes).map(|(id, _)| *id) else {
+        if !self.is_full() {
+            return Ok(());
+        }
+        let mut parts: Vec<_> = self.held.iter().map(|(id, held)| (*id, held.bytes)).collect();
+        parts.sort_unstable_by_key(|(_, bytes)| Reverse(*bytes));
+        for ((partition, content), _) in parts {
+            self.flush(partition, content).await?;
+            if !self.is_full() {
                 break;
-            };
+            }
+        }
+        Ok(())
+    }
+
+    /// Charges the pool with what is held back, and says whether that is too much.
+    fn is_full(&self) -> bool {
+        let bytes = self.held_bytes + self.deferred.bytes;
+        bytes > HELD_BYTES || self.memory.as_ref().is_some_and(|memory| memory.try_resize(bytes).is_err())
+    }
+
+    async fn flush_all(&mut self) -> Result<()> {
+        let mut waiting: Vec<(PartitionId, Content)> = self.held.keys().copied().collect();
+        // The order in which owners create new partitions.
+        waiting.sort_unstable_by_key(|(partition, _)| *partition);
+        for (partition, content) in waiting {
             self.flush(partition, content).await?;
         }
         Ok(())
+    }
+
+    /// As [`finish`](Self::finish), but a small write is not sent: its rows are returned.
+    ///
+    /// # Errors
+    /// As [`finish`](Self::finish).
+    pub async fn finish_unless_small(mut self) -> Result<(Vec<SentRows>, UnsentRows)> {
+        self.route_deferred().await?;
+        if !self.connections.is_empty() || self.held_bytes > SMALL_WRITE_BYTES {
+            return Ok((self.finish().await?, UnsentRows::new()));
+        }
+        self.unsent = Some(UnsentRows::new());
+        self.flush_all().await?;
+        Ok((std::mem::take(&mut self.sent).into_values().collect(), self.unsent.take().unwrap_or_default()))
     }
 
     /// What has been sent so far.
@@ -237,10 +346,8 @@ impl RowRouter {
     /// # Errors
     /// An owner failed, or received another number of rows.
     pub async fn finish(mut self) -> Result<Vec<SentRows>> {
-        let waiting: Vec<(PartitionId, Content)> = self.held.keys().copied().collect();
-        for (partition, content) in waiting {
-            self.flush(partition, content).await?;
-        }
+        self.route_deferred().await?;
+        self.flush_all().await?;
         let mut calls = Vec::with_capacity(self.connections.len());
         for (executor, connection) in self.connections.drain() {
             let end = StageEnd { rows: connection.rows };
@@ -264,18 +371,6 @@ impl RowRouter {
             }
         }
         Ok(std::mem::take(&mut self.sent).into_values().collect())
-    }
-
-    async fn ensure_routes(&mut self, parts: &[(PartitionKey, RecordBatch)]) -> Result<()> {
-        let missing: Vec<PartitionKey> =
-            parts.iter().map(|(k, _)| k).filter(|k| !self.routes.contains_key(*k)).cloned().collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        for route in self.assigner.ensure(self.target.table_id, &missing).await? {
-            self.routes.insert(route.key.clone(), route);
-        }
-        Ok(())
     }
 
     async fn flush(&mut self, partition: PartitionId, content: Content) -> Result<()> {
@@ -310,6 +405,10 @@ impl RowRouter {
     }
 
     async fn send(&mut self, route: &Route, batch: StageBatch, rows: u64) -> Result<()> {
+        if let Some(unsent) = &mut self.unsent {
+            unsent.entry(route.executor.clone()).or_default().push(batch);
+            return Ok(());
+        }
         if !self.connections.contains_key(&route.executor) {
             let connection = self.open(route).await?;
             self.connections.insert(route.executor.clone(), connection);
@@ -436,6 +535,54 @@ mod tests {
     };
 
     use super::*;
+    use crate::plan::changes::{KeyRule, WriteForm};
+
+    /// Puts every key on one executor, and notes how many it was asked for in each call.
+    #[derive(Debug, Default)]
+    struct Counting(parking_lot::Mutex<Vec<usize>>);
+
+    #[async_trait]
+    impl PartitionAssigner for Counting {
+        async fn ensure(&self, _: TableId, keys: &[PartitionKey]) -> Result<Vec<Route>> {
+            self.0.lock().push(keys.len());
+            let route = |(id, key): (u64, &PartitionKey)| Route {
+                key: key.clone(),
+                partition: PartitionId(id),
+                epoch: 1,
+                executor: ExecutorId("e".into()),
+                url: String::new(),
+            };
+            Ok((0..).zip(keys).map(route).collect())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_small_write_asks_once_for_all_its_keys_and_opens_no_stream() {
+        let schema = Arc::new(Schema::new(vec![Field::new("k", DataType::Int64, false)]));
+        let target = WriteTarget {
+            write_id: ancho_core::ids::WriteId::new(),
+            table_id: TableId(1),
+            table: "t".into(),
+            schema: Arc::clone(&schema),
+            schema_version: 0,
+            form: WriteForm::Rows,
+            key_rule: KeyRule::LastArrival,
+            partition_spec: ancho_core::partition::PartitionSpec::new(vec!["k".into()]),
+            overwrite: false,
+            routes: Vec::new(),
+        };
+        let assigner = Arc::new(Counting::default());
+        let shared = Arc::clone(&assigner);
+        let mut router = RowRouter::try_new(Arc::new(target), shared, Channels::default()).unwrap();
+        for first in 0..4 {
+            let keys: ArrayRef = Arc::new(Int64Array::from_iter_values(first..first + 2));
+            router.push(&RecordBatch::try_new(Arc::clone(&schema), vec![keys]).unwrap()).await.unwrap();
+        }
+        let (sent, unsent) = router.finish_unless_small().await.unwrap();
+        assert_eq!(*assigner.0.lock(), [5]);
+        assert_eq!(sent.iter().map(|part| part.rows).collect::<Vec<_>>(), [1, 2, 2, 2, 1]);
+        assert_eq!(unsent[&ExecutorId("e".into())].len(), 5);
+    }
 
     #[test]
     fn a_part_of_a_batch_takes_only_its_own_texts_along() {

@@ -61,7 +61,7 @@ pub struct WriteTarget {
     pub partition_spec: PartitionSpec,
     /// The rows replace the table's.
     pub overwrite: bool,
-    /// Known partitions.
+    /// Known partitions; the assigner is asked for others.
     pub routes: Vec<Route>,
 }
 

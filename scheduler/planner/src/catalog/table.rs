@@ -2,7 +2,7 @@
 use std::{future::ready, pin::Pin, sync::Arc};
 
 use ancho_common::{
-    partition::{PartitionKey, key},
+    partition::{PartitionKey, Partitioner, key},
     plan::{
         row_ids,
         scan::{BucketLayout, CayenneScanExec, PlacedPartition, ScanSource, estimated_width},
@@ -21,7 +21,10 @@ use datafusion::{
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
-use crate::distribute::{gather::GatherExec, topology::Topology};
+use crate::distribute::{
+    gather::GatherExec,
+    topology::{FEW_PARTITIONS, Topology},
+};
 
 /// Schema and statistics come from the state; scans go to the owners of the partitions that a filter leaves.
 #[derive(Debug)]
@@ -48,8 +51,8 @@ impl AnchoTable {
     }
 
     /// Estimates, hidden columns included.
-    fn estimates(&self, partitions: &[&Partition]) -> Statistics {
-        let mut statistics = statistics(&self.table, partitions);
+    fn estimates(&self, rows: u64) -> Statistics {
+        let mut statistics = statistics(&self.table, rows);
         statistics.column_statistics.resize(self.schema.fields().len(), ColumnStatistics::new_unknown());
         statistics
     }
@@ -63,10 +66,7 @@ impl AnchoTable {
     /// The source of a scan of the partitions that may hold rows for `filters`.
     fn source(&self, topology: &Topology, filters: &[Expr]) -> ancho_common::error::Result<ScanSource> {
         let partitioner = topology.partitioners.of(&self.table)?;
-        let all: Vec<&Partition> = self.table.partitions.values().collect();
-        let keys: Vec<PartitionKey> = all.iter().map(|p| p.key.clone()).collect();
-        let keep = partitioner.may_match(filters, &keys)?;
-        let kept: Vec<&Partition> = all.iter().zip(keep).filter(|(_, keep)| *keep).map(|(p, _)| *p).collect();
+        let kept = matching_partitions(&self.table, &partitioner, filters)?;
         let named = self.schema.fields().len() > self.table.schema.0.fields().len();
         let partitions = topology.place(&self.table, &kept, named)?;
         let layout = partitioner.single_bucket().map(|(buckets, column)| BucketLayout {
@@ -79,14 +79,14 @@ impl AnchoTable {
             table: self.table.name.to_string(),
             schema: Arc::clone(&self.schema),
             partitions,
-            total_partitions: all.len(),
+            total_partitions: self.table.partitions.len(),
             layout,
             statistics: self.planned_estimates(topology, &kept),
         })
     }
 
     fn planned_estimates(&self, topology: &Topology, partitions: &[&Partition]) -> Statistics {
-        let mut estimates = self.estimates(partitions);
+        let mut estimates = self.estimates(partitions.iter().map(|p| p.rows).sum());
         if !topology.bounds {
             estimates.column_statistics.fill(ColumnStatistics::new_unknown());
         }
@@ -110,10 +110,30 @@ impl AnchoTable {
     }
 }
 
-/// Estimates over some partitions. All inexact: a count must come from the stored rows themselves.
-fn statistics(table: &Table, partitions: &[&Partition]) -> Statistics {
+/// The partitions that may hold rows for `filters`, by id. Of a large table, those that the filters name are looked up.
+fn matching_partitions<'a>(
+    table: &'a Table,
+    partitioner: &Partitioner,
+    filters: &[Expr],
+) -> ancho_common::error::Result<Vec<&'a Partition>> {
+    let count = table.partitions.len();
+    let fixed = if count > FEW_PARTITIONS { partitioner.fixed_keys(filters, count) } else { None };
+    let mut candidates: Vec<&Partition> = match fixed {
+        Some(keys) => keys.iter().filter_map(|key| table.partition(key)).collect(),
+        None => table.partitions.values().collect(),
+    };
+    if filters.is_empty() {
+        return Ok(candidates);
+    }
+    candidates.sort_unstable_by_key(|partition| partition.id);
+    let keys: Vec<PartitionKey> = candidates.iter().map(|p| p.key.clone()).collect();
+    let keep = partitioner.may_match(filters, &keys)?;
+    Ok(candidates.into_iter().zip(keep).filter(|(_, keep)| *keep).map(|(p, _)| p).collect())
+}
+
+/// Estimates for so many rows of a table. All inexact: a count must come from the stored rows themselves.
+fn statistics(table: &Table, rows: u64) -> Statistics {
     let schema = &table.schema.0;
-    let rows: u64 = partitions.iter().map(|p| p.rows).sum();
     let rows = usize::try_from(rows).unwrap_or(usize::MAX);
     let width: usize = schema.fields().iter().map(|f| estimated_width(f.data_type())).sum();
     let column_statistics = schema
@@ -163,7 +183,7 @@ impl TableProvider for AnchoTable {
     }
 
     fn statistics(&self) -> Option<Statistics> {
-        Some(self.estimates(&self.table.partitions.values().collect::<Vec<_>>()))
+        Some(self.estimates(self.table.rows()))
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {

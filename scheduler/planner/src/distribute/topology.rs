@@ -19,6 +19,9 @@ use ancho_control::{
 
 use super::{demand::demand, partitioners::Partitioners};
 
+/// Up to so many partitions, a statement may as well look at all of a table's.
+pub(crate) const FEW_PARTITIONS: usize = 64;
+
 /// In every query's session; all scans of the query see exactly these versions.
 #[derive(Debug, Clone)]
 pub struct Topology {
@@ -51,7 +54,7 @@ impl Topology {
     /// `Unavailable`, naming table and partition, where no owner can serve it now.
     pub fn place(&self, table: &Table, partitions: &[&Partition], named: bool) -> Result<Vec<PlacedPartition>> {
         let chooses = !named && partitions.iter().any(|p| p.owners.len() > 1);
-        let readers = chooses.then(|| readers_for(&self.state, table, &self.preference, Some(&plan_key())));
+        let readers = chooses.then(|| self.readers(table, partitions));
         let place = |partition: &&Partition| {
             let owner = match &readers {
                 Some(readers) if !self.staged.contains_key(&partition.id) => readers.get(&partition.id).copied(),
@@ -63,6 +66,16 @@ impl Topology {
         let placed: Result<_> =
             partitions.iter().filter(|p| p.version > 0 || self.staged.contains_key(&p.id)).map(place).collect();
         placed.inspect_err(|_| demand(&self.channels, &self.state, partitions))
+    }
+
+    /// Replicas are chosen over the whole table, so that tables that are bucketed alike agree. That is not worth it for a few
+    /// partitions of many.
+    fn readers(&self, table: &Table, partitions: &[&Partition]) -> BTreeMap<PartitionId, &Executor> {
+        let few = (partitions.len() <= FEW_PARTITIONS && table.partitions.len() > FEW_PARTITIONS).then(|| {
+            let partitions = partitions.iter().map(|partition| (partition.id, Partition::clone(partition))).collect();
+            Table { partitions, ..table.clone() }
+        });
+        readers_for(&self.state, few.as_ref().unwrap_or(table), &self.preference, Some(&plan_key()))
     }
 
     /// The executors that are up and have another plan key. They must get no plan.

@@ -21,7 +21,10 @@ use super::{
     stored,
     table::{TableStatistics, row_count},
 };
-use crate::{distribute::topology::Topology, refusal::PlanResult};
+use crate::{
+    distribute::topology::{FEW_PARTITIONS, Topology},
+    refusal::PlanResult,
+};
 
 /// How long planning waits for statistics. A collection that takes longer goes on, for later statements.
 const WAIT: Duration = Duration::from_secs(2);
@@ -39,7 +42,13 @@ pub fn collect<'a>(attempt: &'a dyn QueryRunner, plan: &LogicalPlan) -> BoxFutur
         let deadline = Instant::now() + WAIT;
         let mut collections = Vec::new();
         for (table, needs) in &tables {
+            // Whether a table is readable takes a look at each of its partitions.
+            let is_known = || {
+                let known = cache.get(table).filter(|known| !known.is_stale(table, Instant::now()));
+                known.is_some_and(|known| needs.missing_from(&known).is_empty())
+            };
             if !needs.is_empty()
+                && (table.partitions.len() <= FEW_PARTITIONS || !is_known())
                 && let Some(table) = readable(&topology, table)
             {
                 collections.push(ensure(attempt, &cache, table, needs, deadline));
@@ -76,7 +85,7 @@ pub fn analyze<'a>(attempt: &'a dyn QueryRunner, table: &'a Arc<Table>) -> BoxFu
 fn readable(topology: &Topology, planned: &Table) -> Option<Arc<Table>> {
     let table = topology.state.tables.get(&planned.id)?;
     let is_current = table.version == planned.version && table.schema.0 == planned.schema.0 && table.load.is_none();
-    let is_private = table.partitions.keys().any(|partition| topology.staged.contains_key(partition));
+    let is_private = topology.staged.keys().any(|partition| table.partitions.contains_key(partition));
     let is_served = table.partitions.values().filter(|partition| partition.version > 0).all(|partition| {
         topology.state.serving_owner(partition).is_some_and(|owner| !topology.preference.avoid.contains(&owner.url))
     });

@@ -86,7 +86,7 @@ pub(super) fn scanned_column(scan: &TableScan, output: usize) -> usize {
 }
 
 pub(crate) fn row_count(table: &Table) -> f64 {
-    table.partitions.values().map(|partition| partition.rows as f64).sum()
+    table.rows() as f64
 }
 
 /// `None` for the row ID columns, which follow those of the table.

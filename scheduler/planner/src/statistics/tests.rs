@@ -64,7 +64,7 @@ fn table(id: u64, name: &str, rows: i64, columns: &[(&str, i64)]) -> (Table, Rec
         schema_version: 0,
         params_version: 0,
         alterations: Vec::new(),
-        partitions: BTreeMap::from([(partition.id, partition)]),
+        partitions: [(partition.id, partition)].into(),
         columns: columns.iter().map(|(_, values)| summary(*values)).collect(),
     };
     (table, batch)

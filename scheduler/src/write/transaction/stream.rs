@@ -8,7 +8,7 @@ use ancho_common::{
     error::{Error, Result},
     plan::{
         changes::{KeyRule, WriteForm},
-        router::RowRouter,
+        router::{RowRouter, UnsentRows},
         write::WriteTarget,
     },
 };
@@ -25,11 +25,9 @@ use tokio::runtime::Handle;
 use super::{OwnWrite, Transaction};
 use crate::write::{
     WriteKind, Writer,
-    assigner::RaftAssigner,
     fitting::Fitting,
     protect::check_followers,
-    scheduler_name,
-    send::{Sent, add_report},
+    send::{Delivery, Sent, add_report},
     staged::Staged,
     target::{routes, target_with},
 };
@@ -69,9 +67,7 @@ impl StreamTransaction {
     pub(crate) fn write<'a>(&'a self, state: &ClusterState, table: &'a Table) -> Result<ChangeWrite<'a>> {
         let writer = &self.writer;
         let target = new_target(state, table, WriteForm::Changes)?;
-        let assigner = Arc::new(RaftAssigner::new(writer.node.clone()));
-        let router = RowRouter::try_new(Arc::clone(&target), assigner, writer.channels.clone())?;
-        let router = router.called_by(scheduler_name(&writer.node));
+        let router = writer.router(table, &target, Delivery::AHEAD)?;
         Ok(ChangeWrite { owner: self, table, staged: Staged::new(writer, &target), target, router })
     }
 
@@ -88,7 +84,7 @@ impl StreamTransaction {
         let caller = Caller::default();
         let target = || new_target(state, table, WriteForm::Deletes);
         let kind = WriteKind::Change(WriteForm::Deletes);
-        let sent = self.writer.stage(attempt, (table, kind), row_ids, target, &caller).await?;
+        let sent = self.writer.stage(attempt, (table, kind), row_ids, target, Delivery::AHEAD, &caller).await?;
         let own = self.transaction.staged();
         self.keep(self.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())
@@ -161,7 +157,7 @@ impl ChangeWrite<'_> {
         let Self { owner, table, target, router, staged } = self;
         let mut rows = BTreeMap::new();
         add_report(&mut rows, router.finish().await?)?;
-        let sent = Sent { target, staged, rows, keys: None };
+        let sent = Sent { target, staged, rows, unsent: UnsentRows::new(), keys: None };
         let (own, caller) = (owner.transaction.staged(), Caller::default());
         owner.keep(owner.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())

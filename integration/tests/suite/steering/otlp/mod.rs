@@ -92,10 +92,10 @@ fn a_trace_spans_the_client_the_scheduler_and_the_executors() {
         client_in(&cluster, 4)?.update(&format!("CREATE USER ann PASSWORD '{PASSWORD}'")).await?;
         client_in(&cluster, 5)?.update("INSERT INTO t VALUES (1001)").await?;
 
-        for step in ["commit > ancho.v1.Executor/Seal", "commit > ancho.v1.Executor/Publish"] {
+        for step in ["commit > ancho.v1.Executor/Prepare", "commit > ancho.v1.Executor/Publish"] {
             spans_at(&receiver, 1, &format!("CREATE > {step}"), 2).await?;
         }
-        span_at(&receiver, 5, "INSERT > ancho.v1.Executor/Stage").await?;
+        span_at(&receiver, 5, "INSERT > commit > ancho.v1.Executor/Prepare").await?;
         for step in ["queue", "plan", "execute"] {
             span_at(&receiver, 2, &format!("SELECT > {step}")).await?;
         }
@@ -177,7 +177,7 @@ mod full {
 
                 span_at(&receiver, 1, "COMMIT > ancho.v1.Executor/Publish").await?;
                 span_at(&receiver, 2, "CREATE > snapshot > ancho.v1.Executor/UploadSnapshot").await?;
-                span_at(&receiver, 3, "refresh > commit > ancho.v1.Executor/Seal").await?;
+                span_at(&receiver, 3, "refresh > commit > ancho.v1.Executor/Prepare").await?;
                 let refresh = span_at(&receiver, 3, "refresh").await?;
                 assert_eq!(refresh.attributes["db.collection.name"], "d");
                 assert_eq!(refresh.node["service.name"], "warehouse");

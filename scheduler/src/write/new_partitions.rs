@@ -1,0 +1,99 @@
+//! Keeps a write from giving its table too many partitions.
+//!
+//! A sender holds rows back until it knows their keys, and asks for them at once. The streams of a plan do not see each
+//! other's keys, so one that needs many stops the plan, and the keys of all rows are counted here first. What a write has made
+//! by the time its keys turn out to be too many is removed again.
+use std::{collections::HashSet, sync::Arc};
+
+use ancho_common::{
+    error::{Condition, Error, Result},
+    ids::{PartitionId, TableId},
+    partition::{Partitioner, limit::check_new_partitions},
+    release::ClusterVersion,
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, Table},
+};
+use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
+use arrow::datatypes::{Field, Schema};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
+use futures::TryStreamExt;
+
+use super::{Writer, fitting::Fitting};
+
+/// Partitions that one entry of the log removes.
+const PER_ENTRY: usize = 500;
+
+impl Writer {
+    /// Creates the partitions for all rows of a plan that has the table's columns, or none if they are too many.
+    pub(super) async fn create_partitions(
+        &self,
+        attempt: &Attempt,
+        table: &Table,
+        rows: LogicalPlan,
+    ) -> PlanResult<()> {
+        let partitioner = self.partitioners.of(table)?;
+        let (plan, fitting) = key_columns(table, &partitioner, rows)?;
+        let mut batches = Box::pin(attempt.stream(plan)).await?;
+        let state = self.node.state();
+        let table = state.tables.get(&table.id).map_or(table, Arc::as_ref);
+        let (name, mut seen, mut missing) = (table.name.to_string(), HashSet::new(), Vec::new());
+        while let Some(batch) = batches.try_next().await? {
+            for (key, _) in partitioner.split(&fitting.fit(&batch)?)? {
+                if table.partition(&key).is_none() && seen.insert(key.clone()) {
+                    missing.push(key);
+                }
+            }
+            check_new_partitions(&name, table.partitions.len(), missing.len())?;
+        }
+        self.node.ensure_partitions(table.id, missing).await?;
+        Ok(())
+    }
+
+    /// The partition that a table got last. Later ones have higher ids.
+    pub(super) fn newest_partition(&self, table: TableId) -> Option<PartitionId> {
+        self.node.state().tables.get(&table)?.partitions.keys().next_back().copied()
+    }
+
+    /// After a write has failed at a limit, removes the empty partitions that came after `newest`. Another write that has
+    /// rows staged in one finds its route outdated.
+    pub(super) async fn undo_partitions(&self, table: TableId, newest: Option<PartitionId>, failure: &Error) {
+        if failure.condition != Some(Condition::LimitExceeded) {
+            return;
+        }
+        if let Err(error) = Box::pin(self.drop_empty_partitions(table, newest)).await {
+            tracing::warn!(%table, %error, "the empty partitions of a refused write stay");
+        }
+    }
+
+    async fn drop_empty_partitions(&self, table: TableId, newest: Option<PartitionId>) -> Result<()> {
+        let state = self.node.linearizable().await?;
+        let Some(known) = state.tables.get(&table).filter(|_| state.cluster_version() >= ClusterVersion::V2) else {
+            return Ok(());
+        };
+        let empty: Vec<PartitionId> =
+            known.partitions.values().filter(|p| Some(p.id) > newest && p.version == 0).map(|p| p.id).collect();
+        for partitions in empty.chunks(PER_ENTRY) {
+            propose(&self.node, Command::DropEmptyPartitions { table, partitions: partitions.to_vec() }).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The columns of `rows` that partition expressions read, and what makes rows of the table of them, with NULL elsewhere.
+fn key_columns(table: &Table, partitioner: &Partitioner, rows: LogicalPlan) -> Result<(LogicalPlan, Fitting)> {
+    let rows = without_final_sort(&rows).unwrap_or(rows);
+    let names = partitioner.source_columns();
+    let fields: Vec<Field> = table.schema.0.fields().iter().map(|f| f.as_ref().clone().with_nullable(true)).collect();
+    let (columns, read): (Vec<Expr>, Vec<Field>) = rows
+        .schema()
+        .columns()
+        .into_iter()
+        .zip(&fields)
+        .filter(|(_, field)| names.contains(field.name()))
+        .map(|(column, field)| (Expr::Column(column), field.clone()))
+        .unzip();
+    let fitting = Fitting::new(&table.name.to_string(), &Schema::new(read), &Arc::new(Schema::new(fields)))?;
+    Ok((LogicalPlanBuilder::from(rows).project(columns)?.build()?, fitting))
+}

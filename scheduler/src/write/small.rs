@@ -1,0 +1,76 @@
+//! Small inserts of several requests as one write, without a plan: one call per owner, one entry of the log, and the answer
+//! before the owners are told.
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+};
+use ancho_control::state::{ClusterState, Table, WriteRequest, lookup::still_loading};
+use ancho_frontend::caller::Caller;
+use arrow::array::RecordBatch;
+
+use super::{
+    Commit, WriteKind, Writer,
+    send::{Delivery, stream_of},
+    target::target,
+};
+
+/// Why a group was not acknowledged.
+#[derive(Debug)]
+pub(crate) enum GroupError {
+    /// This write changed nothing. Run singly, each member gets its own outcome.
+    NotCommitted(Error),
+    /// It may have been committed; see [`unknown_outcome`](super::unknown_outcome).
+    Unknown(Error),
+}
+
+impl Writer {
+    /// Appends batches that have the table's columns, in their order, as one write that records all `requests`. `state` may be
+    /// stale: the commit checks epochs and columns. `caller` can only end it before the commit.
+    ///
+    /// # Errors
+    /// `NotCommitted` also if a request was applied before, and for several requests at cluster version 1.
+    pub(crate) async fn write_group(
+        &self,
+        state: &ClusterState,
+        table: &Table,
+        batches: &[RecordBatch],
+        requests: Vec<WriteRequest>,
+        caller: &Caller,
+    ) -> Result<(), GroupError> {
+        match self.append_group(state, table, batches, requests, caller).await {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind == ErrorKind::Unknown => Err(GroupError::Unknown(error)),
+            Err(error) => Err(GroupError::NotCommitted(error)),
+        }
+    }
+
+    async fn append_group(
+        &self,
+        state: &ClusterState,
+        table: &Table,
+        batches: &[RecordBatch],
+        requests: Vec<WriteRequest>,
+        caller: &Caller,
+    ) -> Result<()> {
+        if table.load.is_some() {
+            return Err(still_loading(table));
+        }
+        if requests.len() > 1 && state.cluster_version() < ClusterVersion::V2 {
+            return Err(Error::unsupported("requests share a commit from cluster version 2 on"));
+        }
+        let (Some(first), Some(request)) = (batches.first(), requests.first().cloned()) else {
+            return Err(Error::internal("a group of inserts is empty"));
+        };
+        // Splitting and encoding cost the same for one row as for all of them.
+        let rows = arrow::compute::concat_batches(first.schema_ref(), batches)
+            .map_err(|e| Error::invalid(format!("the rows of a group cannot be joined: {e}")))?;
+        if rows.num_rows() == 0 {
+            return Err(Error::invalid("a group of inserts has no rows"));
+        }
+        let kind = WriteKind::Append;
+        let target = target(state, table, kind)?;
+        let sent = self.stage_stream((table, kind), target, stream_of(rows), Delivery::default(), caller).await?;
+        let commit = |_| Commit { kind, based_on: None, request, group: requests };
+        self.end(table, sent, commit, caller).await.map(drop)
+    }
+}
