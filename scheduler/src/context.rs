@@ -99,7 +99,9 @@ impl QueryEngine {
     ) -> Self {
         let publisher = Publisher::new(node.clone(), channels.clone(), patience.partition_wait);
         let sessions = sessions.named(scheduler_name(&node)).collecting_statistics();
-        let writer = Writer::new(node.clone(), channels.clone()).with_sessions(sessions.clone());
+        let writer = Writer::new(node.clone(), channels.clone())
+            .with_sessions(sessions.clone())
+            .waiting(patience.partition_wait);
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
         let recent = RecentPlans::default();
         let registry = Queries::new(node.clone(), channels.clone());
@@ -135,7 +137,12 @@ impl QueryEngine {
 
     /// What the request's user and session change about the meaning of a statement.
     pub(crate) fn scope(&self) -> Scope {
-        let RequestContext { principal, settings, session, .. } = &self.request;
+        self.scope_of(&self.request)
+    }
+
+    /// The same for any request.
+    pub(crate) fn scope_of(&self, request: &RequestContext) -> Scope {
+        let RequestContext { principal, settings, session, .. } = request;
         Scope {
             user: principal.name().to_owned(),
             search_path: settings.search_path.clone(),

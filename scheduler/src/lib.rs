@@ -4,6 +4,7 @@
 //!
 //! * [`node`] – the process, started and stopped in order
 //! * `service` – what the front ends call
+//! * `short` – look-ups and small inserts, without planning each
 //! * `admin` – admin actions
 //! * `authorization` – what a user may do
 //! * `statements` – SQL statements
@@ -14,6 +15,7 @@
 //! * `snapshot` – tables into object stores
 //! * `write` – the commit protocol and transactions
 //! * `retry`, `plan_cache` – planning again, and not planning again
+//! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
 //! * `health` – what probes and Prometheus see of the cluster
@@ -35,9 +37,11 @@ pub mod node;
 mod peers;
 mod permit;
 mod plan_cache;
+mod planning;
 mod queries;
 mod retry;
 mod service;
+mod short;
 mod snapshot;
 mod statements;
 mod temporary;

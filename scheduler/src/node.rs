@@ -35,7 +35,8 @@ use crate::{
     context::{Patience, QueryEngine},
     datasets::{federation, mirroring, refresher, reloading, streams},
     queries::{self, service::Supervised},
-    service::computed::Computed,
+    service::{computed::Computed, dispatch::Dispatch},
+    short::{self, ShortPaths},
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
 };
@@ -324,6 +325,7 @@ impl Scheduler {
             refresher::metrics::describe();
             streams::metrics::describe();
             queries::describe_metrics();
+            short::describe_metrics();
         }
         let mut extras = FrontendExtras::default();
         extras.transaction_idle = options.transaction_idle;
@@ -341,9 +343,10 @@ impl Scheduler {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
         let (registry, audit) = (engine.registry.clone(), engine.audit.clone());
+        let short = ShortPaths::new(Arc::clone(&engine), compute.clone(), planning_timeout);
         let computed = Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout));
         let frontends = Frontends::start_with(
-            Arc::new(Supervised::new(computed, registry, audit, admission, statement_timeout)),
+            Arc::new(Supervised::new(Dispatch::shared(short, computed), registry, audit, admission, statement_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
             extras,
         )

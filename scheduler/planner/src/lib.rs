@@ -2,6 +2,7 @@
 //!
 //! * [`attempt`] – one try at planning and running a query; [`explain`] shows its plan
 //! * [`reuse`] – logical plans that serve many runs of a query
+//! * [`lookup`] – plans that read rows by key and need no stages
 //! * [`session`] – the DataFusion session that it runs in
 //! * `shared`, [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
@@ -18,6 +19,7 @@ pub mod cost;
 pub mod distribute;
 pub mod explain;
 mod internal_queries;
+pub mod lookup;
 pub mod optimizer;
 pub mod options;
 pub mod recursion;

@@ -63,9 +63,10 @@ const CONNECTION_BUFFER: usize = 16 << 20;
 /// Makes sessions; everything that does not change between statements is made once.
 #[derive(Debug, Clone)]
 pub struct Sessions {
-    base: SessionState,
+    /// Shared, since each request clones all of this.
+    base: Arc<SessionState>,
     /// The same without co-located joins.
-    shuffled: SessionState,
+    shuffled: Arc<SessionState>,
     suspects: Arc<Suspects>,
     partitioners: Partitioners,
     streams: Option<usize>,
@@ -104,8 +105,8 @@ impl Sessions {
         config.set_extension(Arc::new(parts.running.clone()));
         let base = |colocate: bool| Self::base(config.clone(), parts, local(), colocate);
         Ok(Self {
-            base: base(true)?,
-            shuffled: base(false)?,
+            base: Arc::new(base(true)?),
+            shuffled: Arc::new(base(false)?),
             suspects,
             partitioners: Partitioners::default(),
             streams,
@@ -235,7 +236,7 @@ impl Sessions {
         let catalog = AnchoCatalog::new(Arc::clone(state)).with_loads(self.loads.clone());
         catalogs.register_catalog(CATALOG.into(), Arc::new(catalog.with_federation(self.federation.clone())));
         // Not through the builder, which would register every function again.
-        let mut session = base.clone();
+        let mut session = SessionState::clone(base);
         session.register_catalog_list(Arc::new(catalogs));
         let config = session.config_mut();
         config.options_mut().execution.target_partitions = streams;

@@ -14,7 +14,7 @@ use std::{
     future::pending,
     pin::pin,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -24,7 +24,7 @@ use ancho_common::{
     error::{Condition, Error, Result},
     limits::memory::process_memory,
 };
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{Gauge, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use tokio::{
     sync::oneshot,
@@ -88,7 +88,8 @@ pub(crate) struct Admission {
     requests: Arc<Budget>,
     /// For the rows that wait for idle clients.
     results: Budget,
-    has_gauges: bool,
+    /// Looked up once, since they are set under the lock.
+    gauges: Option<OnceLock<[Gauge; 3]>>,
 }
 
 #[derive(Debug)]
@@ -116,7 +117,8 @@ impl Admission {
         let general = if options.max_concurrent == 0 { usize::MAX } else { options.max_concurrent };
         let slots = Slots::new(general, options.max_queued);
         let state = Mutex::new(State { slots, grants: HashMap::new(), evictions: HashMap::new() });
-        Arc::new(Self { options, next_id: AtomicU64::new(0), state, requests, results, has_gauges })
+        let gauges = has_gauges.then(OnceLock::new);
+        Arc::new(Self { options, next_id: AtomicU64::new(0), state, requests, results, gauges })
     }
 
     /// A ticket for a new statement. It holds no slot yet.
@@ -141,9 +143,10 @@ impl Admission {
                 let _ = grant.send(slot);
             }
         }
-        if self.has_gauges {
-            for (name, count) in GAUGES.into_iter().zip(state.slots.counts()) {
-                gauge!(name).set(count as f64);
+        if let Some(gauges) = &self.gauges {
+            let gauges = gauges.get_or_init(|| GAUGES.map(|name| gauge!(name)));
+            for (gauge, count) in gauges.iter().zip(state.slots.counts()) {
+                gauge.set(count as f64);
             }
         }
         outcome

@@ -18,7 +18,7 @@ use ancho_common::{
     identity::Role,
 };
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
-use ancho_frontend::request::Principal;
+use ancho_frontend::request::{Principal, RequestContext};
 use ancho_planner::catalog::guard::Guard;
 use datafusion::execution::SessionState;
 
@@ -28,14 +28,30 @@ use crate::{
     statements::statement::Statement,
 };
 
+fn access_of(principal: &Principal, state: &ClusterState) -> Result<Access> {
+    match principal {
+        Principal::User(user) => state.access(user),
+        Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
+        other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
+    }
+}
+
 impl QueryEngine {
     /// What the request's user may do in `state`.
     pub(crate) fn access(&self, state: &ClusterState) -> Result<Access> {
-        match &self.request.principal {
-            Principal::User(user) => state.access(user),
-            Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
-            other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
-        }
+        access_of(&self.request.principal, state)
+    }
+
+    /// What a statement needs, for a template that is checked on each state that it runs on.
+    pub(crate) fn needs_of(statement: &Statement, state: &ClusterState) -> Result<Vec<Need>> {
+        statements::needs(statement, state)
+    }
+
+    /// Whether a request's user has all of `needs`. Refusing and auditing are left to the ordinary path.
+    pub(crate) fn permits(request: &RequestContext, needs: &[Need], state: &ClusterState) -> bool {
+        matches!(request.principal, Principal::Local | Principal::Anonymous)
+            || access_of(&request.principal, state)
+                .is_ok_and(|access| needs.iter().all(|need| need.check(&access, state).is_ok()))
     }
 
     pub(crate) fn is_admin(&self) -> bool {

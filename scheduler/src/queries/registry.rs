@@ -90,6 +90,11 @@ impl Registry {
         }
     }
 
+    /// Removes a statement that turned out not to run.
+    pub(super) fn forget(&self, number: u64) {
+        self.entries.lock().active.remove(&number);
+    }
+
     /// The active statement that a request runs.
     pub(super) fn of_request(&self, request: &RequestContext) -> Option<Arc<Entry>> {
         // The entry and its request share one allocation of the ID, which tells it from equal IDs.

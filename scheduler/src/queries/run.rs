@@ -5,12 +5,16 @@ use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     trace,
 };
-use ancho_frontend::{request::RequestContext, service::SharedService, split::encoded_bytes};
+use ancho_frontend::{
+    request::RequestContext,
+    service::{QueryStream, SharedService},
+    split::encoded_bytes,
+};
 use arrow::array::RecordBatch;
 use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
 };
-use futures::{StreamExt, stream};
+use futures::{Stream, StreamExt, stream};
 use metrics::{counter, describe_counter, describe_histogram, histogram};
 use tokio::sync::mpsc;
 use tracing::{Instrument, Span, field::Empty};
@@ -24,6 +28,8 @@ use crate::admission::{Class, Ticket};
 
 const ENDED: &str = "ancho_statements_ended_total";
 const WAIT: &str = "ancho_admission_wait_seconds";
+/// A complete result of at most this size waits for its client without a slot or a budget.
+const SMALL_RESULT: usize = 64 << 10;
 
 pub(crate) fn describe_metrics() {
     describe_counter!(ENDED, "Statements by the state that they ended in");
@@ -125,8 +131,40 @@ impl Run {
         }
     }
 
+    /// Leaves no record of a statement that was not run after all.
+    pub(super) fn forget(self) {
+        self.registry.forget(self.number);
+        self.entry.ended.cancel();
+    }
+
+    /// Hands the rows of a query to its client. A small result that is complete ends the statement at once.
+    pub(super) async fn answer(self, ticket: Ticket, started: Result<QueryStream>) -> Result<QueryStream> {
+        let QueryStream { schema, stream: mut rows } = match started {
+            Ok(started) => started,
+            Err(error) => {
+                drop(ticket);
+                return self.end(Err(error)).await;
+            }
+        };
+        if matches!(rows.size_hint(), (0, Some(0)) | (1, Some(1))) {
+            let only = rows.next().await;
+            let small = match &only {
+                None => Some(0),
+                Some(Ok(batch)) if encoded_bytes(batch) <= SMALL_RESULT => Some(batch.num_rows()),
+                Some(_) => None,
+            };
+            rows = Box::pin(RecordBatchStreamAdapter::new(rows.schema(), stream::iter(only)));
+            if let Some(count) = small {
+                self.entry.add_rows(count as u64);
+                drop(ticket);
+                return self.end(Ok(QueryStream { schema, stream: rows })).await;
+            }
+        }
+        Ok(QueryStream { schema, stream: self.deliver(ticket, rows) })
+    }
+
     /// The rows of a query, drawn by a task of its own, so that it can be ended while its client does not read.
-    pub(super) fn deliver(self, mut ticket: Ticket, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    fn deliver(self, mut ticket: Ticket, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
         let (schema, span) = (rows.schema(), self.span.clone());
         let (sender, mut receiver) = mpsc::channel(1);
         let draw = async move {

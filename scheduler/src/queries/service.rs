@@ -197,13 +197,32 @@ impl Supervised {
             started = self.start(&run, &mut ticket, sql, parameters).instrument(run.span.clone()) => started,
             reason = run.entry.stopped() => Err(reason),
         };
-        match started {
-            Ok(QueryStream { schema, stream }) => Ok(QueryStream { schema, stream: run.deliver(ticket, stream) }),
-            Err(error) => {
-                drop(ticket);
-                run.end(Err(error)).await
-            }
+        run.answer(ticket, started).await
+    }
+
+    /// All bound rows as one statement, if a slot is free. Otherwise they queue one by one.
+    async fn query_many(
+        &self,
+        context: &RequestContext,
+        sql: &str,
+        parameters: &RecordBatch,
+    ) -> Result<Option<QueryStream>> {
+        let mut ticket = self.shared.admission.ticket();
+        if self.within.is_some() || !ticket.try_enter() {
+            return Ok(None);
         }
+        ticket.hold(request_bytes(sql, Some(parameters)))?;
+        let run = Run::begin(&self.shared.queries.local, self.with_defaults(context), sql, None);
+        let started = tokio::select! {
+            biased;
+            started = run.trace.context().scope(self.inner.query_many(&run.context, sql, parameters)) => started,
+            reason = run.entry.stopped() => Err(reason),
+        };
+        let Some(started) = started.transpose() else {
+            run.forget();
+            return Ok(None);
+        };
+        run.answer(ticket, started).await.map(Some)
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
@@ -280,7 +299,8 @@ impl Supervised {
 }
 
 sql_service!(
-    Supervised: prepare, query, update, update_many, ingest, begin, commit, roll_back, within, catalog, action, ready
+    Supervised: prepare, query, query_many, update, update_many, ingest, begin, commit, roll_back, within, catalog,
+    action, ready
 );
 
 fn request_bytes(sql: &str, parameters: Option<&RecordBatch>) -> usize {

@@ -8,13 +8,13 @@ use ancho_frontend::{
     service::{CatalogListing, Ingest, PreparedStatement, QueryStream, Readiness, SharedService},
     sql_service,
 };
-use ancho_sql::limits;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
 use futures::StreamExt;
-use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
+
+use crate::planning;
 
 /// Batches that a query may be ahead of its client.
 const AHEAD: usize = 1;
@@ -41,7 +41,7 @@ impl Computed {
     }
 
     fn planning_limit(&self, context: &RequestContext) -> Duration {
-        context.settings.planning_timeout.map_or(self.planning_timeout, |own| own.min(self.planning_timeout))
+        planning::time_limit(context, self.planning_timeout)
     }
 
     /// Runs `work` on a statement, under the limits on its text and on planning.
@@ -51,13 +51,9 @@ impl Computed {
         F: FnOnce(SharedService, Arc<str>) -> Fut,
         Fut: Future<Output = Result<T>> + Send + 'static,
     {
-        let time_limit = self.planning_limit(context);
-        let (sql, abandoned) = (Arc::<str>::from(sql), CancellationToken::new());
-        let _waiting = abandoned.clone().drop_guard();
+        let sql = Arc::<str>::from(sql);
         let work = work(Arc::clone(&self.inner), Arc::clone(&sql));
-        self.compute
-            .run(async move { limits::watched(&sql, time_limit, abandoned, work).await }.in_current_span())
-            .await
+        planning::run(&self.compute, self.planning_limit(context), sql, work).await
     }
 
     async fn run<T, F, Fut>(&self, work: F) -> Result<T>

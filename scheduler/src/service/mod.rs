@@ -1,6 +1,7 @@
 //! The service that the front ends call. It dispatches each call to the engine of its request.
 mod audited;
 pub mod computed;
+pub(crate) mod dispatch;
 mod listing;
 mod transaction;
 
@@ -19,7 +20,9 @@ use bytes::Bytes;
 use self::transaction::InTransaction;
 use crate::{admin::status, context::QueryEngine, retry::surface, write::transaction::Transaction};
 
-sql_service!(QueryEngine: prepare, query, update, ingest, begin, commit, roll_back, within, catalog, action, ready);
+sql_service!(
+    QueryEngine: prepare, query, update, update_many, ingest, begin, commit, roll_back, within, catalog, action, ready
+);
 
 impl QueryEngine {
     async fn prepare(
@@ -39,10 +42,14 @@ impl QueryEngine {
         engine.ran(sql, outcome)
     }
 
-    async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+    pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let engine = self.for_request(caller.context());
         let outcome = engine.run_update(sql, parameters, caller).await;
         engine.ran(sql, outcome)
+    }
+
+    async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
+        self.update_many_rows(sql, parameters, caller).await
     }
 
     async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {

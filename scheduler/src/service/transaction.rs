@@ -71,19 +71,7 @@ impl InTransaction {
     }
 
     async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        let rows = parameters.num_rows();
-        let all = async {
-            let mut changed = 0;
-            for row in 0..rows {
-                let one = self.engine.update(sql, Some(parameters.slice(row, 1)), caller).await;
-                changed += one.map_err(|error| match rows {
-                    1 => error,
-                    _ => error.context(&format!("parameter row {} of {rows}", row + 1)),
-                })?;
-            }
-            Ok(changed)
-        };
-        self.statement(caller.context(), all).await
+        self.statement(caller.context(), self.engine.update_many_rows(sql, parameters, caller)).await
     }
 
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {

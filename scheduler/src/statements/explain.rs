@@ -1,13 +1,17 @@
 //! What `EXPLAIN` explains: queries, and how the rows of a write come to be.
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
 use ancho_common::error::{Error, Result};
 use ancho_control::state::{ClusterState, lookup::existing};
 use ancho_frontend::service::QueryStream;
 use ancho_planner::{attempt::Attempt, explain};
 use ancho_sql::{logical::result_types, passes::of_query};
-use arrow::array::RecordBatch;
-use datafusion::logical_expr::LogicalPlan;
+use arrow::{
+    array::{ArrayRef, RecordBatch, StringArray},
+    compute::concat_batches,
+};
+use datafusion::{logical_expr::LogicalPlan, physical_plan::stream::RecordBatchStreamAdapter};
+use futures::StreamExt;
 
 use super::{
     dml::{Planned, insert, with_typed_parameters},
@@ -46,6 +50,20 @@ impl QueryEngine {
             .await?;
         Ok(single(batch))
     }
+}
+
+/// The rows of an `EXPLAIN`, which are one batch, with the query's short path before its distributed plan.
+pub(crate) fn with_short_path(explained: QueryStream, path: String) -> QueryStream {
+    let QueryStream { schema, stream } = explained;
+    let rows = stream.map(move |plans| -> datafusion::error::Result<RecordBatch> {
+        let plans = plans?;
+        let texts = ["short_path", path.as_str()].map(|text| Arc::new(StringArray::from(vec![text])) as ArrayRef);
+        let row = RecordBatch::try_new(plans.schema(), texts.to_vec())?;
+        let last = plans.num_rows().saturating_sub(1);
+        let parts = [plans.slice(0, last), row, plans.slice(last, plans.num_rows() - last)];
+        Ok(concat_batches(plans.schema_ref(), &parts)?)
+    });
+    QueryStream { schema: Arc::clone(&schema), stream: Box::pin(RecordBatchStreamAdapter::new(schema, rows)) }
 }
 
 /// The plan of the statement; none if nothing is to be planned.

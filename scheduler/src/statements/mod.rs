@@ -15,7 +15,7 @@ mod grants;
 pub(crate) mod ingest;
 mod kill;
 mod names;
-mod prepare;
+pub(crate) mod prepare;
 mod query;
 pub mod settings;
 mod show_create;

@@ -147,7 +147,7 @@ fn with_unused(planned: SchemaRef, sql: &str) -> SchemaRef {
     Arc::new(Schema::new(fields))
 }
 
-pub(super) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
+pub(crate) fn parameter_schema(plan: &LogicalPlan) -> Result<SchemaRef> {
     let mut types: Vec<(usize, String, Option<DataType>)> = plan
         .get_parameter_types()?
         .into_iter()

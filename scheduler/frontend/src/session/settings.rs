@@ -11,7 +11,8 @@ const MAX_VALUE_BYTES: usize = 512;
 const MAX_SCHEMAS: usize = 32;
 
 /// The settings that a client can change. `schema` is another view of `search_path`.
-const VARIABLE: [&str; 5] = ["application_name", "planning_timeout", "search_path", "statement_timeout", "timezone"];
+const VARIABLE: [&str; 6] =
+    ["application_name", "planning_timeout", "search_path", "short_paths", "statement_timeout", "timezone"];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
 const FIXED: [(&str, &str, &[&str]); 11] = [
@@ -43,9 +44,17 @@ pub struct Settings {
     pub time_zone: Option<String>,
     /// What the client calls itself.
     pub application_name: Option<String>,
+    /// `short_paths` is off.
+    plans_every_statement: bool,
 }
 
 impl Settings {
+    /// Whether look-ups and small inserts may take their short paths.
+    #[must_use]
+    pub fn short_paths(&self) -> bool {
+        !self.plans_every_statement
+    }
+
     /// The names of all settings.
     pub fn names() -> impl Iterator<Item = &'static str> {
         VARIABLE.into_iter().chain(["schema"]).chain(FIXED.into_iter().map(|(name, ..)| name))
@@ -77,6 +86,7 @@ impl Settings {
             "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
             "search_path" if self.search_path.is_empty() => "public".to_owned(),
             "search_path" => values::names_text(&self.search_path),
+            "short_paths" => if self.short_paths() { "on" } else { "off" }.to_owned(),
             "timezone" => self.time_zone.as_deref().unwrap_or("UTC").to_owned(),
             name => FIXED.iter().find(|fixed| fixed.0 == name).map_or("", |fixed| fixed.1).to_owned(),
         })
@@ -109,6 +119,13 @@ impl Settings {
                     .filter(|path| path.len() <= MAX_SCHEMAS && values::names_text(path).len() <= MAX_VALUE_BYTES);
                 self.search_path = path.ok_or_else(|| bad(&format!("at most {MAX_SCHEMAS} names between commas")))?;
             }
+            "short_paths" => {
+                self.plans_every_statement = match value.unwrap_or("on").to_ascii_lowercase().as_str() {
+                    "on" | "true" | "1" => false,
+                    "off" | "false" | "0" => true,
+                    _ => return Err(bad("on or off")),
+                };
+            }
             "timezone" => {
                 let zone = values::time_zone(value.unwrap_or("UTC"))
                     .ok_or_else(|| bad("a time zone such as 'Europe/Madrid' or '+02:00'"))?;
@@ -125,6 +142,7 @@ impl Settings {
             self.application_name.is_some(),
             self.planning_timeout.is_some(),
             !self.search_path.is_empty(),
+            self.plans_every_statement,
             self.statement_timeout.is_some(),
             self.time_zone.is_some(),
         ];
@@ -170,6 +188,7 @@ mod tests {
             ("planning_timeout", "1.5h", "90min"),
             ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
             ("search_path", "", "public"),
+            ("short_paths", "FALSE", "off"),
             ("schema", "a, b", "a, b"),
             ("application_name", "é; \"x\"", "é; \"x\""),
             ("client_encoding", "utf-8", "UTF8"),
@@ -195,6 +214,7 @@ mod tests {
             ("statement_timeout", "soon"),
             ("statement_timeout", "25d"),
             ("search_path", "a,,b"),
+            ("short_paths", "maybe"),
             ("search_path", "\"a"),
             ("application_name", "a\nb"),
             ("application_name", long.as_str()),

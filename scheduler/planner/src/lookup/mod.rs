@@ -1,0 +1,93 @@
+//! Plans that read rows by key, compiled once for all values of their parameters.
+//!
+//! The ordinary analyzer and optimizer make the plan. It qualifies if it is a chain of filters, projections, sorts and
+//! limits over one scan whose whole primary key or secondary index is fixed, or over no table.
+//!
+//! * `parameters` – where parameters may stand
+//! * `keys` – the keys that a filter fixes, and their partitions
+//! * `steps` – what is done to the rows that were found
+mod keys;
+mod parameters;
+mod steps;
+
+use std::sync::Arc;
+
+use ancho_control::state::Table;
+use arrow::datatypes::Schema;
+use datafusion::{
+    common::ScalarValue,
+    datasource::source_as_provider,
+    execution::SessionState,
+    logical_expr::{LogicalPlan, utils::conjunction},
+};
+
+pub use self::{
+    keys::{KeyedScan, has_keys},
+    steps::Steps,
+};
+use crate::{
+    catalog::{reads_outside_state, table::AnchoTable},
+    distribute::topology::Topology,
+};
+
+/// See the module.
+#[derive(Debug)]
+pub struct LookupPlan {
+    /// Without one, the steps start from one row without columns.
+    pub scan: Option<KeyedScan>,
+    /// From the rows of the scan to the result.
+    pub steps: Steps,
+    /// The parameters that are cast to `UUID`.
+    uuids: Vec<usize>,
+}
+
+impl LookupPlan {
+    /// `plan` is unbound and not optimized, `parameters` has the types of `$1`, `$2`, …, and `table` is the only one
+    /// that it may read. `None` if it does not qualify.
+    #[must_use]
+    pub fn of(
+        session: &SessionState,
+        plan: LogicalPlan,
+        parameters: &Schema,
+        table: Option<&Arc<Table>>,
+    ) -> Option<Self> {
+        if reads_outside_state(&plan) || !parameters::are_only_compared(&plan, parameters) {
+            return None;
+        }
+        let uuids = parameters::cast_to_uuid(&plan, parameters).ok()?;
+        let plan = session.optimize(&parameters::without_lists(plan).ok()?).ok()?;
+        let (mut above, mut leaf) = (Vec::new(), &plan);
+        while let [input] = leaf.inputs()[..] {
+            above.push(leaf);
+            leaf = input;
+        }
+        let mut steps = Steps::default();
+        let scan = match (leaf, table) {
+            (LogicalPlan::EmptyRelation(empty), None) if empty.produce_one_row => None,
+            (LogicalPlan::TableScan(scan), Some(table)) if scan.fetch.is_none() && table.load.is_none() => {
+                let provider = source_as_provider(&scan.source).ok()?;
+                let is_stored =
+                    provider.downcast_ref::<AnchoTable>().is_some_and(|read| Arc::ptr_eq(read.table(), table));
+                // The scan's own filters only prune partitions; the filter above it has them all.
+                let Some(LogicalPlan::Filter(filter)) = above.pop().filter(|_| is_stored) else { return None };
+                let partitioner = session.config().get_extension::<Topology>()?.partitioners.of(table).ok()?;
+                let (keyed, residual) = KeyedScan::of(table, partitioner, scan, &filter.predicate, parameters)?;
+                if let Some(residual) = conjunction(residual) {
+                    steps.add_filter(session, residual, &scan.projected_schema, parameters)?;
+                }
+                Some(keyed)
+            }
+            _ => return None,
+        };
+        for node in above.into_iter().rev() {
+            steps.add(session, node, parameters)?;
+        }
+        Some(Self { scan, steps, uuids })
+    }
+
+    /// False for values with which a statement fails even if it finds no row.
+    #[must_use]
+    pub fn accepts(&self, values: &[ScalarValue]) -> bool {
+        self.uuids.iter().all(|position| values.get(*position).and_then(parameters::as_uuid).is_some())
+    }
+}

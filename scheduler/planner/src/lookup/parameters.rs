@@ -1,0 +1,135 @@
+//! Where a parameter means the same as a literal of its type, whatever its value.
+use ancho_common::{functions::uuids, text_types::TextType};
+use arrow::datatypes::Schema;
+use datafusion::{
+    common::{
+        DFSchema, ScalarValue,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    },
+    error::Result,
+    logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator, Volatility, expr::Placeholder, utils::merge_schema},
+};
+
+/// The position of a parameter among `parameters`.
+pub(super) fn position(placeholder: &Placeholder, parameters: &Schema) -> Option<usize> {
+    let position = placeholder.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
+    (position < parameters.fields().len()).then_some(position)
+}
+
+/// The parameter that an operand is, and whether it is cast to `UUID`, as any string is that meets one.
+pub(super) fn operand(expr: &Expr) -> Option<(&Placeholder, bool)> {
+    match expr {
+        Expr::Placeholder(placeholder) => Some((placeholder, false)),
+        Expr::ScalarFunction(call) if call.name() == uuids::CAST => match call.args.as_slice() {
+            [Expr::Placeholder(placeholder)] => Some((placeholder, true)),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// The positions of the parameters that are cast to `UUID`.
+pub(super) fn cast_to_uuid(plan: &LogicalPlan, parameters: &Schema) -> Result<Vec<usize>> {
+    let mut positions = Vec::new();
+    plan.apply(|node| {
+        node.apply_expressions(|root| {
+            root.apply(|expr| {
+                if let Some((placeholder, true)) = operand(expr) {
+                    positions.extend(position(placeholder, parameters));
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    })?;
+    Ok(positions)
+}
+
+/// What that cast makes of a value; `None` if it fails.
+pub(super) fn as_uuid(value: &ScalarValue) -> Option<ScalarValue> {
+    let stored = TextType::Uuid.parse(value.try_as_str()??).ok()?;
+    Some(ScalarValue::Utf8View(Some(stored.into_owned())))
+}
+
+pub(super) fn is_comparison(op: Operator) -> bool {
+    matches!(op, Operator::Eq | Operator::NotEq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq)
+}
+
+/// Whether the plan is a chain of simple nodes with immutable functions, in which each parameter is compared with a
+/// column of its own type by a filter.
+pub(super) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool {
+    let (mut all, mut compared, mut is_simple) = (0, 0, true);
+    let walk = plan.apply_with_subqueries(|node| {
+        is_simple &= matches!(
+            node,
+            LogicalPlan::Projection(_)
+                | LogicalPlan::Filter(_)
+                | LogicalPlan::Sort(_)
+                | LogicalPlan::Limit(_)
+                | LogicalPlan::SubqueryAlias(_)
+                | LogicalPlan::TableScan(_)
+                | LogicalPlan::EmptyRelation(_)
+        );
+        let columns = matches!(node, LogicalPlan::Filter(_)).then(|| merge_schema(&node.inputs()));
+        node.apply_expressions(|root| {
+            root.apply(|expr| {
+                all += usize::from(matches!(expr, Expr::Placeholder(_)));
+                compared += columns.as_ref().map_or(0, |columns| compared_by(expr, columns, parameters));
+                if let Expr::ScalarFunction(call) = expr {
+                    is_simple &= call.func.signature().volatility == Volatility::Immutable;
+                }
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    });
+    walk.is_ok() && is_simple && all == compared
+}
+
+/// How many parameters the topmost operator compares with a column of their type.
+fn compared_by(expr: &Expr, columns: &DFSchema, parameters: &Schema) -> usize {
+    let count = |column: &Expr, other: &Expr| {
+        let (Expr::Column(_), Some((placeholder, _))) = (column, operand(other)) else { return 0 };
+        let wanted = position(placeholder, parameters).map(|position| parameters.field(position).data_type());
+        usize::from(column.get_type(columns).is_ok_and(|found| Some(&found) == wanted))
+    };
+    // Another operand could change the type in which all are compared.
+    let is_neutral = |item: &Expr| match item {
+        Expr::Literal(value, _) => value.data_type().is_null(),
+        other => operand(other).is_some(),
+    };
+    match expr {
+        Expr::BinaryExpr(binary) if is_comparison(binary.op) => {
+            count(&binary.left, &binary.right) + count(&binary.right, &binary.left)
+        }
+        Expr::Between(between) if is_neutral(&between.low) && is_neutral(&between.high) => {
+            count(&between.expr, &between.low) + count(&between.expr, &between.high)
+        }
+        Expr::InList(list) if list.list.iter().all(is_neutral) => {
+            list.list.iter().map(|item| count(&list.expr, item)).sum()
+        }
+        _ => 0,
+    }
+}
+
+/// The plan with equalities for lists of parameters. The optimizer combines lists as if different items had different
+/// values.
+pub(super) fn without_lists(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let expand = |expr: Expr| -> Result<Transformed<Expr>> {
+        Ok(match expr {
+            Expr::InList(list) if list.list.iter().any(|item| operand(item).is_some()) => {
+                let any = any_of(&list.expr, &list.list);
+                Transformed::yes(if list.negated { !any } else { any })
+            }
+            other => Transformed::no(other),
+        })
+    };
+    plan.transform_up(|node| node.map_expressions(|root| root.transform_up(expand))).data()
+}
+
+/// A balanced tree, so that a long list is not a deep one. `items` is not empty.
+fn any_of(column: &Expr, items: &[Expr]) -> Expr {
+    if let [item] = items {
+        return column.clone().eq(item.clone());
+    }
+    let (left, right) = items.split_at(items.len() / 2);
+    any_of(column, left).or(any_of(column, right))
+}

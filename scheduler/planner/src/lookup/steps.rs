@@ -1,0 +1,234 @@
+//! Filters, projections, sorts and limits over one batch, without operators or a session.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::partition::key::is_key_type;
+use arrow::{
+    array::{ArrayRef, RecordBatch, RecordBatchOptions},
+    compute::{SortColumn, SortOptions, filter_record_batch, lexsort_to_indices, take_record_batch},
+    datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
+};
+use datafusion::{
+    common::{
+        Column, DFSchema, ScalarValue,
+        cast::as_boolean_array,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+    },
+    error::Result,
+    execution::SessionState,
+    logical_expr::{Expr, ExprSchemable, FetchType, LogicalPlan, SkipType},
+    physical_expr::PhysicalExpr,
+};
+
+use super::parameters::{is_comparison, position};
+
+/// Most bytes of expressions and their constants.
+const MAX_BYTES: usize = 256 << 10;
+/// More operators than this are not evaluated on a network thread.
+const MAX_LIGHT_OPERATORS: usize = 64;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Steps {
+    steps: Vec<Step>,
+    bytes: usize,
+    operators: usize,
+    has_costly_operator: bool,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// The predicate sees these parameters as further columns, in `schema`.
+    Filter {
+        predicate: Arc<dyn PhysicalExpr>,
+        parameters: Vec<usize>,
+        schema: SchemaRef,
+    },
+    Project {
+        columns: Vec<Arc<dyn PhysicalExpr>>,
+        schema: SchemaRef,
+    },
+    Sort {
+        keys: Vec<(usize, SortOptions)>,
+        fetch: Option<usize>,
+    },
+    Limit {
+        skip: usize,
+        fetch: Option<usize>,
+    },
+}
+
+impl Steps {
+    /// Whether their time is small and in proportion to the size of their input.
+    #[must_use]
+    pub fn are_light(&self) -> bool {
+        !self.has_costly_operator && self.operators <= MAX_LIGHT_OPERATORS
+    }
+
+    /// The result for these rows and values of the parameters; `None` if it has no row.
+    ///
+    /// # Errors
+    /// An expression fails.
+    pub fn run(&self, mut rows: RecordBatch, values: &[ScalarValue]) -> Result<Option<RecordBatch>> {
+        for step in &self.steps {
+            if rows.num_rows() == 0 {
+                break;
+            }
+            rows = step.run(&rows, values)?;
+        }
+        Ok((rows.num_rows() > 0).then_some(rows))
+    }
+
+    /// `None` if the node cannot be a step.
+    pub(super) fn add(&mut self, session: &SessionState, node: &LogicalPlan, parameters: &Schema) -> Option<()> {
+        let step = match node {
+            LogicalPlan::SubqueryAlias(_) => return Some(()),
+            LogicalPlan::Filter(filter) => {
+                return self.add_filter(session, filter.predicate.clone(), filter.input.schema(), parameters);
+            }
+            LogicalPlan::Projection(projection) => {
+                let (input, mut columns, mut fields) = (projection.input.schema(), Vec::new(), Vec::new());
+                for expr in &projection.expr {
+                    let column = self.compile(session, expr.clone(), input)?;
+                    fields.push(column.return_field(input.as_arrow()).ok()?);
+                    columns.push(column);
+                }
+                Step::Project { columns, schema: nullable(&fields) }
+            }
+            LogicalPlan::Sort(sort) => {
+                let (input, mut keys) = (sort.input.schema(), Vec::new());
+                for key in &sort.expr {
+                    // Floats and nested values have an order of Ancho's own.
+                    let at = input.maybe_index_of_column(key.expr.try_as_col()?);
+                    let at = at.filter(|at| is_key_type(input.field(*at).data_type()))?;
+                    keys.push((at, SortOptions { descending: !key.asc, nulls_first: key.nulls_first }));
+                }
+                Step::Sort { keys, fetch: sort.fetch }
+            }
+            LogicalPlan::Limit(limit) => match (limit.get_skip_type().ok()?, limit.get_fetch_type().ok()?) {
+                (SkipType::Literal(skip), FetchType::Literal(fetch)) => Step::Limit { skip, fetch },
+                _ => return None,
+            },
+            _ => return None,
+        };
+        self.steps.push(step);
+        Some(())
+    }
+
+    pub(super) fn add_filter(
+        &mut self,
+        session: &SessionState,
+        predicate: Expr,
+        input: &DFSchema,
+        parameters: &Schema,
+    ) -> Option<()> {
+        let mut used = Vec::new();
+        let as_column = |expr: Expr| -> Result<Transformed<Expr>> {
+            let Expr::Placeholder(placeholder) = &expr else { return Ok(Transformed::no(expr)) };
+            let Some(at) = position(placeholder, parameters) else { return Ok(Transformed::no(expr)) };
+            if !used.contains(&at) {
+                used.push(at);
+            }
+            Ok(Transformed::yes(Expr::Column(Column::new_unqualified(parameters.field(at).name()))))
+        };
+        let predicate = predicate.transform_up(as_column).data().ok()?;
+        let fields = used.iter().map(|at| Arc::clone(&parameters.fields()[*at])).collect();
+        let columns = input.join(&DFSchema::from_unqualified_fields(fields, HashMap::new()).ok()?).ok()?;
+        let predicate = self.compile(session, predicate, &columns)?;
+        self.steps.push(Step::Filter { predicate, parameters: used, schema: nullable(columns.fields()) });
+        Some(())
+    }
+
+    fn compile(&mut self, session: &SessionState, expr: Expr, input: &DFSchema) -> Option<Arc<dyn PhysicalExpr>> {
+        let walk = expr.apply(|part| {
+            self.bytes += size_of::<Expr>() + part.as_literal().map_or(0, ScalarValue::size);
+            self.operators += usize::from(!matches!(part, Expr::Column(_) | Expr::Literal(..) | Expr::Alias(_)));
+            self.has_costly_operator |= !is_light(part, input);
+            let is_refused = self.bytes > MAX_BYTES || computes_with_time(part, input);
+            Ok(if is_refused { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        });
+        if walk.ok()? == TreeNodeRecursion::Stop {
+            return None;
+        }
+        session.create_physical_expr(expr, input).ok()
+    }
+}
+
+impl Step {
+    fn run(&self, rows: &RecordBatch, values: &[ScalarValue]) -> Result<RecordBatch> {
+        let count = rows.num_rows();
+        let batch = |schema: &SchemaRef, columns: Vec<ArrayRef>| {
+            let options = RecordBatchOptions::new().with_row_count(Some(count));
+            RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
+        };
+        Ok(match self {
+            Self::Filter { predicate, parameters, schema } => {
+                let mut columns = rows.columns().to_vec();
+                for at in parameters {
+                    columns.push(values[*at].to_array_of_size(count)?);
+                }
+                let passed = predicate.evaluate(&batch(schema, columns)?)?.into_array(count)?;
+                filter_record_batch(rows, as_boolean_array(&passed)?)?
+            }
+            Self::Project { columns, schema } => {
+                let columns = columns.iter().map(|column| column.evaluate(rows)?.into_array(count));
+                batch(schema, columns.collect::<Result<_>>()?)?
+            }
+            Self::Sort { keys, fetch } => {
+                let mut columns = Vec::with_capacity(keys.len());
+                for (at, options) in keys {
+                    columns.push(SortColumn { values: Arc::clone(rows.column(*at)), options: Some(*options) });
+                }
+                take_record_batch(rows, &lexsort_to_indices(&columns, *fetch)?)?
+            }
+            Self::Limit { skip, fetch } => {
+                let skip = count.min(*skip);
+                rows.slice(skip, fetch.unwrap_or(count).min(count - skip))
+            }
+        })
+    }
+}
+
+fn nullable(fields: &[FieldRef]) -> SchemaRef {
+    let fields = fields.iter().map(|field| field.as_ref().clone().with_nullable(true));
+    Arc::new(Schema::new(fields.collect::<Vec<Field>>()))
+}
+
+/// Whether the topmost operator only names, compares or combines its operands.
+fn only_compares(expr: &Expr) -> bool {
+    match expr {
+        Expr::BinaryExpr(binary) => is_comparison(binary.op) || binary.op.is_logic_operator(),
+        Expr::Column(_) | Expr::Literal(..) | Expr::Alias(_) | Expr::Not(_) => true,
+        Expr::IsNull(_) | Expr::IsNotNull(_) | Expr::Between(_) | Expr::InList(_) => true,
+        _ => false,
+    }
+}
+
+/// Functions of strings and lists may take any time and memory.
+fn is_light(expr: &Expr, input: &DFSchema) -> bool {
+    let is_fixed = |part: &Expr| part.get_type(input).is_ok_and(|found| found.is_primitive());
+    match expr {
+        _ if only_compares(expr) => true,
+        Expr::Cast(_) | Expr::TryCast(_) | Expr::Case(_) | Expr::Negative(_) => true,
+        Expr::BinaryExpr(_) => is_fixed(expr),
+        Expr::ScalarFunction(call) => is_fixed(expr) && call.args.iter().all(is_fixed),
+        _ => false,
+    }
+}
+
+/// The type of what is computed from a date or a timestamp depends on the column's statistics, which commits change.
+fn computes_with_time(expr: &Expr, input: &DFSchema) -> bool {
+    if only_compares(expr) {
+        return false;
+    }
+    if let Expr::Cast(cast) = expr
+        && let (Ok(DataType::Timestamp(from, Some(_))), Ok(DataType::Timestamp(to, Some(_)))) =
+            (cast.expr.get_type(input), expr.get_type(input))
+        && from == to
+    {
+        return false;
+    }
+    let is_time = |column: &Column| {
+        input.maybe_index_of_column(column).is_some_and(|at| input.field(at).data_type().is_temporal())
+    };
+    expr.column_refs().into_iter().any(is_time)
+}

@@ -1,0 +1,156 @@
+//! The literals of a [shape](super::shape), and their values in the types of columns.
+use std::borrow::Cow;
+
+use arrow::datatypes::{DataType, Date32Type, TimeUnit};
+use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
+use datafusion::common::ScalarValue;
+
+/// A number of so many digits is the same double whether it is read as one or as a decimal first.
+const DOUBLE_DIGITS: usize = 15;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Literal<'a> {
+    /// Digits, with an optional minus sign and fraction.
+    Number(&'a str),
+    /// The characters of a string.
+    Text(Cow<'a, str>),
+    /// The string after `DATE`.
+    Date(&'a str),
+    /// The string after `TIMESTAMP`.
+    Timestamp(&'a str),
+}
+
+impl Literal<'_> {
+    /// Its value, if the type holds it without rounding and no setting or rule of coercion could read it otherwise.
+    pub(crate) fn exactly(&self, data_type: &DataType) -> Option<ScalarValue> {
+        Some(match (self, data_type) {
+            (_, DataType::Dictionary(key, value)) => {
+                ScalarValue::Dictionary(key.clone(), Box::new(self.exactly(value)?))
+            }
+            (Self::Number(text), _) => number(text, data_type)?,
+            (Self::Text(text), DataType::Utf8) => ScalarValue::Utf8(Some(text.to_string())),
+            (Self::Text(text), DataType::LargeUtf8) => ScalarValue::LargeUtf8(Some(text.to_string())),
+            (Self::Text(text), DataType::Utf8View) => ScalarValue::Utf8View(Some(text.to_string())),
+            (Self::Text(text), DataType::Date32) => days(text)?,
+            (Self::Date(text), DataType::Date32) => days(text)?,
+            (Self::Text(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
+            (Self::Timestamp(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
+            // Without an offset it would be in the session's zone.
+            (Self::Text(text), DataType::Timestamp(_, Some(_))) => {
+                timestamp(["Z", "+00:00", "+00"].into_iter().find_map(|utc| text.strip_suffix(utc))?, data_type)?
+            }
+            _ => return None,
+        })
+    }
+}
+
+fn number(text: &str, data_type: &DataType) -> Option<ScalarValue> {
+    Some(match data_type {
+        DataType::Int8 => ScalarValue::Int8(Some(text.parse().ok()?)),
+        DataType::Int16 => ScalarValue::Int16(Some(text.parse().ok()?)),
+        DataType::Int32 => ScalarValue::Int32(Some(text.parse().ok()?)),
+        DataType::Int64 => ScalarValue::Int64(Some(text.parse().ok()?)),
+        DataType::UInt8 => ScalarValue::UInt8(Some(text.parse().ok()?)),
+        DataType::UInt16 => ScalarValue::UInt16(Some(text.parse().ok()?)),
+        DataType::UInt32 => ScalarValue::UInt32(Some(text.parse().ok()?)),
+        DataType::UInt64 => ScalarValue::UInt64(Some(text.parse().ok()?)),
+        DataType::Float32 => ScalarValue::Float32(Some(text.parse::<i16>().ok()?.into())),
+        DataType::Float64 if text.bytes().filter(u8::is_ascii_digit).count() <= DOUBLE_DIGITS => {
+            // A decimal has no negative zero.
+            let value = text.parse::<f64>().ok().filter(|value| *value != 0.0 || value.is_sign_positive())?;
+            ScalarValue::Float64(Some(value))
+        }
+        DataType::Decimal128(precision, scale) => {
+            let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+            let missing = u32::try_from(*scale).ok()?.checked_sub(u32::try_from(fraction.len()).ok()?)?;
+            let value = [whole, fraction].concat().parse::<i128>().ok()?.checked_mul(10_i128.checked_pow(missing)?)?;
+            let fits = value.unsigned_abs() < 10_u128.checked_pow((*precision).into())?;
+            ScalarValue::Decimal128(Some(fits.then_some(value)?), *precision, *scale)
+        }
+        _ => return None,
+    })
+}
+
+/// The numbers of a text that has exactly the form of `pattern`, in which `0` stands for any digit.
+fn numbers(text: &str, pattern: &str) -> Option<[u32; 3]> {
+    let fits = |(given, wanted): (u8, u8)| if wanted == b'0' { given.is_ascii_digit() } else { given == wanted };
+    if text.len() != pattern.len() || !text.bytes().zip(pattern.bytes()).all(fits) {
+        return None;
+    }
+    let mut parts = text.split(['-', ':']).map(|part| part.parse::<u32>().ok());
+    Some([parts.next()??, parts.next()??, parts.next()??])
+}
+
+fn date(text: &str) -> Option<NaiveDate> {
+    let [year, month, day] = numbers(text, "0000-00-00")?;
+    NaiveDate::from_ymd_opt(i32::try_from(year).ok().filter(|year| *year > 0)?, month, day)
+}
+
+fn days(text: &str) -> Option<ScalarValue> {
+    Some(ScalarValue::Date32(Some(Date32Type::from_naive_date(date(text)?))))
+}
+
+fn timestamp(text: &str, data_type: &DataType) -> Option<ScalarValue> {
+    let DataType::Timestamp(unit, zone) = data_type else { return None };
+    let (day, time) = text.split_once([' ', 'T'])?;
+    let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
+    let [hour, minute, second] = numbers(time, "00:00:00")?;
+    if fraction.len() > 6 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let micros = fraction.parse::<u32>().ok()? * 10_u32.pow(6 - u32::try_from(fraction.len()).ok()?);
+    let time = NaiveTime::from_hms_micro_opt(hour, minute, second, micros)?;
+    let nanos = NaiveDateTime::new(date(day)?, time).and_utc().timestamp_nanos_opt()?;
+    let whole = |per_unit: i64| (nanos % per_unit == 0).then_some(nanos / per_unit);
+    Some(match unit {
+        TimeUnit::Second => ScalarValue::TimestampSecond(Some(whole(1_000_000_000)?), zone.clone()),
+        TimeUnit::Millisecond => ScalarValue::TimestampMillisecond(Some(whole(1_000_000)?), zone.clone()),
+        TimeUnit::Microsecond => ScalarValue::TimestampMicrosecond(Some(whole(1_000)?), zone.clone()),
+        TimeUnit::Nanosecond => ScalarValue::TimestampNanosecond(Some(nanos), zone.clone()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_that_fits_is_converted() {
+        for (literal, expected) in [
+            (Literal::Number("-128"), ScalarValue::Int8(Some(-128))),
+            (Literal::Number("18446744073709551615"), ScalarValue::UInt64(Some(u64::MAX))),
+            (Literal::Number("-0.5"), ScalarValue::Decimal128(Some(-50), 4, 2)),
+            (Literal::Number("0.1"), ScalarValue::Float64(Some(0.1))),
+            (Literal::Text("é".into()), ScalarValue::Utf8View(Some("é".into()))),
+            (Literal::Date("1970-01-03"), ScalarValue::Date32(Some(2))),
+            (Literal::Timestamp("1970-01-01 00:00:01.5"), ScalarValue::TimestampMillisecond(Some(1500), None)),
+            (Literal::Text("1970-01-01T00:01:00Z".into()), ScalarValue::TimestampSecond(Some(60), Some("UTC".into()))),
+        ] {
+            assert_eq!(literal.exactly(&expected.data_type()), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_lossy_or_ambiguous_one_is_not() {
+        let local = DataType::Timestamp(TimeUnit::Second, None);
+        for (literal, data_type) in [
+            (Literal::Number("128"), DataType::Int8),
+            (Literal::Number("-1"), DataType::UInt32),
+            (Literal::Number("1.5"), DataType::Int64),
+            (Literal::Number("1.005"), DataType::Decimal128(4, 2)),
+            (Literal::Number("100"), DataType::Decimal128(4, 2)),
+            (Literal::Number("0.1"), DataType::Float32),
+            (Literal::Number("9007199254740993"), DataType::Float64),
+            (Literal::Number("1"), DataType::Utf8),
+            (Literal::Text("1".into()), DataType::Int64),
+            (Literal::Date("2021-02-29"), DataType::Date32),
+            (Literal::Date("2021-02-01"), DataType::Utf8),
+            (Literal::Timestamp("2021-02-01 00:00:00.5"), local.clone()),
+            (Literal::Timestamp("2021-02-01 00:00:60"), local.clone()),
+            (Literal::Text("2021-02-01 00:00:00+02".into()), local),
+            (Literal::Text("2021-02-01 00:00:00".into()), DataType::Timestamp(TimeUnit::Second, Some("UTC".into()))),
+        ] {
+            assert_eq!(literal.exactly(&data_type), None, "{literal:?} as {data_type}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Queries of rows by key, and of constants.
+//!
+//! A look-up takes one read index, checks its template and the user's privileges on that state, and asks the owners of
+//! its keys for the versions of that state.
+//!
+//! * `template` – what the planner makes of a shape
+//! * `run` – from values to rows
+//! * `owners` – the calls, which waiting look-ups share
+mod owners;
+mod run;
+mod template;
+
+use std::sync::Arc;
+
+use ancho_common::{error::Result, trace::Span};
+use ancho_control::state::ClusterState;
+use ancho_frontend::{
+    request::RequestContext,
+    service::{PreparedStatement, QueryStream, StatementKind},
+};
+use arrow::array::RecordBatch;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::stream;
+
+use self::{
+    owners::Owners,
+    run::Run,
+    template::{Known, Template},
+};
+use super::{Runner, count, shape::Shape, templates::Templates};
+use crate::context::QueryEngine;
+
+/// See the module. Its methods give `None` where the ordinary path is to run, and fail only if the state cannot be read.
+#[derive(Debug, Default)]
+pub(super) struct Lookups {
+    known: Templates<Known>,
+    owners: Owners,
+}
+
+impl Lookups {
+    pub(super) async fn prepare(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<Option<PreparedStatement>> {
+        let Some((template, _)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        Ok(template.announces(shape, parameters).then(|| PreparedStatement {
+            schema: Arc::clone(&template.schema),
+            parameters: Arc::clone(&template.wanted),
+            kind: StatementKind::Query,
+        }))
+    }
+
+    pub(super) async fn query(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<Option<QueryStream>> {
+        let Some((template, state)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        let Some(values) = template.values(shape, parameters) else { return Ok(None) };
+        let _span = Span::child("execute");
+        let run = Run { runner, owners: &self.owners, template: &template, state: &state };
+        let Some(batches) = run.rows(values).await else { return Ok(None) };
+        count(if template.plan.scan.is_some() { "lookup" } else { "constant" });
+        let schema = Arc::clone(&template.schema);
+        let stream = RecordBatchStreamAdapter::new(Arc::clone(&schema), stream::iter(batches.into_iter().map(Ok)));
+        Ok(Some(QueryStream { schema, stream: Box::pin(stream) }))
+    }
+
+    /// For `EXPLAIN`.
+    pub(super) async fn describe(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<Option<String>> {
+        let Some((template, _)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        let scan = template.plan.scan.as_ref().filter(|_| template.values(shape, parameters).is_some());
+        Ok(scan.map(|scan| format!("look-up in {}; the plan runs only if an owner cannot serve it", scan.description)))
+    }
+
+    /// The template that the user may run, with the newest state, on which it holds.
+    async fn template(
+        &self,
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape<'_>,
+    ) -> Result<Option<(Arc<Template>, Arc<ClusterState>)>> {
+        let (node, known) = (runner.engine.node(), self.known.get(shape));
+        // Declining is always right, so any state will do for it.
+        if known.as_ref().is_some_and(|known| known.template.is_none() && known.basis.holds_on(&node.state())) {
+            return Ok(None);
+        }
+        let state = node.linearizable().await?;
+        let known = match known.filter(|known| known.basis.holds_on(&state)) {
+            Some(known) => known,
+            None => {
+                let Some(made) = Box::pin(template::make(runner, context, shape, &state)).await else {
+                    return Ok(None);
+                };
+                let made = Arc::new(made);
+                self.known.put(shape, Arc::clone(&made));
+                made
+            }
+        };
+        let template = known
+            .template
+            .as_ref()
+            .filter(|template| template.suits(&state) && QueryEngine::permits(context, &template.needs, &state));
+        Ok(template.map(|template| (Arc::clone(template), state)))
+    }
+}

@@ -1,0 +1,147 @@
+//! What the ordinary planner makes of a shape, and the values that a statement gives it.
+use std::sync::Arc;
+
+use ancho_control::state::{ClusterState, Table, TableName};
+use ancho_frontend::request::RequestContext;
+use ancho_planner::{
+    catalog::table_name,
+    lookup::{LookupPlan, has_keys},
+    options::PlanOptions,
+};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Schema, SchemaRef},
+};
+use datafusion::{
+    common::ScalarValue,
+    sql::{parser::Statement as DfStatement, resolve::resolve_table_references},
+};
+
+use crate::{
+    context::QueryEngine,
+    permit::Need,
+    short::{Runner, basis::Basis, shape::Shape},
+    statements::{prepare::parameter_schema, statement::Statement},
+};
+
+/// What is known of a shape. The default is one that never qualifies.
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    pub(super) basis: Basis,
+    /// `None` if it does not qualify.
+    pub(super) template: Option<Arc<Template>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Template {
+    pub(super) plan: LookupPlan,
+    /// The columns of the result.
+    pub(super) schema: SchemaRef,
+    /// The types of the statement's own placeholders.
+    pub(super) wanted: SchemaRef,
+    pub(super) needs: Vec<Need>,
+    /// The types of those, then of its literals.
+    parameters: SchemaRef,
+}
+
+/// How many parameters of a parameterized text are placeholders of the client, and how many there are in all.
+#[derive(Clone, Copy)]
+struct Counts {
+    placeholders: usize,
+    all: usize,
+}
+
+impl Template {
+    pub(super) fn suits(&self, state: &ClusterState) -> bool {
+        self.plan.scan.as_ref().is_none_or(|scan| state.tables.get(&scan.table).is_some_and(|table| scan.suits(table)))
+    }
+
+    /// The values of the literals, if each is exactly one of its parameter's type.
+    fn literals(&self, shape: &Shape<'_>) -> Option<Vec<ScalarValue>> {
+        let types = self.parameters.fields().iter().skip(shape.placeholders);
+        shape.literals.iter().zip(types).map(|(literal, field)| literal.exactly(field.data_type())).collect()
+    }
+
+    /// Whether it announces a statement as the ordinary path would, which may refuse other values even before they run.
+    pub(super) fn announces(&self, shape: &Shape<'_>, bound: Option<&RecordBatch>) -> bool {
+        match bound {
+            None if shape.placeholders > 0 => self.literals(shape).is_some(),
+            _ => self.values(shape, bound).is_some_and(|rows| rows.len() == 1),
+        }
+    }
+
+    /// The values of all parameters, for each bound row. `None` for NULL, and for a value of another type.
+    pub(super) fn values(&self, shape: &Shape<'_>, bound: Option<&RecordBatch>) -> Option<Vec<Vec<ScalarValue>>> {
+        let literals = self.literals(shape)?;
+        let Some(bound) = bound else {
+            return (shape.placeholders == 0 && self.plan.accepts(&literals)).then(|| vec![literals]);
+        };
+        let given = bound.schema_ref().fields().iter().map(|field| field.data_type());
+        if !given.eq(self.wanted.fields().iter().map(|field| field.data_type())) {
+            return None;
+        }
+        let row = |row: usize| {
+            let values = bound.columns().iter().map(|column| ScalarValue::try_from_array(column, row).ok());
+            let values = values.map(|value| value.filter(|value| !value.is_null()));
+            let values = values.chain(literals.iter().cloned().map(Some)).collect::<Option<Vec<_>>>();
+            values.filter(|values| self.plan.accepts(values))
+        };
+        (0..bound.num_rows()).map(row).collect()
+    }
+}
+
+/// `None` if nothing lasting was found out: a name is missing, or the user may not read it.
+pub(super) async fn make(
+    runner: &Runner,
+    context: &RequestContext,
+    shape: &Shape<'_>,
+    state: &Arc<ClusterState>,
+) -> Option<Known> {
+    let (text, state) = (shape.parameterized(), Arc::clone(state));
+    let counts = Counts { placeholders: shape.placeholders, all: shape.placeholders + shape.literals.len() };
+    let work = move |engine: QueryEngine| async move { Ok(examine(&engine, &text, counts, &state).await) };
+    runner.plan(context, shape.sql, work).await.ok()?
+}
+
+async fn examine(engine: &QueryEngine, text: &str, counts: Counts, state: &Arc<ClusterState>) -> Option<Known> {
+    let Ok(parsed) = engine.parse(text, state) else { return Some(Known::default()) };
+    let needs = QueryEngine::needs_of(&parsed, state).ok()?;
+    let Statement::Query(statement) = parsed else { return Some(Known::default()) };
+    let Some(named) = names(&statement) else { return Some(Known::default()) };
+    if !QueryEngine::permits(&engine.request, &needs, state) {
+        return None;
+    }
+    let basis = Basis::of(state, engine.scope(), named)?;
+    let table = match basis.tables(state)[..] {
+        [] => None,
+        [table] if has_keys(table) => Some(table),
+        _ => return Some(Known { basis, template: None }),
+    };
+    let template = plan(engine, statement, (counts, needs), state, table).await;
+    Some(Known { basis, template: template.map(Arc::new) })
+}
+
+/// `None` if one is that of a system table.
+fn names(statement: &DfStatement) -> Option<Vec<TableName>> {
+    let (references, _) = resolve_table_references(statement, true).ok()?;
+    references.iter().map(|reference| table_name(reference).ok()).collect()
+}
+
+async fn plan(
+    engine: &QueryEngine,
+    statement: DfStatement,
+    (counts, needs): (Counts, Vec<Need>),
+    state: &Arc<ClusterState>,
+    table: Option<&Arc<Table>>,
+) -> Option<Template> {
+    let attempt = engine.attempt(state, PlanOptions::default()).ok()?;
+    let unbound = attempt.logical(statement, None).await.ok()?;
+    let parameters = parameter_schema(&unbound).ok()?;
+    // Proves that the parser saw each literal where the shape did.
+    if !parameters.fields().iter().map(|field| field.name().clone()).eq((1..=counts.all).map(|n| format!("${n}"))) {
+        return None;
+    }
+    let plan = LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?;
+    let wanted = Arc::new(Schema::new(parameters.fields()[..counts.placeholders].to_vec()));
+    Some(Template { plan, schema: attempt.announced(&unbound).ok()?, wanted, needs, parameters })
+}

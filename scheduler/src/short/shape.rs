@@ -1,0 +1,298 @@
+//! The shape of a statement: its tokens without the literals that applications vary from call to call.
+//!
+//! It is found without the parser, and only says which statements may share a template. Whether they do is decided by
+//! planning the [parameterized](Shape::parameterized) text.
+use std::{borrow::Cow, ops::Range};
+
+use ancho_common::sql_text::{Kind, Scanner, Token};
+use ancho_planner::catalog::scope::Scope;
+
+use super::literal::Literal;
+
+/// Longer texts are not scanned.
+const MAX_SQL_BYTES: usize = 16 << 10;
+/// The same for a query without a table.
+const MAX_CONSTANT_BYTES: usize = 256;
+/// After its first word, a short statement has none of these.
+const REFUSED: [&str; 8] = ["select", "join", "group", "union", "intersect", "except", "over", "of"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verb {
+    Select,
+    Insert,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shape<'a> {
+    pub(crate) sql: &'a str,
+    pub(crate) verb: Verb,
+    /// In the order of the text: what `WHERE` compares with, or the cells of `VALUES`.
+    pub(crate) literals: Vec<Literal<'a>>,
+    /// The highest `$n` of the text.
+    pub(crate) placeholders: usize,
+    /// Equal for statements that differ only in `literals`, comments and the length of white space.
+    pub(super) key: String,
+    /// Where each literal is.
+    places: Vec<Range<usize>>,
+}
+
+impl<'a> Shape<'a> {
+    /// `None` where the text alone shows that no short path runs it.
+    pub(crate) fn of(sql: &'a str, scope: &Scope) -> Option<Self> {
+        let (verb, tokens) = significant(sql)?;
+        let mut key = format!("{scope:?}");
+        key.reserve(sql.len());
+        let mut shape = Self { sql, verb, literals: Vec::new(), placeholders: 0, key, places: Vec::new() };
+        let (mut position, mut at) = (Position::default(), 0);
+        while let Some(token) = tokens.get(at) {
+            let before = at.checked_sub(1).map(|before| &tokens[before]);
+            if before.is_some_and(|before| end(before) < token.start) {
+                shape.key.push(' ');
+            }
+            if position.takes_literal(before)
+                && let Some((literal, length)) = literal(sql, &tokens[at..])
+                && position.ends_literal(&tokens[at + length - 1], tokens.get(at + length))
+            {
+                at += length;
+                shape.key.push('?');
+                shape.literals.push(literal);
+                shape.places.push(token.start..end(&tokens[at - 1]));
+                continue;
+            }
+            if token.kind == Kind::Parameter {
+                let number = tokens.get(at + 1)?.text.parse::<u16>().ok()?;
+                shape.placeholders = shape.placeholders.max(number.into());
+            }
+            position.pass(verb, before, token)?;
+            shape.key.push_str(token.text);
+            at += 1;
+        }
+        let may_be_short = match (verb, position.clause) {
+            (Verb::Insert, clause) => clause != Clause::Start,
+            (Verb::Select, Clause::Start) => sql.len() <= MAX_CONSTANT_BYTES && !sql.contains('('),
+            (Verb::Select, _) => position.has_equality,
+        };
+        may_be_short.then_some(shape)
+    }
+
+    /// The text with placeholders for its literals, numbered after its own.
+    pub(crate) fn parameterized(&self) -> String {
+        let (mut text, mut copied) = (String::with_capacity(2 * self.sql.len()), 0);
+        for (index, place) in self.places.iter().enumerate() {
+            text.push_str(&self.sql[copied..place.start]);
+            text.push_str(&format!("${}", self.placeholders + 1 + index));
+            copied = place.end;
+        }
+        text + &self.sql[copied..]
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Clause {
+    #[default]
+    Start,
+    From,
+    Where,
+    Values,
+    AfterValues,
+}
+
+/// What the tokens so far say about the next one.
+#[derive(Default)]
+struct Position {
+    clause: Clause,
+    /// For each open parenthesis, whether it lists values.
+    open: Vec<bool>,
+    /// `BETWEEN` and `AND` tokens that are still to come before a bound.
+    bounds: u8,
+    /// The last token was the `BETWEEN` or `AND` before a bound.
+    at_bound: bool,
+    has_equality: bool,
+}
+
+impl Position {
+    fn in_list(&self, before: Option<&Token<'_>>) -> bool {
+        self.open.last() == Some(&true) && before.is_some_and(|before| matches!(before.text, "(" | ","))
+    }
+
+    fn takes_literal(&self, before: Option<&Token<'_>>) -> bool {
+        let is_compared = self.at_bound || before.is_some_and(|before| matches!(before.text, "=" | "<" | ">"));
+        self.in_list(before) || (self.clause == Clause::Where && is_compared)
+    }
+
+    /// Whether a literal that ends with `last` is a whole operand or cell.
+    fn ends_literal(&self, last: &Token<'_>, next: Option<&Token<'_>>) -> bool {
+        next.is_none_or(|next| {
+            matches!(next.text, ")" | "," | ";")
+                || (self.clause == Clause::Where && next.kind == Kind::Word && end(last) < next.start)
+        })
+    }
+
+    /// `None` if the token rules a short path out.
+    fn pass(&mut self, verb: Verb, before: Option<&Token<'_>>, token: &Token<'_>) -> Option<()> {
+        let follows = |word: &str| before.is_some_and(|before| is(before, word));
+        if is(token, "between") {
+            self.bounds = 2;
+        }
+        self.at_bound = self.bounds > 0 && (is(token, "between") || is(token, "and"));
+        self.bounds -= u8::from(self.at_bound);
+        self.has_equality |= self.clause == Clause::Where
+            && (is(token, "in") || (token.text == "=" && !["<", ">", "!"].into_iter().any(follows)));
+        match (token.text, self.clause) {
+            ("(" | ",", Clause::From) => return None,
+            ("(", Clause::Where) => self.open.push(follows("in") || self.in_list(before)),
+            ("(", clause) => self.open.push(clause == Clause::Values && self.open.is_empty()),
+            (")", _) => _ = self.open.pop()?,
+            _ if token.kind != Kind::Word || before.is_none() => {}
+            _ if REFUSED.iter().any(|word| is(token, word)) => return None,
+            _ if !self.open.is_empty() => {}
+            (_, Clause::Start) if verb == Verb::Select && is(token, "from") => self.clause = Clause::From,
+            (_, Clause::Start) if verb == Verb::Insert && is(token, "values") => self.clause = Clause::Values,
+            (_, Clause::From) if is(token, "where") => self.clause = Clause::Where,
+            (_, Clause::Values) => self.clause = Clause::AfterValues,
+            _ => {}
+        }
+        Some(())
+    }
+}
+
+fn is(token: &Token<'_>, word: &str) -> bool {
+    token.text.eq_ignore_ascii_case(word)
+}
+
+fn end(token: &Token<'_>) -> usize {
+    token.start + token.text.len()
+}
+
+/// The tokens without white space and comments. `None` for hints, and for what the parser might tokenize otherwise.
+fn significant(sql: &str) -> Option<(Verb, Vec<Token<'_>>)> {
+    if sql.len() > MAX_SQL_BYTES {
+        return None;
+    }
+    let is_blank = |token: &Token<'_>| match token.kind {
+        Kind::Other => matches!(token.text, " " | "\t" | "\n" | "\r"),
+        Kind::LineComment => !token.text.contains('\r'),
+        Kind::BlockComment => !token.unterminated && !token.text[2..].trim_start().starts_with(['+', '!']),
+        _ => false,
+    };
+    let mut rest = Scanner::DEFAULT.tokens(sql).filter(|token| !is_blank(token));
+    let mut last = rest.next()?;
+    let (_, verb) =
+        [("select", Verb::Select), ("insert", Verb::Insert)].into_iter().find(|(word, _)| is(&last, word))?;
+    let mut tokens = Vec::with_capacity(32);
+    tokens.push(last);
+    for token in rest {
+        let is_unclear = match token.kind {
+            // A prefix may change where a string ends.
+            Kind::Quoted => {
+                token.unterminated || (last.kind == Kind::Word && end(&last) == token.start && !is(&last, "x"))
+            }
+            Kind::LineComment | Kind::BlockComment => true,
+            Kind::Other => matches!(token.text, "?" | "$"),
+            Kind::Word | Kind::Parameter => false,
+        };
+        if is_unclear {
+            return None;
+        }
+        tokens.push(token);
+        last = token;
+    }
+    Some((verb, tokens))
+}
+
+/// The literal that the tokens begin with, and how many of them it takes.
+fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal<'a>, usize)> {
+    let quoted = |token: &Token<'a>| token.text.strip_prefix('\'')?.strip_suffix('\'');
+    let first = tokens.first()?;
+    if let Some(text) = quoted(first) {
+        let text = if text.contains('\'') { Cow::Owned(text.replace("''", "'")) } else { Cow::Borrowed(text) };
+        return Some((Literal::Text(text), 1));
+    }
+    if is(first, "date") {
+        return Some((Literal::Date(quoted(tokens.get(1)?)?), 2));
+    }
+    if is(first, "timestamp") {
+        return Some((Literal::Timestamp(quoted(tokens.get(1)?)?), 2));
+    }
+    let joined = |at: usize| tokens.get(at).filter(|token| at == 0 || end(&tokens[at - 1]) == token.start);
+    let digits = |at: usize| joined(at).filter(|token| token.text.bytes().all(|byte| byte.is_ascii_digit()));
+    let mut last = usize::from(first.text == "-");
+    digits(last)?;
+    if joined(last + 1).is_some_and(|token| token.text == ".") && digits(last + 2).is_some() {
+        last += 2;
+    }
+    Some((Literal::Number(&sql[first.start..end(&tokens[last])]), last + 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shape(sql: &str) -> Option<Shape<'_>> {
+        Shape::of(sql, &Scope::default())
+    }
+
+    #[test]
+    fn only_whole_operands_and_cells_become_parameters() {
+        for (sql, expected) in [
+            ("SELECT 1", "SELECT 1"),
+            ("SELECT v + 1, k = 2 FROM t WHERE k=-3 LIMIT 4", "SELECT v + 1, k = 2 FROM t WHERE k=$1 LIMIT 4"),
+            (
+                "select * from t where a = $1 and b IN (1.5, NULL, 'x')",
+                "select * from t where a = $1 and b IN ($2, NULL, $3)",
+            ),
+            (
+                "SELECT v FROM t WHERE (a, b) IN ((1, 2), (3, f(4)))",
+                "SELECT v FROM t WHERE (a, b) IN (($1, $2), ($3, f(4)))",
+            ),
+            ("SELECT v FROM t WHERE d = DATE '2020-01-01';", "SELECT v FROM t WHERE d = $1;"),
+            (
+                "SELECT v FROM t WHERE k = 1 AND v BETWEEN 2 AND 3 AND 4 < w",
+                "SELECT v FROM t WHERE k = $1 AND v BETWEEN $2 AND $3 AND 4 < w",
+            ),
+            (
+                "SELECT v FROM t WHERE a = 1 + 2 OR b = 1e3 OR c = x'00'",
+                "SELECT v FROM t WHERE a = 1 + 2 OR b = 1e3 OR c = x'00'",
+            ),
+            ("INSERT INTO t (a, b) VALUES (1, 'x'), (f(2), -3)", "INSERT INTO t (a, b) VALUES ($1, $2), (f(2), $3)"),
+            ("INSERT INTO t VALUES (1) RETURNING a, (2)", "INSERT INTO t VALUES ($1) RETURNING a, (2)"),
+        ] {
+            assert_eq!(shape(sql).unwrap().parameterized(), expected);
+        }
+        let literals = shape("INSERT INTO t VALUES ('it''s', '', -1.50)").unwrap().literals;
+        assert_eq!(literals, [Literal::Text("it's".into()), Literal::Text("".into()), Literal::Number("-1.50")]);
+    }
+
+    #[test]
+    fn the_key_ignores_literals_and_comments_but_not_the_scope() {
+        let sql = "SELECT v FROM t WHERE k = 1";
+        let key = shape(sql).unwrap().key;
+        assert_eq!(shape("/* trace 7 */ SELECT v\n  FROM t WHERE k = 'x' -- y").unwrap().key, key);
+        assert_ne!(shape("SELECT v FROM t WHERE k = $1").unwrap().key, key);
+        let scope = Scope { search_path: vec!["other".into()], ..Scope::default() };
+        assert_ne!(Shape::of(sql, &scope).unwrap().key, key);
+    }
+
+    #[test]
+    fn other_statements_have_no_shape() {
+        for sql in [
+            "",
+            "DELETE FROM t WHERE k = 1",
+            "SELECT * FROM t",
+            "SELECT * FROM t WHERE k >= 1",
+            "SELECT * FROM t, u WHERE k = 1",
+            "SELECT * FROM t JOIN u ON a = b WHERE k = 1",
+            "SELECT * FROM t WHERE k IN (SELECT 1)",
+            "SELECT * FROM t VERSION AS OF 3 WHERE k = 1",
+            "/*+ disable_rules(all) */ SELECT * FROM t WHERE k = 1",
+            "SELECT * FROM t WHERE k = q'[a' = 'b]'",
+            "SELECT * FROM t WHERE k = 'open",
+            "SELECT * FROM t WHERE k = 1)",
+            "SELECT repeat('x', 9)",
+            "INSERT INTO t SELECT 1",
+            format!("INSERT INTO t VALUES ('{}')", "x".repeat(MAX_SQL_BYTES)).as_str(),
+        ] {
+            assert!(shape(sql).is_none(), "{sql}");
+        }
+    }
+}
