@@ -50,11 +50,11 @@ def expect(cursor: Cursor, sql: str, parameters: tuple[int] | None, row: tuple[i
 
 def lookups(connection: Connection, url: str, rows: int, seconds: float) -> Samples:
     keys = (number * 7919 % rows for number in itertools.count())
-    with flight.connect(url) as client, connection.cursor() as cursor:
+    with flight.connect(url) as client, connection.cursor() as binding, connection.cursor() as cursor:
 
         def bound() -> None:
             key = next(keys)
-            expect(cursor, "SELECT v FROM numbers WHERE k = ?", (key,), (key * 7,))
+            expect(binding, "SELECT v FROM numbers WHERE k = ?", (key,), (key * 7,))
 
         def literal() -> None:
             key = next(keys)
@@ -79,9 +79,10 @@ def executemany(connection: Connection, rows: int, seconds: float) -> Samples:
     batch = to_arrow()
     insert = "INSERT INTO bound_rows VALUES (?, ?, ?)"
     tables = ("bound_rows", "ingested_rows")
-    with connection.cursor() as binding, connection.cursor() as cursor:
+    with connection.cursor() as cursor:
         for table in tables:
             cursor.execute(f"CREATE TABLE {table} (k BIGINT, v BIGINT, t VARCHAR)")
+    with connection.cursor() as binding, connection.cursor() as cursor:
         candidates: dict[str, Callable[[], object]] = {
             "executemany Arrow": lambda: binding.executemany(insert, batch),
             "ingest Arrow": lambda: cursor.adbc_ingest("ingested_rows", batch, mode="append"),

@@ -12,6 +12,8 @@ use crate::{
 
 /// A status takes time from what is measured, and more with more partitions.
 const POLL: Duration = Duration::from_millis(500);
+/// In a row. A scheduler that is busy with thousands of partitions may miss one.
+const MAX_FAILED_POLLS: u32 = 10;
 
 /// What is done with the table. A restart and a move end with the first right answer from all partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,8 +114,14 @@ impl Side {
 
 async fn wait(url: &str, is_there: impl Fn(&ClusterStatus) -> bool) -> anyhow::Result<()> {
     let mut connection = Connection::open(url).await?;
-    while !is_there(&connection.cluster_status().await?) {
+    let mut failures = 0;
+    loop {
+        match connection.cluster_status().await {
+            Ok(status) if is_there(&status) => return Ok(()),
+            Ok(_) => failures = 0,
+            Err(_) if failures < MAX_FAILED_POLLS => failures += 1,
+            Err(error) => return Err(error.into()),
+        }
         tokio::time::sleep(POLL).await;
     }
-    Ok(())
 }
