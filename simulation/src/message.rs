@@ -49,6 +49,8 @@ pub enum Up {
     Hello(v1::Hello),
     /// A sign of life.
     Beat(v1::Beat),
+    /// One that says only what changed.
+    BeatChanges(v1::BeatChanges),
     /// The process stops.
     Goodbye,
 }
@@ -62,6 +64,8 @@ pub enum Down {
     Ack(u64),
     /// What to hold.
     Assignments(Arc<v1::Assignments>),
+    /// What changed in that. All that the leader's state assigns comes along, only to be compared with the outcome.
+    Changes(Arc<v1::AssignmentChanges>, Arc<v1::Assignments>),
     /// Somebody else leads.
     NotLeader(Option<usize>),
     /// The connection is over.

@@ -83,6 +83,8 @@ pub struct Counts {
     pub restored: u64,
     /// Changes of sets of replicas.
     pub replica_changes: u64,
+    /// Changes of assignments that executors have taken in.
+    pub deltas: u64,
 }
 
 /// See the module's description.

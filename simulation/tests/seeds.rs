@@ -49,6 +49,7 @@ fn add(total: &mut Counts, counts: Counts) {
     total.answers_lost += counts.answers_lost;
     total.restored += counts.restored;
     total.replica_changes += counts.replica_changes;
+    total.deltas += counts.deltas;
 }
 
 #[test]
@@ -105,7 +106,7 @@ fn no_seed_breaks_an_invariant() {
     assert!(total.commits > 20 * runs && total.reads > 10 * runs && total.given_up > runs / 2, "{total:?}");
     let rare = [total.fenced, total.answers_lost, total.restored, total.replica_changes];
     assert!(total.snapshots > 5 * runs && rare.iter().all(|count| *count >= runs / 20), "{total:?}");
-    assert!(total.moved > runs / 2, "{total:?}");
+    assert!(total.moved > runs / 2 && total.deltas > 5 * runs, "{total:?}");
     assert!(total.placed > 0 && total.unknown > 0 && total.failed > 0, "{total:?}");
 }
 

@@ -2,21 +2,28 @@
 //! kept of a partition that was handed over.
 use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    ids::PartitionId,
+};
 use tracing::info;
 use uuid::Uuid;
 
 use super::{
-    Assignment, Assignments, Duty, PartitionHost, open, publish,
+    Assignment, Duty, PartitionHost, Wanted, open, publish,
     slot::{Slot, Store},
 };
-use crate::fetch::put_in_place;
+use crate::fetch::{CopyWanted, put_in_place};
 
 impl PartitionHost {
-    /// Copies what is to be copied: partitions of other executors, and own ones that are not here yet.
-    pub(super) async fn copy_as_told(&self, assignments: &Assignments) {
+    /// What is to be copied of these partitions: those of other executors, and own ones that are not here yet. Also those
+    /// whose copies must stay.
+    pub(super) fn copies_for<'a>(
+        &self,
+        entries: impl Iterator<Item = (&'a PartitionId, &'a Wanted)>,
+    ) -> (BTreeMap<PartitionId, CopyWanted>, BTreeSet<PartitionId>) {
         let (mut wanted, mut keep) = (BTreeMap::new(), BTreeSet::new());
-        for (id, entry) in &assignments.partitions {
+        for (id, entry) in entries {
             let Ok(assignment) = &entry.assignment else {
                 keep.insert(*id);
                 continue;
@@ -36,7 +43,7 @@ impl PartitionHost {
                 (Duty::Leave, _) => {}
             }
         }
-        self.copies.follow(wanted, keep).await;
+        (wanted, keep)
     }
 
     /// Puts a copy in the place of a partition that has just become this executor's. To be called with the slot's work lock

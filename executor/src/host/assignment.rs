@@ -136,17 +136,21 @@ impl Assignments {
     /// Checks a message. Faults stay with the partition that has them.
     #[must_use]
     pub fn from_proto(message: &proto::Assignments) -> Self {
+        Self::checked(message.state_index, message.partitions.iter())
+    }
+
+    /// As [`from_proto`](Self::from_proto), of these entries.
+    #[must_use]
+    pub fn checked<'a>(state_index: u64, entries: impl Iterator<Item = &'a proto::Assignment>) -> Self {
         // All partitions of a table carry the same schema; it is decoded once.
         let mut schemas = HashMap::new();
-        let partitions = message
-            .partitions
-            .iter()
+        let partitions = entries
             .map(|p| {
                 let wanted = Wanted { epoch: p.epoch, assignment: assignment(p, &mut schemas) };
                 (PartitionId(p.partition_id), wanted)
             })
             .collect();
-        Self { state_index: message.state_index, partitions }
+        Self { state_index, partitions }
     }
 }
 

@@ -1,7 +1,15 @@
-//! Brings the disk in line with a set of assignments.
-use std::{fs, sync::Arc};
+//! Brings the disk in line with assignments, at the cost of those that changed.
+use std::{
+    collections::BTreeMap,
+    fs,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    ids::PartitionId,
+};
 use cayenne::{Partition, PartitionIdentity};
 use futures::{StreamExt, stream};
 use tracing::{info, warn};
@@ -10,80 +18,185 @@ use super::{
     Assignment, Assignments, Duty, PartitionHost, Wanted,
     columns::same_columns,
     open, publish,
+    shares::Shares,
     slot::{Slot, Store},
     tenure::Standing,
-    upkeep::Shares,
 };
 use crate::storage::from_storage;
 
 /// Partitions worked on at the same time; creating one waits for the disk most of the time.
 const AT_ONCE: usize = 16;
+/// Hindered partitions that are tried again with each update; the sweep tries all.
+const RETRIED: usize = 200;
+/// During a long update, the partitions that are done are reported this often.
+const REPORT_EVERY: Duration = Duration::from_millis(50);
+/// All partitions get their shares anew once one in so many has come or gone; the sweep sees to the rest.
+const TURNOVER: usize = 8;
+
+/// What the next update builds on.
+#[derive(Debug, Default)]
+pub(super) struct Reconciled {
+    shares: Arc<Shares>,
+    /// Assignments that are not carried out yet: copies, and partitions that could not be brought in line.
+    unsettled: BTreeMap<PartitionId, Wanted>,
+}
 
 impl PartitionHost {
-    /// Takes in a set of assignments. Faults stay with the partitions that have them, and are kept as the reason why
+    /// Takes in a whole set of assignments. Faults stay with the partitions that have them, and are kept as the reason why
     /// these are not served.
     pub async fn reconcile(self: &Arc<Self>, assignments: Assignments) {
-        let _one = self.reconciling.lock().await;
+        self.take_in(assignments, None).await;
+    }
+
+    /// Takes in the assignments that changed and those that were `removed`; without these, a whole set.
+    pub(super) async fn take_in(self: &Arc<Self>, assignments: Assignments, removed: Option<Vec<PartitionId>>) {
+        let mut guard = self.reconciling.lock().await;
         let former = *self.applied.lock();
         if assignments.is_older_than(former) {
             warn!(index = assignments.state_index, ?former, "ignored assignments older than the applied ones");
             return;
         }
-        let assigned = assignments.partitions.values().filter_map(|wanted| wanted.assignment.clone().ok());
-        let shares = Arc::new(Shares::of(assigned.filter(|assignment| assignment.duty == Duty::Hold)));
-        self.copy_as_told(&assignments).await;
-        let to_copy = |wanted: &Wanted| matches!(&wanted.assignment, Ok(assignment) if assignment.duty == Duty::Copy);
-        let wanted: Vec<_> = assignments
-            .partitions
-            .into_iter()
-            .filter(|(_, wanted)| !to_copy(wanted))
-            .map(|(id, wanted)| (self.slot_or_new(id), wanted))
-            .collect();
-        for slot in self.all_slots() {
-            if !wanted.iter().any(|(w, _)| w.id == slot.id) && slot.unassign() {
-                info!(partition = %slot.id, "partition is not assigned here any more");
-                self.end_restore(&slot);
-                if let Ok(partition) = slot.partition() {
-                    self.leave_alone(&partition).await;
-                }
+        let Assignments { state_index, partitions } = assignments;
+        let whole = removed.is_none();
+        let mut gone = match removed {
+            Some(removed) => removed,
+            None => {
+                *guard = Reconciled::default();
+                self.slots.read().keys().filter(|id| !partitions.contains_key(*id)).copied().collect()
+            }
+        };
+        guard.count(&partitions, &gone);
+        let (copies, keep) = self.copies_for(partitions.iter().chain(&guard.unsettled));
+        self.copies.follow(copies, keep).await;
+
+        let mut wanted = guard.take_retries();
+        for (id, entry) in partitions {
+            if is_copy(&entry) {
+                gone.push(id);
+                guard.unsettled.insert(id, entry);
+            } else {
+                wanted.push((id, entry));
             }
         }
-        stream::iter(wanted)
-            .for_each_concurrent(AT_ONCE, |(slot, wanted)| {
-                let (host, shares) = (Arc::clone(self), Arc::clone(&shares));
-                async move {
-                    let outcome = match wanted.assignment {
-                        Ok(assignment) => host.bring_in_line(&slot, assignment, &shares).await,
-                        Err(error) => Err(error),
-                    };
-                    if let Err(error) = &outcome
-                        && slot.hindrance().as_ref() != Some(error)
-                    {
-                        warn!(place = %slot.place(), %error, "partition is not served");
-                    }
-                    slot.hinder(wanted.epoch, outcome.err());
+        for id in gone {
+            let Some(slot) = self.slot(id) else { continue };
+            self.release(&slot).await;
+            self.announce_slot(&slot);
+        }
+        let wanted: Vec<(Arc<Slot>, Wanted)> = wanted.into_iter().map(|(id, w)| (self.slot_or_new(id), w)).collect();
+        let failed = self.carry_out_all(wanted, Arc::clone(&guard.shares)).await;
+        guard.unsettled.extend(failed);
+        let reshared = Arc::make_mut(&mut guard.shares).take_turnover(TURNOVER);
+        if reshared && !whole {
+            self.share_out(&guard.shares).await;
+        }
+        *self.applied.lock() = Some(state_index);
+        if whole || reshared {
+            self.announce();
+        }
+    }
+
+    async fn release(self: &Arc<Self>, slot: &Arc<Slot>) {
+        if slot.unassign() {
+            info!(partition = %slot.id, "partition is not assigned here any more");
+            self.end_restore(slot);
+            if let Ok(partition) = slot.partition() {
+                self.leave_alone(&partition).await;
+            }
+        }
+    }
+
+    /// Answers the entries that could not be carried out.
+    async fn carry_out_all(
+        self: &Arc<Self>,
+        wanted: Vec<(Arc<Slot>, Wanted)>,
+        shares: Arc<Shares>,
+    ) -> Vec<(PartitionId, Wanted)> {
+        let host = Arc::clone(self);
+        let mut outcomes = stream::iter(wanted)
+            .map(move |(slot, wanted)| Arc::clone(&host).carry_out(slot, wanted, Arc::clone(&shares)))
+            .buffer_unordered(AT_ONCE)
+            .boxed();
+        let (mut failed, mut done, mut reported) = (Vec::new(), Vec::new(), Instant::now());
+        while let Some((slot, wanted)) = outcomes.next().await {
+            failed.extend(wanted.map(|wanted| (slot.id, wanted)));
+            done.push(slot);
+            // Each report costs a heartbeat and a Raft entry.
+            if reported.elapsed() >= REPORT_EVERY {
+                for slot in std::mem::take(&mut done) {
+                    self.announce_slot(&slot);
                 }
-            })
-            .await;
-        *self.applied.lock() = Some(assignments.state_index);
-        self.announce();
+                reported = Instant::now();
+            }
+        }
+        for slot in &done {
+            self.announce_slot(slot);
+        }
+        failed
+    }
+
+    /// Answers the entry too if it could not be carried out.
+    async fn carry_out(
+        self: Arc<Self>,
+        slot: Arc<Slot>,
+        wanted: Wanted,
+        shares: Arc<Shares>,
+    ) -> (Arc<Slot>, Option<Wanted>) {
+        let outcome = match wanted.assignment.clone() {
+            Ok(assignment) => self.bring_in_line(&slot, assignment, &shares).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = &outcome
+            && slot.hindrance().as_ref() != Some(error)
+        {
+            warn!(place = %slot.place(), %error, "partition is not served");
+        }
+        let failed = outcome.is_err();
+        slot.hinder(wanted.epoch, outcome.err());
+        (slot, failed.then_some(wanted))
+    }
+
+    /// Gives all partitions their shares anew if any has come or gone.
+    pub(super) async fn renew_shares(&self) {
+        let mut guard = self.reconciling.lock().await;
+        if Arc::make_mut(&mut guard.shares).take_turnover(usize::MAX) {
+            self.share_out(&guard.shares).await;
+        }
+    }
+
+    /// The caller renews the report, since this takes work locks.
+    async fn share_out(&self, shares: &Shares) {
+        for slot in self.all_slots() {
+            let _work = slot.work.lock().await;
+            if let (Some(assignment), Ok(partition)) = (slot.assignment(), slot.fit_partition())
+                && assignment.duty == Duty::Hold
+            {
+                self.tend(&partition, &assignment, shares);
+            }
+        }
     }
 
     /// Looks once more at a partition that is not served: the disk may have room again, or a directory may be back in its place.
     pub(super) async fn try_again(self: &Arc<Self>, slot: &Arc<Slot>) {
-        let _one = self.reconciling.lock().await;
-        let Some(assignment) = slot.assignment() else { return };
-        let epoch = assignment.epoch;
-        let shares = Shares::of(self.all_slots().iter().filter_map(|slot| slot.assignment()));
-        let outcome = self.bring_in_line(slot, assignment, &shares).await;
+        let mut guard = self.reconciling.lock().await;
+        // The slot's assignment is outdated if a newer one could not be understood.
+        let unusable = guard.unsettled.get(&slot.id).is_some_and(|wanted| wanted.assignment.is_err());
+        let Some(assignment) = slot.assignment().filter(|_| !unusable) else { return };
+        let (epoch, hindered) = (assignment.epoch, slot.hindrance().is_some());
+        let outcome = self.bring_in_line(slot, assignment.clone(), &guard.shares).await;
         if outcome.is_ok() {
-            info!(place = %slot.place(), "partition is served again");
+            guard.unsettled.remove(&slot.id);
+            if hindered {
+                info!(place = %slot.place(), "partition is served again");
+            }
+        } else {
+            guard.unsettled.insert(slot.id, Wanted { epoch, assignment: Ok(assignment) });
         }
         slot.hinder(epoch, outcome.err());
-        self.announce();
+        self.announce_slot(slot);
     }
 
-    fn slot_or_new(&self, id: ancho_common::ids::PartitionId) -> Arc<Slot> {
+    fn slot_or_new(&self, id: PartitionId) -> Arc<Slot> {
         let mut slots = self.slots.write();
         Arc::clone(slots.entry(id).or_insert_with(|| Arc::new(Slot::new(&self.dir, id, Store::Missing))))
     }
@@ -113,7 +226,7 @@ impl PartitionHost {
         }
         if let Some(newest) = publish::advance(slot, &partition, slot.committed(), None).await? {
             self.note_written(&partition);
-            publish::durable(newest).await?;
+            newest.sync_later();
         }
         // After the changes of columns, whose names the parameters may use.
         self.tend(&partition, &assignment, shares);
@@ -193,6 +306,28 @@ impl PartitionHost {
         slot.set_store(Store::Open(partition.clone()));
         Ok(partition)
     }
+}
+
+impl Reconciled {
+    /// Counts the shares anew for what changed or is gone, and forgets what was left to do for these.
+    fn count(&mut self, changed: &BTreeMap<PartitionId, Wanted>, gone: &[PartitionId]) {
+        let shares = Arc::make_mut(&mut self.shares);
+        let changed = changed.iter().map(|(id, wanted)| (*id, wanted.assignment.as_ref().ok()));
+        for (id, assignment) in changed.chain(gone.iter().map(|id| (*id, None))) {
+            shares.set(id, assignment);
+            self.unsettled.remove(&id);
+        }
+    }
+
+    fn take_retries(&mut self) -> Vec<(PartitionId, Wanted)> {
+        let hopeful = self.unsettled.iter().filter(|(_, wanted)| wanted.assignment.is_ok() && !is_copy(wanted));
+        let ids: Vec<PartitionId> = hopeful.map(|(id, _)| *id).take(RETRIED).collect();
+        ids.iter().filter_map(|id| self.unsettled.remove_entry(id)).collect()
+    }
+}
+
+fn is_copy(wanted: &Wanted) -> bool {
+    matches!(&wanted.assignment, Ok(assignment) if assignment.duty == Duty::Copy)
 }
 
 fn behind(place: &str, local: u64, committed: u64, slot: &Slot) -> Error {

@@ -32,10 +32,10 @@ impl PartitionHost {
         &self.seen
     }
 
-    /// Applies assignments, unless they come from a state that does not continue the one seen before.
-    pub(crate) async fn apply(self: &Arc<Self>, told: &Told) {
-        let assignments = Assignments::from_proto(&told.assignments);
-        match self.seen.verdict(told) {
+    /// Applies assignments as the verdict on their state says. To rejoin, they must be the whole set.
+    pub(super) async fn apply(self: &Arc<Self>, told: Told, verdict: Verdict) {
+        let assignments = Assignments::checked(told.update.state_index, told.update.partitions.iter().map(Arc::as_ref));
+        match verdict {
             Verdict::Stale => return,
             Verdict::Continue => {}
             Verdict::Rejoin => {
@@ -45,19 +45,19 @@ impl PartitionHost {
                 }
             }
         }
-        self.seen.note(told).await;
-        self.reconcile(assignments).await;
+        self.seen.note(&told).await;
+        self.take_in(assignments, told.update.removed).await;
     }
 
     /// What is on disk. A partition that cannot be read is left out. The caller fills in the URL.
     pub(crate) async fn inventory(&self, cluster_id: String) -> Inventory {
-        let record = self.seen.record();
+        let (seen, holdings) = self.seen.record();
         let mut replicas = Vec::new();
         for slot in self.all_slots() {
             let Store::Open(partition) = slot.store() else { continue };
             let _work = slot.work.lock().await;
             match describe(&slot, &partition).await {
-                Ok(replica) => replicas.push(Replica { table: record.tables.get(&slot.id).copied(), ..replica }),
+                Ok(replica) => replicas.push(Replica { table: holdings.tables.get(&slot.id).copied(), ..replica }),
                 Err(error) => warn!(partition = %slot.id, %error, "a partition is left out of the inventory"),
             }
         }
@@ -66,9 +66,9 @@ impl PartitionHost {
             executor: self.executor_id.clone(),
             cluster_id,
             url: String::new(),
-            seen: record.seen,
+            seen,
             replicas,
-            definitions: record.definitions,
+            definitions: holdings.definitions,
         }
     }
 

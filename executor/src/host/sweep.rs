@@ -7,7 +7,7 @@ use tracing::{info, warn};
 use uuid::Uuid;
 
 use super::{
-    PartitionHost, open,
+    Duty, PartitionHost, open,
     slot::{Slot, Store},
 };
 
@@ -18,17 +18,21 @@ impl PartitionHost {
         if self.applied.lock().is_none() {
             return;
         }
-        self.report_damage();
+        self.report_damage_in_turn();
         for slot in self.all_slots() {
             if slot.unassigned_since().is_some() {
                 self.remove_unassigned(&slot).await;
-                self.renew_report();
                 continue;
             }
             // Damage does not pass by itself, but a copy may arrive, and a staged write that kept it from being replaced may go.
             let hopeful =
                 slot.partition().is_ok() || slot.assignment().is_some_and(|assignment| assignment.source.is_some());
-            if slot.hindrance().is_some_and(|hindrance| hindrance.kind != ErrorKind::Corrupt || hopeful) {
+            let due = match slot.hindrance() {
+                Some(hindrance) => hindrance.kind != ErrorKind::Corrupt || hopeful,
+                // A write of a former epoch may have been staged after the assignment that ended it.
+                None => !slot.dead_writes().is_empty() && slot.assignment().is_some_and(|a| a.duty == Duty::Hold),
+            };
+            if due {
                 self.try_again(&slot).await;
             }
             if let Ok(partition) = slot.partition()
@@ -37,6 +41,8 @@ impl PartitionHost {
                 warn!(place = %slot.place(), %error, "cannot remove superseded versions");
             }
         }
+        self.renew_shares().await;
+        self.renew_report();
     }
 
     /// Bytes on disk of all current versions.
@@ -65,7 +71,7 @@ impl PartitionHost {
         let _one = self.reconciling.lock().await;
         let _work = slot.work.lock().await;
         let overdue = slot.unassigned_since().is_some_and(|since| since.elapsed() >= self.options.unassigned_grace);
-        if matches!(slot.store(), Store::Unsupported(_)) || !overdue {
+        if matches!(slot.store(), Store::Unsupported(error) if error.kind == ErrorKind::Unsupported) || !overdue {
             return;
         }
         let (dir, options) = (slot.dir.clone(), self.options.partitions.clone());
@@ -77,7 +83,7 @@ impl PartitionHost {
         let id = slot.id;
         let removal = tokio::task::spawn_blocking(move || -> Result<bool, (cayenne::Error, Store)> {
             // Only when the last reader is gone can the directory be opened anew.
-            if openable && matches!(Partition::open(&dir, options.clone()), Err(cayenne::Error::InUse { .. })) {
+            if openable && Partition::is_in_use(&dir) {
                 return Ok(false);
             }
             // What stays is known as what it is, for the case that it is assigned again.

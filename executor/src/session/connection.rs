@@ -1,6 +1,5 @@
 //! One connection of the session, from connecting to its end.
 use std::{
-    collections::BTreeSet,
     fmt,
     sync::Arc,
     time::{Duration, Instant},
@@ -11,24 +10,30 @@ use ancho_proto::v1::{
     self as proto, scheduler_client::SchedulerClient, session_down::Body as Down, session_up::Body as Up,
 };
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     time::{MissedTickBehavior, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use tracing::{debug, warn};
+use tracing::warn;
 
-use super::{Session, Unacknowledged};
-use crate::{error::Error, fetch::CopyReport, host::HinderedPartition};
+use super::{Reporter, Session, Unacknowledged};
+use crate::{
+    error::Error,
+    fetch::CopyReport,
+    host::{LoadedPartition, assigned::Pieces},
+};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Registration is a Raft commit; a leader that cannot commit within this is no leader.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader may take to write that this executor has stopped.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Shortest time between two heartbeats that changes call for, so that a burst of changes makes few.
+const REPORT_PAUSE: Duration = Duration::from_millis(5);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(4);
-/// Assignments of tens of thousands of partitions, each with its schema.
+/// A leader of release 0.1.0 sends all assignments in one message, each with its schema.
 const MAX_MESSAGE: usize = 256 << 20;
 
 /// Why a connection ended.
@@ -74,13 +79,14 @@ struct Opened {
     ttl: Duration,
 }
 
-/// What is sent during one connection.
+/// What is kept during one connection.
 struct Beats {
     outbound: mpsc::Sender<proto::SessionUp>,
-    sequence: u64,
     unacknowledged: Unacknowledged,
-    /// Served pairs and hindrances of the last beat.
-    reported: Option<(BTreeSet<(u64, u64)>, Arc<Vec<HinderedPartition>>)>,
+    reporter: Reporter,
+    /// The host's count of changes to what it serves, at the last look.
+    served: u64,
+    pieces: Pieces,
 }
 
 impl Session {
@@ -119,7 +125,13 @@ impl Session {
             .await
             .unwrap_or_else(|_| Err(Ended::Lost("no welcome came in time".into())))?;
         let ttl = self.welcomed(url, &welcome, sent).map_err(Ended::Refused)?;
-        let beats = Beats { outbound, sequence: 0, unacknowledged: Unacknowledged::default(), reported: None };
+        let beats = Beats {
+            outbound,
+            unacknowledged: Unacknowledged::default(),
+            reporter: Reporter::default(),
+            served: 0,
+            pieces: Pieces::default(),
+        };
         Ok(Opened { inbound, beats, ttl })
     }
 
@@ -150,9 +162,10 @@ impl Session {
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A leader that stays silent for half the TTL is left while there is time to find another one.
         let patience = ttl / 2;
-        let mut loaded = self.links.loaded.clone();
+        let mut served = self.links.served.clone();
         let mut hindered = self.links.hindered.clone();
         let mut copies = self.links.copies.changes();
+        let mut report_from = tokio::time::Instant::now();
         loop {
             let silent_for = beats.unacknowledged.oldest().map(|at| at.elapsed());
             if silent_for.is_some_and(|silent| silent > patience) {
@@ -173,18 +186,11 @@ impl Session {
                         return ended;
                     }
                 }
-                changed = loaded.changed() => {
-                    if changed.is_err() {
+                changed = change_after(report_from, &mut served, &mut hindered) => {
+                    if !changed {
                         return Ended::Stopping;
                     }
-                    if let Some(ended) = self.beat(beats, false) {
-                        return ended;
-                    }
-                }
-                changed = hindered.changed() => {
-                    if changed.is_err() {
-                        return Ended::Stopping;
-                    }
+                    report_from = tokio::time::Instant::now() + REPORT_PAUSE;
                     if let Some(ended) = self.beat(beats, false) {
                         return ended;
                     }
@@ -213,16 +219,17 @@ impl Session {
                 self.informed(&info);
                 None
             }
-            Some(Down::Assignments(assignments)) => {
-                if let Err(error) = self.check_release() {
-                    return Some(Ended::Refused(error));
+            Some(Down::Assignments(assignments)) => self.hand_on(assignments.state_index, |assigned| {
+                assigned.replace(assignments);
+                Ok(())
+            }),
+            Some(Down::AssignmentChanges(piece)) => {
+                beats.reporter.allow_changes();
+                match beats.pieces.join(piece) {
+                    Ok(Some(changes)) => self.hand_on(changes.state_index, |assigned| assigned.change(changes)),
+                    Ok(None) => None,
+                    Err(error) => Some(Ended::Lost(error.message)),
                 }
-                debug!(
-                    index = assignments.state_index,
-                    partitions = assignments.partitions.len(),
-                    "assignments received"
-                );
-                self.hand_on(assignments)
             }
             Some(Down::Lineage(json)) => self.take_lineage(&json),
             Some(Down::NotLeader(other)) => Some(Ended::NotLeader(other.leader_url)),
@@ -234,34 +241,43 @@ impl Session {
 
     /// Sends a beat: always when `due`, otherwise only if the served (partition, epoch) pairs or the hindrances changed.
     fn beat(&self, beats: &mut Beats, due: bool) -> Option<Ended> {
-        let loaded = Arc::clone(&self.links.loaded.borrow());
-        let pairs: BTreeSet<(u64, u64)> = loaded.iter().map(|l| (l.partition.0, l.epoch)).collect();
+        // Read first: a change that comes in between is then looked at again.
+        let served = *self.links.served.borrow();
+        let same = std::mem::replace(&mut beats.served, served) == served && !beats.reporter.needs_all();
+        let loaded: Arc<Vec<LoadedPartition>> =
+            if same { Arc::default() } else { Arc::clone(&self.links.loaded.borrow()) };
         let hindered = Arc::clone(&self.links.hindered.borrow());
-        let report = (pairs, hindered);
-        if !due && beats.reported.as_ref() == Some(&report) {
-            return None;
-        }
         let (disk_used_bytes, disk_free_bytes) = self.links.disk.get();
-        beats.sequence += 1;
         let beat = proto::Beat {
-            sequence: beats.sequence,
+            sequence: 0,
             loaded: loaded
                 .iter()
                 .map(|l| proto::Loaded { partition_id: l.partition.0, epoch: l.epoch, version: l.version })
                 .collect(),
             disk_used_bytes,
             disk_free_bytes,
-            hindered: report
-                .1
+            hindered: hindered
                 .iter()
                 .map(|h| proto::Hindrance { partition_id: h.partition.0, epoch: h.epoch, reason: h.reason.clone() })
                 .collect(),
             copies: self.links.copies.reports().into_iter().map(copied).collect(),
         };
-        beats.unacknowledged.sent(beats.sequence, Instant::now());
-        beats.reported = Some(report);
-        let message = proto::SessionUp { body: Some(Up::Beat(beat)) };
+        let message = proto::SessionUp { body: Some(beats.reporter.report(beat, same, due)?) };
+        beats.unacknowledged.sent(beats.reporter.sequence(), Instant::now());
         beats.outbound.try_send(message).is_err().then(|| Ended::Lost("beats cannot be sent".into()))
+    }
+}
+
+/// Waits for a moment, and then for a change of either value. False when the host is gone.
+async fn change_after<A, B>(
+    moment: tokio::time::Instant,
+    one: &mut watch::Receiver<A>,
+    other: &mut watch::Receiver<B>,
+) -> bool {
+    tokio::time::sleep_until(moment).await;
+    tokio::select! {
+        changed = one.changed() => changed.is_ok(),
+        changed = other.changed() => changed.is_ok(),
     }
 }
 

@@ -11,6 +11,7 @@
 //!      └── lost, silent, not the leader ◄─────────┘
 //! ```
 mod connection;
+mod reporter;
 mod stale;
 mod unacknowledged;
 mod urls;
@@ -25,7 +26,7 @@ use ancho_proto::v1 as proto;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-pub use self::unacknowledged::Unacknowledged;
+pub use self::{reporter::Reporter, unacknowledged::Unacknowledged};
 pub use crate::lease::Lease;
 
 use self::{connection::Ended, urls::SchedulerUrls};
@@ -33,7 +34,7 @@ use crate::{
     cluster::KnownCluster,
     error::{Error, Result},
     fetch::Copies,
-    host::{HinderedPartition, LoadedPartition, SeenFile, Told},
+    host::{HinderedPartition, LoadedPartition, Mailbox, SeenFile},
     identity::DataDir,
 };
 
@@ -50,12 +51,14 @@ pub(crate) struct SessionLinks {
     pub(crate) cluster: Arc<KnownCluster>,
     /// What can be served now.
     pub(crate) loaded: watch::Receiver<Arc<Vec<LoadedPartition>>>,
+    /// Grows when the partitions in `loaded` or their epochs change.
+    pub(crate) served: watch::Receiver<u64>,
     /// What is assigned and cannot be served.
     pub(crate) hindered: watch::Receiver<Arc<Vec<HinderedPartition>>>,
     /// What is being copied from other executors.
     pub(crate) copies: Copies,
-    /// The newest assignments. Each message is the whole set, so only the last one matters.
-    pub(crate) assignments: watch::Sender<Option<Arc<Told>>>,
+    /// Takes assignments to the host.
+    pub(crate) assignments: Arc<Mailbox>,
     /// The newest cluster state that the host has acted on.
     pub(crate) seen: Arc<SeenFile>,
     /// How the session stands, for people and tests.
@@ -97,7 +100,7 @@ pub(crate) struct Session {
     hello: proto::Hello,
     urls: SchedulerUrls,
     /// What the leader said last of the history of its state.
-    lineage: ancho_common::recovery::Lineage,
+    lineage: Arc<ancho_common::recovery::Lineage>,
     links: SessionLinks,
     stop: watch::Receiver<bool>,
 }

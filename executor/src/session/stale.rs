@@ -1,13 +1,13 @@
 //! Assignments from a cluster state that does not continue the one this executor has seen are refused.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::recovery::Verdict;
+use ancho_common::{error::Result, recovery::Verdict};
 use ancho_proto::v1::{self as proto, session_up::Body as Up};
 use tokio::{sync::mpsc, time::timeout};
 use tonic::Streaming;
 
 use super::{Session, connection::Ended};
-use crate::host::Told;
+use crate::host::assigned::Assigned;
 
 /// Why the session ends.
 pub(super) const REASON: &str = "the schedulers' state is older than one that this executor has seen, or was replaced; \
@@ -20,22 +20,24 @@ impl Session {
     pub(super) fn take_lineage(&mut self, json: &str) -> Option<Ended> {
         match serde_json::from_str(json) {
             Ok(lineage) => {
-                self.lineage = lineage;
+                self.lineage = Arc::new(lineage);
                 None
             }
             Err(error) => Some(Ended::Lost(format!("the history of the cluster state cannot be read: {error}"))),
         }
     }
 
-    /// Hands assignments to the host, or releases the lease.
-    pub(super) fn hand_on(&self, assignments: proto::Assignments) -> Option<Ended> {
-        let told = Told { assignments, lineage: self.lineage.clone() };
-        if self.links.seen.verdict(&told) == Verdict::Stale {
+    /// Hands assignments of a revision to the host, or releases the lease.
+    pub(super) fn hand_on(&self, revision: u64, change: impl FnOnce(&mut Assigned) -> Result<()>) -> Option<Ended> {
+        if let Err(error) = self.check_release() {
+            return Some(Ended::Refused(error));
+        }
+        if self.links.seen.verdict(&self.lineage, revision) == Verdict::Stale {
             self.links.lease.end();
             return Some(Ended::Stale);
         }
-        self.links.assignments.send_replace(Some(Arc::new(told)));
-        None
+        tracing::debug!(index = revision, "assignments received");
+        self.links.assignments.post(&self.lineage, change).err().map(|error| Ended::Lost(error.message))
     }
 
     /// Tells the leader, which ends the session once the cluster state has it.

@@ -1,5 +1,5 @@
 //! Partitions of a simulated executor: the glue between its disk and the real rules, step by step as the host does it.
-use std::collections::btree_map::Entry;
+use std::collections::{BTreeSet, btree_map::Entry};
 
 use ancho_common::{
     error::ErrorKind,
@@ -13,7 +13,7 @@ use ancho_executor::host::{
 use ancho_proto::v1;
 use rand::seq::IteratorRandom;
 
-use super::Executor;
+use super::{Executor, Slot};
 use crate::{
     context::{Context, Timer},
     disk::{PartitionDisk, Version},
@@ -29,8 +29,13 @@ fn refused(kind: ErrorKind, text: &str) -> Answer {
 }
 
 impl Executor {
-    /// Brings the disk in line with a set of assignments.
-    pub(super) fn reconcile(&mut self, message: &v1::Assignments, context: &mut Context<'_>) {
+    /// Brings the disk in line with those assignments of a set that `changed`, and with those that failed before.
+    pub(super) fn reconcile(
+        &mut self,
+        message: &v1::Assignments,
+        changed: &BTreeSet<PartitionId>,
+        context: &mut Context<'_>,
+    ) {
         let assignments = Assignments::from_proto(message);
         if assignments.is_older_than(self.applied) {
             return;
@@ -39,7 +44,7 @@ impl Executor {
         let to_copy = |wanted: &Wanted| matches!(&wanted.assignment, Ok(assignment) if assignment.duty == Duty::Copy);
         let told = |id: &PartitionId| assignments.partitions.get(id).is_some_and(|wanted| !to_copy(wanted));
         for (id, slot) in &mut self.slots {
-            if !told(id) {
+            if changed.contains(id) && !told(id) {
                 slot.hindrance = None;
                 if slot.tenure.epoch().is_some() || slot.unassigned_since.is_none() {
                     slot.unassigned_since = Some(context.now);
@@ -49,7 +54,8 @@ impl Executor {
         }
         for (id, wanted) in assignments.partitions {
             let Ok(assignment) = wanted.assignment else { continue };
-            if assignment.duty == Duty::Copy {
+            let due = changed.contains(&id) || self.slots.get(&id).is_some_and(Slot::is_unsettled);
+            if assignment.duty == Duty::Copy || !due {
                 continue;
             }
             let slot = self.slots.entry(id).or_default();

@@ -5,14 +5,17 @@ mod hosting;
 mod session;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use ancho_common::ids::PartitionId;
 use ancho_executor::{
-    host::tenure::{Standing, Tenure},
+    host::{
+        assigned::Assigned,
+        tenure::{Standing, Tenure},
+    },
     session::Lease,
 };
 use ancho_proto::v1;
@@ -38,6 +41,13 @@ struct Slot {
     leaving: bool,
 }
 
+impl Slot {
+    /// It is looked at again although its assignment is the same.
+    fn is_unsettled(&self) -> bool {
+        self.hindrance.is_some() || !self.tenure.dead_writes().is_empty()
+    }
+}
+
 /// One start of an executor's process.
 #[derive(Debug)]
 pub struct Executor {
@@ -48,7 +58,9 @@ pub struct Executor {
     slots: BTreeMap<PartitionId, Slot>,
     /// Index of the last set of assignments that was worked off.
     applied: Option<u64>,
-    newest: Option<Arc<v1::Assignments>>,
+    assigned: Assigned,
+    /// Some of them have not been worked off.
+    untaken: bool,
     /// The set that was worked off last, to try again what failed.
     last: Option<Arc<v1::Assignments>>,
     reconciling: bool,
@@ -83,7 +95,8 @@ impl Executor {
             lease,
             slots,
             applied: None,
-            newest: None,
+            assigned: Assigned::default(),
+            untaken: false,
             last: None,
             reconciling: false,
             connection: None,
@@ -137,9 +150,14 @@ impl Executor {
             Timer::Beat(connection) => self.beat_due(connection, context),
             Timer::Reconcile => {
                 self.reconciling = false;
-                if let Some(newest) = self.newest.take() {
-                    self.reconcile(&newest, context);
-                    self.last = Some(newest);
+                if std::mem::take(&mut self.untaken) {
+                    let update = self.assigned.take(self.applied.is_none());
+                    let mut changed: BTreeSet<PartitionId> = update.removed.into_iter().flatten().collect();
+                    changed.extend(update.partitions.iter().map(|p| PartitionId(p.partition_id)));
+                    let partitions = self.assigned.all().map(|assignment| v1::Assignment::clone(assignment)).collect();
+                    let all = Arc::new(v1::Assignments { state_index: update.state_index, partitions });
+                    self.reconcile(&all, &changed, context);
+                    self.last = Some(all);
                     self.report(context);
                 }
             }
@@ -147,10 +165,8 @@ impl Executor {
             Timer::Copy(id) => self.copy_on(id, context),
             Timer::Staged(number) => self.staged(number, context),
             Timer::Tick => {
-                if let Some(last) =
-                    self.last.clone().filter(|_| self.slots.values().any(|slot| slot.hindrance.is_some()))
-                {
-                    self.reconcile(&last, context);
+                if let Some(last) = self.last.clone().filter(|_| self.slots.values().any(Slot::is_unsettled)) {
+                    self.reconcile(&last, &BTreeSet::new(), context);
                     self.report(context);
                 }
                 self.sweep(context);

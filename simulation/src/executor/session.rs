@@ -1,8 +1,12 @@
 //! The executor's end of a session.
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
-use ancho_executor::session::Unacknowledged;
-use ancho_proto::v1;
+use ancho_common::release::Release;
+use ancho_executor::{
+    host::assigned::Pieces,
+    session::{Reporter, Unacknowledged},
+};
+use ancho_proto::v1::{self, session_up::Body};
 use rand::Rng;
 
 use super::{Executor, is_end};
@@ -19,9 +23,10 @@ pub(super) struct Connection {
     to: usize,
     hello_sent: Instant,
     welcomed: bool,
-    sequence: u64,
+    reporter: Reporter,
+    pieces: Pieces,
     unacknowledged: Unacknowledged,
-    reported: Option<(Vec<(u64, u64)>, Vec<v1::Hindrance>, Vec<v1::Copied>)>,
+    copies: Vec<v1::Copied>,
 }
 
 impl Executor {
@@ -35,15 +40,19 @@ impl Executor {
             to: self.scheduler,
             hello_sent: context.now,
             welcomed: false,
-            sequence: 0,
+            reporter: Reporter::default(),
+            pieces: Pieces::default(),
             unacknowledged: Unacknowledged::default(),
-            reported: None,
+            copies: Vec::new(),
         };
+        // Now and then it speaks as release 0.1.0, which gets all its assignments each time.
+        let old = context.rng.random_ratio(1, 8);
         let hello = v1::Hello {
             executor_id: context.disks[self.index].id.0.clone(),
             incarnation: self.incarnation.clone(),
             url: format!("http://e{}", self.index),
             streams: 1,
+            version: if old { "0.1.0".into() } else { Release::BUILT.cluster_versions.tag("0.2.0") },
             ..v1::Hello::default()
         };
         context.send(Node::Scheduler(connection.to), Message::Up(id, Up::Hello(hello)));
@@ -76,16 +85,35 @@ impl Executor {
                 }
             }
             Down::Assignments(assignments) => {
-                self.newest = Some(assignments);
-                if !self.reconciling {
-                    self.reconciling = true;
-                    // Now and then a disk is slow.
-                    let slow = context.rng.random_ratio(1, 20);
-                    let wait = context.between(1, if slow { 4_000 } else { 120 });
-                    context.after(wait, Timer::Reconcile);
+                self.assigned.replace(Arc::unwrap_or_clone(assignments));
+                self.plan_reconciling(context);
+            }
+            Down::Changes(piece, expected) => {
+                connection.reporter.allow_changes();
+                let Some(joined) = connection.pieces.join(Arc::unwrap_or_clone(piece)).transpose() else { return };
+                if let Err(error) = joined.and_then(|changes| self.assigned.change(changes)) {
+                    return context.oracle.fail("AGREE", format!("changes of assignments do not fit: {error}"));
                 }
+                let mut expected: Vec<v1::Assignment> = expected.partitions.iter().map(comparable).collect();
+                expected.sort_by_key(|assignment| assignment.partition_id);
+                if !self.assigned.all().map(Arc::as_ref).map(comparable).eq(expected) {
+                    context.oracle.fail("AGREE", "changes of assignments add up to others than the leader has");
+                }
+                context.oracle.counts.deltas += 1;
+                self.plan_reconciling(context);
             }
             Down::NotLeader(_) | Down::Ended => {}
+        }
+    }
+
+    fn plan_reconciling(&mut self, context: &mut Context<'_>) {
+        self.untaken = true;
+        if !self.reconciling {
+            self.reconciling = true;
+            // Now and then a disk is slow.
+            let slow = context.rng.random_ratio(1, 20);
+            let wait = context.between(1, if slow { 4_000 } else { 120 });
+            context.after(wait, Timer::Reconcile);
         }
     }
 
@@ -126,22 +154,21 @@ impl Executor {
     fn beat(&mut self, due: bool, context: &mut Context<'_>) {
         let (loaded, hindered, copies) = (self.loaded(context), self.hindered(), self.copied(context));
         let Some(connection) = self.connection.as_mut().filter(|c| c.welcomed) else { return };
-        let pairs = loaded.iter().map(|l| (l.partition_id, l.epoch)).collect();
-        let report = (pairs, hindered.clone(), copies.clone());
-        if !due && connection.reported.as_ref() == Some(&report) {
-            return;
-        }
-        connection.reported = Some(report);
-        connection.sequence += 1;
-        let sequence = connection.sequence;
-        connection.unacknowledged.sent(sequence, context.now);
-        let beat = v1::Beat { sequence, loaded, hindered, copies, ..v1::Beat::default() };
-        context.send(Node::Scheduler(connection.to), Message::Up(connection.id, Up::Beat(beat)));
+        let due = due || copies != connection.copies;
+        connection.copies.clone_from(&copies);
+        let beat = v1::Beat { loaded, hindered, copies, ..v1::Beat::default() };
+        let up = match connection.reporter.report(beat, false, due) {
+            Some(Body::Beat(beat)) => Up::Beat(beat),
+            Some(Body::BeatChanges(changes)) => Up::BeatChanges(changes),
+            _ => return,
+        };
+        connection.unacknowledged.sent(connection.reporter.sequence(), context.now);
+        context.send(Node::Scheduler(connection.to), Message::Up(connection.id, up));
     }
 
     pub(super) fn say_goodbye(&mut self, context: &mut Context<'_>) {
         self.lease.end();
-        self.newest = None;
+        self.untaken = false;
         match self.connection.as_ref().filter(|c| c.welcomed) {
             Some(connection) => {
                 context.send(Node::Scheduler(connection.to), Message::Up(connection.id, Up::Goodbye));
@@ -159,4 +186,12 @@ impl Executor {
     pub(super) fn may_serve(&self, context: &Context<'_>) -> bool {
         self.lease.is_held_at(context.now)
     }
+}
+
+/// An assignment without what the leader does not keep up to date: the history of a partition that is being left.
+fn comparable(assignment: &v1::Assignment) -> v1::Assignment {
+    if assignment.duty != i32::from(v1::Duty::Leave) {
+        return assignment.clone();
+    }
+    v1::Assignment { commits: Vec::new(), snapshot: None, ..assignment.clone() }
 }

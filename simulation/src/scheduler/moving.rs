@@ -1,7 +1,10 @@
 //! Moves of partitions, as the leader's background loop carries them on, and an operator who asks for some.
 use std::time::Duration;
 
-use ancho_common::ids::{ExecutorId, PartitionId};
+use ancho_common::{
+    ids::{ExecutorId, PartitionId},
+    release::ClusterVersion,
+};
 use ancho_control::{
     placement::{PlacementPolicy, moves},
     state::{Command, NewMove},
@@ -47,7 +50,7 @@ impl Scheduler {
     }
 
     /// Now and then somebody empties an executor, takes it back, or has partitions moved to and fro. In the end nobody is
-    /// being emptied.
+    /// being emptied. At some time the upgrade is finalized.
     fn operate(&mut self, context: &mut Context<'_>) {
         let executors: Vec<ExecutorId> = self.state.executors.keys().cloned().collect();
         if context.time > OPERATOR_UNTIL {
@@ -56,6 +59,9 @@ impl Scheduler {
                 self.propose(Command::SetDraining { executor, draining: false }, Then::Nothing, context);
             }
             return;
+        }
+        if self.state.cluster_version() < ClusterVersion::V2 && context.rng.random_ratio(1, 50) {
+            self.propose(Command::RaiseClusterVersion { to: ClusterVersion::V2 }, Then::Nothing, context);
         }
         if executors.is_empty() || !context.rng.random_ratio(1, 40) {
             return;

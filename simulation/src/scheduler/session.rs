@@ -4,11 +4,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_common::release::VersionRange;
 use ancho_control::sessions::{
-    assignments::{Digest, assignments},
+    assignments::assignments,
     claims::{Claims, Correction},
+    feed::{Due, Feed},
     ledger::{SessionKey, Standing},
 };
+use ancho_proto::v1::{Beat, session_down::Body};
 use tokio::time::Instant as LedgerInstant;
 
 use super::{AfterIndex, Scheduler, Then, propose::Outcome};
@@ -31,7 +34,7 @@ pub(super) struct Session {
     term: u64,
     key: SessionKey,
     welcomed: bool,
-    told: Digest,
+    feed: Feed,
     told_at: Instant,
     correcting: bool,
     correct_from: Instant,
@@ -56,11 +59,11 @@ impl Scheduler {
                 let registration = claims.registration();
                 let session = Session {
                     executor,
+                    feed: Feed::new(&claims.hello),
                     claims,
                     term,
                     key,
                     welcomed: false,
-                    told: Digest::default(),
                     told_at: context.now,
                     correcting: false,
                     correct_from: context.now,
@@ -69,17 +72,17 @@ impl Scheduler {
                 self.propose_in_term(term, registration, Then::Registered(connection), context);
             }
             Up::Beat(beat) => {
-                if !self.renew(connection, context) {
-                    return;
+                let Some(session) = self.sessions.get_mut(&connection) else { return };
+                session.claims.take(beat.clone());
+                self.heard(connection, &beat, context);
+            }
+            Up::BeatChanges(changes) => {
+                let Some(session) = self.sessions.get_mut(&connection) else { return };
+                let follows = session.claims.take_changes(&changes);
+                match changes.beat.filter(|_| follows) {
+                    Some(beat) => self.heard(connection, &beat, context),
+                    None => self.hang_up(connection, context),
                 }
-                let sequence = beat.sequence;
-                if let Some(session) = self.sessions.get_mut(&connection) {
-                    let claims = &session.claims;
-                    self.copied.take(&claims.id, &claims.hello.incarnation, &beat.copies);
-                    session.claims.take(beat);
-                }
-                self.linearize(AfterIndex::Ack(connection, sequence), TTL / 2, context);
-                self.correct(connection, context);
             }
             Up::Goodbye => {
                 let standing = self.standing(connection);
@@ -92,6 +95,17 @@ impl Scheduler {
                 }
             }
         }
+    }
+
+    fn heard(&mut self, connection: u64, beat: &Beat, context: &mut Context<'_>) {
+        if !self.renew(connection, context) {
+            return;
+        }
+        if let Some(Session { claims, .. }) = self.sessions.get(&connection) {
+            self.copied.take(&claims.id, &claims.hello.incarnation, &beat.copies);
+        }
+        self.linearize(AfterIndex::Ack(connection, beat.sequence), TTL / 2, context);
+        self.correct(connection, context);
     }
 
     fn standing(&self, connection: u64) -> Option<Standing> {
@@ -119,6 +133,7 @@ impl Scheduler {
         }
         let Some(session) = self.sessions.get_mut(&connection) else { return };
         session.welcomed = true;
+        session.feed.observe(&self.state);
         context.send(Node::Executor(session.executor), Message::Down(connection, Down::Welcome));
         self.tell(connection, context);
     }
@@ -142,13 +157,21 @@ impl Scheduler {
     fn correct(&mut self, connection: u64, context: &mut Context<'_>) {
         let standing = self.standing(connection);
         let Some(session) = self.sessions.get_mut(&connection) else { return };
+        if session.feed.observe(&self.state) {
+            session.claims.reconsider();
+        }
         if session.correcting || !session.welcomed {
             return;
         }
-        if standing != Some(Standing::Held) {
+        let too_old = VersionRange::untag(&session.claims.hello.version).1.max < self.state.cluster_version();
+        if standing != Some(Standing::Held) || too_old {
             return self.hang_up(connection, context);
         }
-        match session.claims.correction(&self.state) {
+        let correction = session.claims.check(&self.state);
+        if correction == Correction::None && session.claims.correction(&self.state) != Correction::None {
+            context.oracle.fail("AGREE", "a change that calls for a correction was overlooked");
+        }
+        match correction {
             Correction::None => {}
             Correction::Refuse(_) | Correction::StartedAnew => self.hang_up(connection, context),
             Correction::Write(command) => {
@@ -168,9 +191,8 @@ impl Scheduler {
         for connection in connections {
             self.correct(connection, context);
             let Some(session) = self.sessions.get(&connection) else { continue };
-            let digest = Digest::of(&self.state, &session.claims.id);
-            let due = digest.holds_others_than(&session.told) || context.now >= session.told_at + VERSIONS_INTERVAL;
-            if digest != session.told && due {
+            let soonest = if context.now >= session.told_at + VERSIONS_INTERVAL { Due::Versions } else { Due::Now };
+            if session.feed.due() >= soonest {
                 self.tell(connection, context);
             }
         }
@@ -178,10 +200,17 @@ impl Scheduler {
 
     fn tell(&mut self, connection: u64, context: &mut Context<'_>) {
         let Some(session) = self.sessions.get_mut(&connection) else { return };
-        session.told = Digest::of(&self.state, &session.claims.id);
         session.told_at = context.now;
-        let message = Down::Assignments(Arc::new(assignments(&self.state, &session.claims.id)));
-        context.send(Node::Executor(session.executor), Message::Down(connection, message));
+        for message in session.feed.messages() {
+            let message = match message {
+                Body::Assignments(all) => Down::Assignments(Arc::new(all)),
+                Body::AssignmentChanges(changes) => {
+                    Down::Changes(Arc::new(changes), Arc::new(assignments(&self.state, &session.claims.id)))
+                }
+                _ => continue,
+            };
+            context.send(Node::Executor(session.executor), Message::Down(connection, message));
+        }
     }
 
     /// A connection broke. That proves nothing about the executor.

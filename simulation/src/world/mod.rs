@@ -377,11 +377,12 @@ enum Running<'a> {
 }
 
 fn worth_telling(message: &Message) -> bool {
-    !matches!(message, Message::Raft(_) | Message::Up(_, crate::message::Up::Beat(_)) | Message::Down(_, Down::Ack(_)))
+    use crate::message::Up::{Beat, BeatChanges};
+    !matches!(message, Message::Raft(_) | Message::Up(_, Beat(_) | BeatChanges(_)) | Message::Down(_, Down::Ack(_)))
 }
 
 fn shortened(message: &Message) -> String {
-    if let Message::Down(connection, Down::Assignments(assignments)) = message {
+    if let Message::Down(connection, Down::Assignments(assignments) | Down::Changes(_, assignments)) = message {
         let held = assignments.partitions.iter().map(|p| (p.partition_id, p.epoch, p.version));
         let held: Vec<_> = held.collect();
         return format!("Down({connection}, Assignments({}, {held:?}))", assignments.state_index);

@@ -3,11 +3,14 @@ use std::collections::BTreeMap;
 
 use ancho_core::ids::ExecutorId;
 
-use crate::state::ClusterState;
+use crate::state::{ClusterState, Table};
 
 /// Bytes that a partition weighs at least. Partitions just made hold nothing yet; without this, all of them would go
 /// to whichever executor holds a few bytes less than the others.
 pub(super) const LEAST_WEIGHT: u64 = 1 << 20;
+
+/// In a table with more partitions than this each counts with their average size, so that none is looked at.
+const WEIGHED_SINGLY: usize = 256;
 
 /// Load by executor, in order of executor id.
 #[derive(Debug, Clone)]
@@ -30,25 +33,40 @@ impl Load {
     pub(super) fn of(state: &ClusterState) -> Self {
         let mut executors: BTreeMap<ExecutorId, Held> =
             state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), Held::default())).collect();
-        for partition in state.tables.values().flat_map(|t| t.partitions.values()) {
-            for owner in &partition.owners {
-                if let Some(held) = executors.get_mut(owner) {
-                    held.weight = held.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
-                    held.partitions += 1;
+        let mut add = |owner: &ExecutorId, partitions: u64, bytes: u64| {
+            if let Some(held) = executors.get_mut(owner) {
+                held.weight = held.weight.saturating_add(partitions.saturating_mul(bytes.max(LEAST_WEIGHT)));
+                held.partitions += partitions;
+            }
+        };
+        for table in state.tables.values() {
+            if table.partitions.len() > WEIGHED_SINGLY {
+                let average = table.bytes() / table.partitions.len() as u64;
+                for (owner, count) in table.partitions.owners() {
+                    add(owner, count as u64, average);
+                }
+                continue;
+            }
+            for partition in table.partitions.values() {
+                for owner in &partition.owners {
+                    add(owner, 1, partition.bytes);
                 }
             }
         }
         Self { executors }
     }
 
-    /// Turns to a table whose existing partitions have these owners.
-    pub(super) fn start_table<'a>(&mut self, owners: impl Iterator<Item = &'a ExecutorId>) {
-        for held in self.executors.values_mut() {
-            held.of_table = 0;
+    /// Turns to a table, and counts its primaries.
+    pub(super) fn start_table(&mut self, table: &Table) {
+        let has_followers = table.replicas() > 1;
+        for (id, held) in &mut self.executors {
+            held.of_table = if has_followers { 0 } else { table.partitions.count_owned_by(id) as u64 };
         }
-        for owner in owners {
-            if let Some(held) = self.executors.get_mut(owner) {
-                held.of_table += 1;
+        if has_followers {
+            for primary in table.partitions.values().filter_map(|partition| partition.owners.first()) {
+                if let Some(held) = self.executors.get_mut(primary) {
+                    held.of_table += 1;
+                }
             }
         }
     }

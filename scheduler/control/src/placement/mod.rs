@@ -96,7 +96,7 @@ pub fn assign(
     let mut load = Load::of(state);
     let table = table.and_then(|id| state.tables.get(&id));
     if let Some(table) = table {
-        load.start_table(table.partitions.values().flat_map(|p| p.owners.first()));
+        load.start_table(table);
     }
     let layout = layout_to_follow(state, table.map(|t| t.id), spec, keys.iter(), &load, &BTreeMap::new());
     choose(&mut load, Shape::of(spec).is_some(), layout.as_ref(), keys.iter())
@@ -107,18 +107,19 @@ pub fn assign(
 /// whose rows are all in a snapshot.
 #[must_use]
 pub fn plan(state: &ClusterState, policy: &PlacementPolicy) -> PlacementPlan {
-    let mut load = Load::of(state);
+    let mut load: Option<Load> = None;
     let mut decided: BTreeMap<PartitionId, ExecutorId> = BTreeMap::new();
     let mut placements = Vec::new();
     for table in state.tables.values() {
-        let homeless: Vec<&Partition> = in_key_order(table).filter(|p| is_homeless(state, table, p, policy)).collect();
+        let homeless = by_key(orphans(state, table).filter(|p| is_homeless(state, table, p, policy)));
         if homeless.is_empty() {
             continue;
         }
-        load.start_table(table.partitions.values().flat_map(|p| p.owners.first()));
+        let load = load.get_or_insert_with(|| Load::of(state));
+        load.start_table(table);
         let keys = || homeless.iter().map(|p| &p.key);
-        let layout = layout_to_follow(state, Some(table.id), &table.partition_spec, keys(), &load, &decided);
-        let owners = choose(&mut load, Shape::of(&table.partition_spec).is_some(), layout.as_ref(), keys());
+        let layout = layout_to_follow(state, Some(table.id), &table.partition_spec, keys(), load, &decided);
+        let owners = choose(load, Shape::of(&table.partition_spec).is_some(), layout.as_ref(), keys());
         for (partition, owners) in homeless.into_iter().zip(owners) {
             let Some(owner) = owners.first() else { continue };
             decided.insert(partition.id, owner.clone());
@@ -184,12 +185,10 @@ fn stamp_partitions(
     replicas: usize,
     partitions: &mut [NewPartition],
 ) {
-    let existing: BTreeSet<&PartitionKey> = table
-        .and_then(|id| state.tables.get(&id))
-        .map(|t| t.partitions.values().map(|p| &p.key).collect())
-        .unwrap_or_default();
+    let existing = table.and_then(|id| state.tables.get(&id));
+    let is_new = |key: &PartitionKey| existing.is_none_or(|table| table.partition(key).is_none());
     let mut open: Vec<&mut NewPartition> =
-        partitions.iter_mut().filter(|p| p.owners.is_empty() && !existing.contains(&p.key)).collect();
+        partitions.iter_mut().filter(|p| p.owners.is_empty() && is_new(&p.key)).collect();
     if open.is_empty() {
         return;
     }
@@ -198,8 +197,8 @@ fn stamp_partitions(
         partition.owners = owners;
     }
     if replicas > 1 {
-        let held = table.and_then(|id| state.tables.get(&id)).into_iter().flat_map(|t| t.partitions.values());
-        let owners = held.flat_map(|p| &p.owners).chain(open.iter().flat_map(|p| &p.owners));
+        let held = existing.into_iter().flat_map(|table| table.partitions.owners());
+        let owners = held.chain(open.iter().flat_map(|p| &p.owners).map(|owner| (owner, 1)));
         let mut spread = Spread::new(state, spec, owners);
         for partition in open {
             spread.fill(&partition.key, &mut partition.owners, replicas);
@@ -231,11 +230,23 @@ fn is_live(state: &ClusterState, executor: &ExecutorId) -> bool {
     state.executors.get(executor).is_some_and(|e| e.liveness == Liveness::Up)
 }
 
-/// Buckets by number, not by the order of their texts.
+/// The partitions that have no owner, or whose primary is not up.
+fn orphans<'a>(state: &'a ClusterState, table: &'a Table) -> impl Iterator<Item = &'a Partition> {
+    let away = table.partitions.owners().map(|(owner, _)| owner).filter(move |owner| !is_live(state, owner));
+    let left =
+        away.flat_map(move |owner| table.partitions.owned_by(owner).filter(move |p| p.owners.first() == Some(owner)));
+    left.chain(table.partitions.unowned())
+}
+
 fn in_key_order(table: &Table) -> impl Iterator<Item = &Partition> {
-    let mut partitions: Vec<&Partition> = table.partitions.values().collect();
+    by_key(table.partitions.values()).into_iter()
+}
+
+/// Buckets by number, not by the order of their texts.
+fn by_key<'a>(partitions: impl Iterator<Item = &'a Partition>) -> Vec<&'a Partition> {
+    let mut partitions: Vec<&Partition> = partitions.collect();
     partitions.sort_by_cached_key(|p| shape::sort_key(&p.key));
-    partitions.into_iter()
+    partitions
 }
 
 /// Owner by key of the oldest other table with the same buckets, if every wanted key has a live owner there.
@@ -253,15 +264,13 @@ fn layout_to_follow<'a>(
         .values()
         .filter(|other| table != Some(other.id) && Shape::of(&other.partition_spec).as_ref() == Some(&shape))
         .find_map(|other| {
-            let layout: BTreeMap<PartitionKey, ExecutorId> = other
-                .partitions
-                .values()
-                .filter_map(|p| {
-                    let owner = decided.get(&p.id).or_else(|| p.owners.first())?;
-                    load.is_live(owner).then(|| (p.key.clone(), owner.clone()))
+            keys.clone()
+                .map(|key| {
+                    let partition = other.partition(key)?;
+                    let owner = decided.get(&partition.id).or_else(|| partition.owners.first())?;
+                    load.is_live(owner).then(|| (key.clone(), owner.clone()))
                 })
-                .collect();
-            keys.clone().all(|key| layout.contains_key(key)).then_some(layout)
+                .collect::<Option<BTreeMap<PartitionKey, ExecutorId>>>()
         })
 }
 

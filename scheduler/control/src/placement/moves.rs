@@ -13,6 +13,7 @@ use ancho_core::ids::{ExecutorId, PartitionId};
 
 use super::{
     PlacementPolicy,
+    load::LEAST_WEIGHT,
     spread::neighbours,
     units::{Family, Unit, units},
 };
@@ -96,16 +97,17 @@ pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
 
 /// An executor is being emptied and owns something.
 fn leaves(state: &ClusterState) -> bool {
-    let draining: BTreeSet<&ExecutorId> = state.live_executors().filter(|e| e.draining).map(|e| &e.id).collect();
-    let mut partitions = state.tables.values().flat_map(|t| t.partitions.values());
-    !draining.is_empty() && partitions.any(|p| p.owners.iter().any(|owner| draining.contains(owner)))
+    let owns = |id: &ExecutorId| state.tables.values().any(|table| table.partitions.count_owned_by(id) > 0);
+    state.live_executors().any(|e| e.draining && owns(&e.id))
 }
 
 /// An executor has far less than the others.
 fn lacks(state: &ClusterState) -> bool {
-    let scales = Scales::of(state, &units(state));
-    let (least, all) = (scales.total.values().min().copied().unwrap_or_default(), scales.total.values().sum::<u64>());
-    let count = scales.total.len() as u64;
+    let weight =
+        |id: &ExecutorId| state.owned_by(id).map(|(_, p)| p.bytes.max(LEAST_WEIGHT)).fold(0, u64::saturating_add);
+    let weights: Vec<u64> = state.executors.values().filter(|e| e.may_take()).map(|e| weight(&e.id)).collect();
+    let (least, all) = (weights.iter().min().copied().unwrap_or_default(), weights.iter().sum::<u64>());
+    let count = weights.len() as u64;
     count > 1 && least.saturating_mul(TOO_LITTLE).saturating_mul(count) < all
 }
 
@@ -139,21 +141,34 @@ pub fn rebalance(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     MovePlan { moves }
 }
 
+/// Positions of units by weight; of those that weigh the same, the first one comes last.
+type ByWeight = BTreeSet<(u64, Reverse<usize>)>;
+
 /// What each executor that may be given something has: in all, and of each family.
 struct Scales<'a> {
     state: &'a ClusterState,
     total: BTreeMap<ExecutorId, u64>,
     families: BTreeMap<Family, BTreeMap<ExecutorId, u64>>,
+    /// The units that are not fixed, by owner and family.
+    movable: BTreeMap<ExecutorId, BTreeMap<Family, ByWeight>>,
+    /// The units with the replicas of each partition that has several.
+    replicas: BTreeMap<PartitionId, Vec<usize>>,
 }
 
 impl<'a> Scales<'a> {
     fn of(state: &'a ClusterState, units: &[Unit]) -> Self {
         let total: BTreeMap<ExecutorId, u64> =
             state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), 0)).collect();
-        let families = units.iter().map(|unit| (unit.family.clone(), total.clone())).collect();
-        let mut scales = Self { state, total, families };
-        for unit in units {
-            scales.put(unit);
+        let families: BTreeSet<&Family> = units.iter().map(|unit| &unit.family).collect();
+        let families = families.into_iter().map(|family| (family.clone(), total.clone())).collect();
+        let mut scales = Self { state, total, families, movable: BTreeMap::new(), replicas: BTreeMap::new() };
+        for (position, unit) in units.iter().enumerate() {
+            scales.put(position, unit);
+            if !unit.peers.is_empty() {
+                for part in &unit.parts {
+                    scales.replicas.entry(part.partition).or_default().push(position);
+                }
+            }
         }
         scales
     }
@@ -162,7 +177,11 @@ impl<'a> Scales<'a> {
         self.families.get(family).and_then(|weights| weights.get(executor)).copied().unwrap_or_default()
     }
 
-    fn put(&mut self, unit: &Unit) {
+    fn put(&mut self, position: usize, unit: &Unit) {
+        if !unit.fixed {
+            let of_owner = self.movable.entry(unit.owner.clone()).or_default();
+            of_owner.entry(unit.family.clone()).or_default().insert((unit.weight, Reverse(position)));
+        }
         let of_family = self.families.get_mut(&unit.family).and_then(|weights| weights.get_mut(&unit.owner));
         for weight in [self.total.get_mut(&unit.owner), of_family].into_iter().flatten() {
             *weight = weight.saturating_add(unit.weight);
@@ -175,21 +194,43 @@ impl<'a> Scales<'a> {
         !unit.peers.contains(to) && near(to) <= near(&unit.owner)
     }
 
-    fn hand_over(&mut self, units: &mut [Unit], chosen: usize, to: &ExecutorId) {
-        if !units[chosen].peers.is_empty() {
-            // A partition has one move at a time.
-            let moved: BTreeSet<PartitionId> = units[chosen].parts.iter().map(|part| part.partition).collect();
-            for (position, other) in units.iter_mut().enumerate() {
-                other.fixed |= position != chosen && other.parts.iter().any(|part| moved.contains(&part.partition));
-            }
+    /// Takes a unit out of those that may move.
+    fn withdraw(&mut self, position: usize, unit: &Unit) {
+        if let Some(movable) = self.movable.get_mut(&unit.owner).and_then(|families| families.get_mut(&unit.family)) {
+            movable.remove(&(unit.weight, Reverse(position)));
         }
+    }
+
+    /// The heaviest unit that takes neither end of a gap past the average, otherwise the lightest that brings them closer
+    /// together; the first of several that weigh the same. Each of `sets` comes with the most that its units may weigh.
+    fn choose(&self, units: &[Unit], gap: &Gap, sets: &[(&ByWeight, u64)]) -> Option<usize> {
+        let up_to = |weight: u64, most: u64| ..=(weight.min(most).min(gap.width - 1), Reverse(0_usize));
+        let fits = |(_, Reverse(position)): &(u64, Reverse<usize>)| self.keeps_apart(&units[*position], &gap.to);
+        let heaviest = |weight: u64| {
+            sets.iter().filter_map(|(set, most)| set.range(up_to(weight, *most)).copied().rfind(fits)).max()
+        };
+        let lightest =
+            || sets.iter().filter_map(|(set, most)| set.range(up_to(u64::MAX, *most)).copied().find(fits)).min();
+        let (_, Reverse(position)) = heaviest(gap.room).or_else(|| heaviest(lightest()?.0))?;
+        Some(position)
+    }
+
+    fn hand_over(&mut self, units: &mut [Unit], chosen: usize, to: &ExecutorId) {
+        // A partition has one move at a time.
+        let sharing = units[chosen].parts.iter().filter_map(|part| self.replicas.get(&part.partition));
+        let sharing: BTreeSet<usize> = sharing.flatten().copied().filter(|position| *position != chosen).collect();
+        for position in sharing {
+            self.withdraw(position, &units[position]);
+            units[position].fixed = true;
+        }
+        self.withdraw(chosen, &units[chosen]);
         let unit = &mut units[chosen];
         let of_family = self.families.get_mut(&unit.family).and_then(|weights| weights.get_mut(&unit.owner));
         for weight in [self.total.get_mut(&unit.owner), of_family].into_iter().flatten() {
             *weight = weight.saturating_sub(unit.weight);
         }
         unit.owner = to.clone();
-        self.put(unit);
+        self.put(chosen, unit);
     }
 
     /// Gives away what executors have that are not on the scales, the heaviest first.
@@ -220,9 +261,8 @@ impl<'a> Scales<'a> {
         for family in families {
             while let Some(weights) = self.families.get(&family) {
                 let step = Gap::all(weights, &self.total, tolerance).into_iter().find_map(|gap| {
-                    let unit = gap.choose(units, |unit| {
-                        unit.family == family && unit.owner == gap.from && self.keeps_apart(unit, &gap.to)
-                    })?;
+                    let movable = self.movable.get(&gap.from)?.get(&family)?;
+                    let unit = self.choose(units, &gap, &[(movable, u64::MAX)])?;
                     Some((unit, gap.to))
                 });
                 let Some((unit, to)) = step else { break };
@@ -238,11 +278,11 @@ impl<'a> Scales<'a> {
         let mut moved = false;
         loop {
             let step = Gap::all(&self.total, &self.total, tolerance).into_iter().find_map(|gap| {
-                let fits = |unit: &Unit| {
-                    let (has, gets) = (self.of_family(&unit.family, &gap.from), self.of_family(&unit.family, &gap.to));
-                    unit.owner == gap.from && self.keeps_apart(unit, &gap.to) && has.saturating_sub(gets) >= unit.weight
-                };
-                Some((gap.choose(units, fits)?, gap.to.clone()))
+                let surplus =
+                    |family: &Family| self.of_family(family, &gap.from).saturating_sub(self.of_family(family, &gap.to));
+                let sets: Vec<(&ByWeight, u64)> =
+                    self.movable.get(&gap.from)?.iter().map(|(family, set)| (set, surplus(family))).collect();
+                Some((self.choose(units, &gap, &sets)?, gap.to.clone()))
             });
             let Some((unit, to)) = step else { break };
             self.hand_over(units, unit, &to);
@@ -278,19 +318,7 @@ impl Gap {
             })
             .filter(|gap| gap.width > 0 && gap.width.saturating_mul(100) > average.saturating_mul(tolerance.into()))
             .collect();
-        gaps.sort_by_key(|gap| Reverse((gap.width, all(&gap.from))));
+        gaps.sort_by_cached_key(|gap| Reverse((gap.width, all(&gap.from))));
         gaps
-    }
-
-    /// The heaviest unit that takes neither past the average, otherwise the lightest that brings them closer together.
-    fn choose(&self, units: &[Unit], fits: impl Fn(&Unit) -> bool) -> Option<usize> {
-        let candidates =
-            || units.iter().enumerate().filter(|(_, unit)| !unit.fixed && unit.weight < self.width && fits(unit));
-        let within = candidates().filter(|(_, unit)| unit.weight <= self.room);
-        // The first of several that weigh the same.
-        within
-            .max_by(|(i, a), (j, b)| a.weight.cmp(&b.weight).then(j.cmp(i)))
-            .or_else(|| candidates().min_by_key(|(_, unit)| unit.weight))
-            .map(|(position, _)| position)
     }
 }

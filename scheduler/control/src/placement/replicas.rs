@@ -1,7 +1,7 @@
 //! Keeps each partition at as many replicas as its table asks for: pure functions of the state.
 use ancho_core::ids::ExecutorId;
 
-use super::{PlacementPolicy, in_key_order, is_live, spread::Spread};
+use super::{PlacementPolicy, by_key, is_live, spread::Spread};
 use crate::state::{ClusterState, Command, MovePhase, NewMove, Partition, Relieves, ReplicaChange, Table};
 
 /// The next step, if one is needed: first what needs no copy (the lost go, the eligible come back, the surplus goes), then
@@ -62,15 +62,16 @@ fn rebuilds(state: &ClusterState, table: &Table, policy: &PlacementPolicy) -> Ve
             && !state.moves.contains_key(&partition.id)
             && state.serving_primary(partition).is_some()
     };
-    if !table.partitions.values().any(lacks) {
+    let lacking = by_key(table.partitions.values().filter(|partition| lacks(partition)));
+    if lacking.is_empty() {
         return Vec::new();
     }
-    let coming = table.partitions.keys().filter_map(|id| state.moves.get(id)).filter(|m| m.adds).map(|m| &m.to);
-    let owners = table.partitions.values().flat_map(|p| &p.owners).chain(coming);
+    let coming = table.partitions.keys().filter_map(|id| state.moves.get(id)).filter(|m| m.adds).map(|m| (&m.to, 1));
+    let owners = table.partitions.owners().chain(coming);
     let mut spread = Spread::new(state, &table.partition_spec, owners);
     let rebuild = |p: &Partition| {
         let to = spread.next(&p.key, &p.owners)?;
         Some(NewMove { partition: p.id, epoch: p.epoch, to, relieves: Relieves::Nobody })
     };
-    in_key_order(table).filter(|p| lacks(p)).filter_map(rebuild).collect()
+    lacking.into_iter().filter_map(rebuild).collect()
 }

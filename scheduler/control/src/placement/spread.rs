@@ -8,45 +8,48 @@ use ancho_core::{
 };
 
 use super::shape::Shape;
-use crate::state::{ClusterState, Executor};
+use crate::state::{ClusterState, Executor, Table};
 
 /// Gives out replicas of one table.
 pub(super) struct Spread<'a> {
     state: &'a ClusterState,
-    /// Replicas of the table, by executor.
-    held: BTreeMap<ExecutorId, usize>,
-    /// Who holds each bucket of tables that are bucketed alike.
-    alike: BTreeSet<(&'a PartitionKey, &'a ExecutorId)>,
+    /// Who may take one, with the replicas of the table that each has.
+    held: Vec<(&'a Executor, usize)>,
+    /// The tables that are bucketed alike.
+    alike: Vec<&'a Table>,
 }
 
 impl<'a> Spread<'a> {
-    /// For a table whose partitions have these owners so far.
+    /// For a table of which these executors have so many replicas so far. An executor may be named more than once.
     pub(super) fn new<'o>(
         state: &'a ClusterState,
         spec: &PartitionSpec,
-        owners: impl Iterator<Item = &'o ExecutorId>,
+        owners: impl Iterator<Item = (&'o ExecutorId, usize)>,
     ) -> Self {
-        let mut held: BTreeMap<ExecutorId, usize> = BTreeMap::new();
-        for owner in owners {
-            *held.entry(owner.clone()).or_default() += 1;
+        let mut counts: BTreeMap<&ExecutorId, usize> = BTreeMap::new();
+        for (owner, count) in owners {
+            *counts.entry(owner).or_default() += count;
         }
-        let partitions = Shape::tables_like(state, spec).flat_map(|table| table.partitions.values());
-        let alike = partitions.flat_map(|p| p.owners.iter().map(move |owner| (&p.key, owner))).collect();
-        Self { state, held, alike }
+        let takers = state.executors.values().filter(|e| e.may_take());
+        let held = takers.map(|e| (e, counts.get(&e.id).copied().unwrap_or_default())).collect();
+        Self { state, held, alike: Shape::tables_like(state, spec).collect() }
     }
 
     /// One more executor for a partition; `None` if it has no owner, or all that may take it have it.
     pub(super) fn next(&mut self, key: &PartitionKey, owners: &[ExecutorId]) -> Option<ExecutorId> {
         let primary = owners.first()?;
-        let rank = |e: &&Executor| {
-            let held = self.held.get(&e.id).copied().unwrap_or_default();
+        let alike: BTreeSet<&ExecutorId> =
+            self.alike.iter().filter_map(|table| table.partition(key)).flat_map(|p| &p.owners).collect();
+        let zones = owners.iter().filter_map(|id| self.state.executors.get(id)).map(|e| e.zone.as_str());
+        let zones: Vec<&str> = zones.filter(|zone| !zone.is_empty()).collect();
+        let free = self.held.iter_mut().filter(|(e, _)| !owners.contains(&e.id));
+        let (chosen, held) = free.min_by_key(|(e, held)| {
+            let near = zones.iter().filter(|zone| **zone == e.zone.as_str()).count();
             // Among equals the one after the primary, so that followers go round as primaries do.
-            (neighbours(self.state, &e.id, owners), !self.alike.contains(&(key, &e.id)), held, e.id < *primary)
-        };
-        let free = self.state.executors.values().filter(|e| e.may_take() && !owners.contains(&e.id));
-        let chosen = free.min_by_key(rank)?.id.clone();
-        *self.held.entry(chosen.clone()).or_default() += 1;
-        Some(chosen)
+            (near, !alike.contains(&e.id), *held, e.id < *primary)
+        })?;
+        *held += 1;
+        Some(chosen.id.clone())
     }
 
     /// Adds owners until there are `wanted`, or nobody is left.

@@ -1,8 +1,8 @@
 //! What an executor is told to hold.
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use ancho_core::{
-    ids::ExecutorId,
+    ids::{ExecutorId, TableId},
     schema::to_ipc,
     spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
 };
@@ -58,48 +58,81 @@ impl Digest {
 /// The message for an executor, as of this state.
 #[must_use]
 pub fn assignments(state: &ClusterState, executor: &ExecutorId) -> v1::Assignments {
-    let mut of_table: BTreeMap<u64, (Bytes, String)> = BTreeMap::new();
+    let mut tables: BTreeMap<TableId, v1::AssignedTable> = BTreeMap::new();
     let partitions = duties(state, executor)
         .map(|(table, partition, duty)| {
-            let (epoch, version) = duty.tenure(partition);
-            let (schema, params) = of_table
-                .entry(table.id.0)
-                .or_insert_with(|| (Bytes::from(to_ipc(&table.schema.0)), params_json(table)))
-                .clone();
+            let shared = tables.entry(table.id).or_insert_with(|| assigned_table(table)).clone();
             v1::Assignment {
-                partition_id: partition.id.0,
-                table_id: table.id.0,
-                table: table.name.to_string(),
-                partition: partition.key.display(),
-                epoch,
-                version,
-                schema,
-                commits: partition.commits.iter().filter(|c| c.version <= version).map(|c| commit(table, c)).collect(),
-                params,
-                primary_key: table.primary_key.clone(),
-                snapshot: stored(state, table, partition, replays(state, executor, partition)),
-                schema_version: table.schema_version,
-                duty: duty.to_proto().into(),
-                source: duty.source(),
-                primary_url: match duty {
-                    Duty::Hold { primary: Some(url), .. } => url,
-                    _ => String::new(),
-                },
-                replicated: partition.owners.len() > 1,
+                table: shared.table,
+                schema: shared.schema,
+                params: shared.params,
+                primary_key: shared.primary_key,
+                schema_version: shared.schema_version,
+                ..assigned_partition(state, executor, (table, partition), &duty, duty.commits(partition))
             }
         })
         .collect();
     v1::Assignments { state_index: state.revision, partitions }
 }
 
+/// What is the same in the assignments of all partitions of a table.
+pub(super) fn assigned_table(table: &Table) -> v1::AssignedTable {
+    v1::AssignedTable {
+        table_id: table.id.0,
+        table: table.name.to_string(),
+        schema: Bytes::from(to_ipc(&table.schema.0)),
+        params: params_json(table),
+        primary_key: table.primary_key.clone(),
+        schema_version: table.schema_version,
+    }
+}
+
+/// Whether [`assigned_table`] differs, without building it.
+pub(super) fn is_redefined(before: &Table, after: &Table) -> bool {
+    (before.schema_version, before.params_version) != (after.schema_version, after.params_version)
+        || Writes::of(before) != Writes::of(after)
+        || before.name != after.name
+        || before.primary_key != after.primary_key
+        || before.params != after.params
+        || before.schema != after.schema
+}
+
+/// An assignment with these commits, and without what [`assigned_table`] has.
+pub(super) fn assigned_partition(
+    state: &ClusterState,
+    executor: &ExecutorId,
+    (table, partition): (&Table, &Partition),
+    duty: &Duty,
+    commits: &[CommitRecord],
+) -> v1::Assignment {
+    let (epoch, version) = duty.tenure(partition);
+    v1::Assignment {
+        partition_id: partition.id.0,
+        table_id: table.id.0,
+        partition: partition.key.display(),
+        epoch,
+        version,
+        commits: commits.iter().map(|record| commit(table, record)).collect(),
+        snapshot: stored(state, table, partition, replays(state, executor, partition)),
+        duty: duty.to_proto().into(),
+        source: duty.source(),
+        primary_url: match duty {
+            Duty::Hold { primary: Some(url), .. } => url.clone(),
+            _ => String::new(),
+        },
+        replicated: partition.owners.len() > 1,
+        ..v1::Assignment::default()
+    }
+}
+
 /// Whether an executor may have to replay the journal of a partition.
-fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
+pub(super) fn replays(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> bool {
     partition.journal.is_some() && state.serving(executor, partition).is_none()
 }
 
 /// What an executor has to do with a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Duty {
+pub(super) enum Duty {
     /// It owns it; the former owner, at this URL, still has it as it was under an epoch and at a version.
     /// It follows the primary at the other URL, unless it is that one itself.
     Hold { former: Option<(String, u64, u64)>, primary: Option<String> },
@@ -110,7 +143,7 @@ enum Duty {
 }
 
 impl Duty {
-    fn of(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> Option<Self> {
+    pub(super) fn of(state: &ClusterState, executor: &ExecutorId, partition: &Partition) -> Option<Self> {
         let moving: Option<&Move> = state.moves.get(&partition.id);
         let url = |id: &ExecutorId| state.executors.get(id).map(|e| e.url.clone());
         if partition.owners.contains(executor) {
@@ -137,7 +170,7 @@ impl Duty {
         }
     }
 
-    fn is_leaving(&self) -> bool {
+    pub(super) fn is_leaving(&self) -> bool {
         matches!(self, Self::Leave { .. })
     }
 
@@ -147,6 +180,12 @@ impl Duty {
             Self::Leave { epoch, version } => (*epoch, *version),
             Self::Hold { .. } | Self::Copy { .. } => (partition.epoch, partition.version),
         }
+    }
+
+    /// The commits that the executor has to do with, oldest first.
+    pub(super) fn commits<'a>(&self, partition: &'a Partition) -> &'a [CommitRecord] {
+        let (_, version) = self.tenure(partition);
+        &partition.commits[..partition.commits.partition_point(|record| record.version <= version)]
     }
 
     fn source(&self) -> Option<v1::CopySource> {
@@ -168,14 +207,24 @@ impl Duty {
     }
 }
 
-fn duties<'a>(
+/// All that an executor has to do, by table and partition.
+pub(super) fn duties<'a>(
     state: &'a ClusterState,
     executor: &'a ExecutorId,
-) -> impl Iterator<Item = (&'a Arc<Table>, &'a Partition, Duty)> {
-    state
-        .tables
-        .values()
-        .flat_map(|table| table.partitions.values().map(move |partition| (table, partition)))
+) -> impl Iterator<Item = (&'a Table, &'a Partition, Duty)> {
+    let mut found: BTreeMap<_, (&Table, &Partition)> = BTreeMap::new();
+    for table in state.tables.values() {
+        let former = table.partitions.with_eligible().filter(|partition| partition.eligible.contains(executor));
+        for partition in table.partitions.owned_by(executor).chain(former) {
+            found.insert((table.id, partition.id), (&**table, partition));
+        }
+    }
+    let moving = state.moves.iter().filter(|(_, known)| known.from == *executor || known.to == *executor);
+    for (table, partition) in moving.filter_map(|(id, _)| state.find_partition(*id)) {
+        found.insert((table.id, partition.id), (&**table, partition));
+    }
+    found
+        .into_values()
         .filter_map(move |(table, partition)| Some((table, partition, Duty::of(state, executor, partition)?)))
 }
 
@@ -194,7 +243,7 @@ fn commit(table: &Table, commit: &CommitRecord) -> v1::Commit {
 const DELETION_MODE: &str = "cayenne_deletion_mode";
 
 /// How a table gets its rows, which decides the defaults of compaction.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Writes {
     Replace,
     Add,

@@ -8,7 +8,7 @@ use tokio::{
     time::{Instant, MissedTickBehavior},
 };
 
-use super::{Inner, absence::Absence, loads::LoadWatch, moving::MoveWatch, sweep_interval};
+use super::{Inner, absence::Absence, loads::LoadWatch, moving::MoveWatch, off_thread, relevance, sweep_interval};
 use crate::{
     placement::{self, PlacementPolicy},
     state::{ClusterState, Command, violations},
@@ -64,18 +64,20 @@ pub(super) async fn mark_down(inner: &Arc<Inner>) {
     }
 }
 
-/// Runs [`placement::plan`] and [`placement::replicas::repair`] after each change of the state, and when an executor has been
+/// Runs [`placement::plan`] and [`placement::replicas::repair`] after each change of the layout, and when an executor has been
 /// down for long enough, and proposes what they find.
 pub(super) async fn place(inner: &Inner) {
     let mut states = inner.raft.watch();
     let mut leadership = inner.raft.leadership();
     let mut absence = Absence::new(inner.options.failover_after, inner.options.restart_grace);
     let mut former_term = None;
+    // The last state in which nothing was to be placed, and who was given up then.
+    let mut settled: Option<(Arc<ClusterState>, BTreeSet<ExecutorId>)> = None;
     loop {
         let led = Some(leadership.borrow_and_update()).filter(|now| now.is_leader).map(|now| now.term);
         if led != former_term {
             absence.clear();
-            former_term = led;
+            (former_term, settled) = (led, None);
         }
         let mut look_again = None;
         let live = states.borrow().live_executors().count();
@@ -85,13 +87,22 @@ pub(super) async fn place(inner: &Inner) {
             // Their disks may have newer rows than the journals that this state knows.
             given_up.retain(|executor| !state.waiting().contains_key(executor));
             look_again = next;
-            let policy = PlacementPolicy { given_up, ..inner.options.placement.clone() };
-            if let Some(command) = next_placement(&state, &policy)
-                && let Err(error) = inner.propose(term, command).await
-            {
-                tracing::warn!(%error, "partitions could not be placed yet");
-                tokio::time::sleep(RETRY_PAUSE).await;
-                states.mark_changed();
+            let same = settled
+                .take()
+                .is_some_and(|(former, gone)| gone == given_up && !relevance::layout_differs(&former, &state));
+            let policy = PlacementPolicy { given_up: given_up.clone(), ..inner.options.placement.clone() };
+            let looked_at = Arc::clone(&state);
+            let found = if same { Some(None) } else { off_thread(move || next_placement(&looked_at, &policy)).await };
+            match found {
+                Some(Some(command)) => {
+                    if let Err(error) = inner.propose(term, command).await {
+                        tracing::warn!(%error, "partitions could not be placed yet");
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                        states.mark_changed();
+                    }
+                }
+                Some(None) => settled = Some((state, given_up)),
+                None => {}
             }
         }
         let changed = tokio::select! {
@@ -121,30 +132,39 @@ fn next_placement(state: &ClusterState, policy: &PlacementPolicy) -> Option<Comm
 /// Longest time between two looks at moves.
 const MOVE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Longest time for which writes too small to matter one by one keep the balance from being looked at.
+const BALANCE_INTERVAL: Duration = Duration::from_secs(60);
+/// The next steps of more moves than this are worked out off the network threads.
+const MANY_MOVES: usize = 256;
+
 /// Carries moves on, and begins those that give an executor its share or empty one.
 pub(super) async fn move_partitions(inner: &Inner) {
     let mut states = inner.raft.watch();
     let mut watch = MoveWatch::new(inner.options.moving.clone());
     let mut term = None;
-    // Since when there is something to be moved.
-    let mut wanted: Option<Instant> = None;
-    let mut looked = None;
-    // The last plan had as many moves as one may have.
-    let mut capped = false;
+    let mut balance = Balance::default();
+    // The last state in which no step was due, and when.
+    let mut stepped: Option<(Arc<ClusterState>, Instant)> = None;
     loop {
         let led = inner.term_led();
         if led != term {
             watch.clear();
             inner.copies.lock().clear();
-            (term, wanted) = (led, None);
+            (term, balance, stepped) = (led, Balance::default(), None);
         }
         if let Some(term) = led {
             let state = Arc::clone(&states.borrow_and_update());
-            let command = steps(inner, &mut watch, &state).or_else(|| {
-                // Looking at everything takes a while in a large cluster that changes all the time.
-                let due = looked.is_none_or(|at: Instant| at.elapsed() >= MOVE_INTERVAL);
-                if due { due_moves(inner, &state, &mut wanted, &mut looked, &mut capped) } else { None }
-            });
+            let same = stepped
+                .as_ref()
+                .is_some_and(|(former, at)| at.elapsed() < MOVE_INTERVAL && !relevance::moves_differ(former, &state));
+            let mut command = None;
+            if !same {
+                command = steps(inner, &mut watch, &state).await;
+                stepped = command.is_none().then(|| (Arc::clone(&state), Instant::now()));
+            }
+            if command.is_none() {
+                command = balance.due_moves(inner, &state).await;
+            }
             if let Some(command) = command
                 && let Err(error) = inner.propose(term, command).await
             {
@@ -154,7 +174,10 @@ pub(super) async fn move_partitions(inner: &Inner) {
         }
         let changed = tokio::select! {
             changed = states.changed() => changed,
-            () = inner.copied.notified() => Ok(()),
+            () = inner.copied.notified() => {
+                stepped = None;
+                Ok(())
+            }
             () = tokio::time::sleep(MOVE_INTERVAL) => Ok(()),
         };
         if changed.is_err() {
@@ -164,38 +187,69 @@ pub(super) async fn move_partitions(inner: &Inner) {
 }
 
 /// The next steps of moves that go on.
-fn steps(inner: &Inner, watch: &mut MoveWatch, state: &ClusterState) -> Option<Command> {
-    let steps = watch.steps(state, &inner.copies.lock(), Instant::now());
+async fn steps(inner: &Inner, watch: &mut MoveWatch, state: &Arc<ClusterState>) -> Option<Command> {
+    let now = Instant::now();
+    let steps = if state.moves.len() > MANY_MOVES {
+        let mut taken = std::mem::replace(watch, MoveWatch::new(inner.options.moving.clone()));
+        let (state, copies) = (Arc::clone(state), inner.copies.lock().clone());
+        let (steps, taken) = off_thread(move || (taken.steps(&state, &copies, now), taken)).await?;
+        *watch = taken;
+        steps
+    } else {
+        watch.steps(state, &inner.copies.lock(), now)
+    };
     for step in &steps {
         tracing::info!(partition = %step.partition, action = ?step.action, "moving a partition");
     }
     (!steps.is_empty()).then_some(Command::AdvanceMoves { steps })
 }
 
-/// Moves to begin, once the same need has been there for a while.
-fn due_moves(
-    inner: &Inner,
-    state: &ClusterState,
-    wanted: &mut Option<Instant>,
-    looked: &mut Option<Instant>,
-    capped: &mut bool,
-) -> Option<Command> {
-    let now = Instant::now();
-    *looked = Some(now);
-    let (policy, goes_on) = (&inner.options.placement, *capped && state.moves.is_empty());
-    let plan = if goes_on { placement::moves::rebalance(state, policy) } else { placement::moves::due(state, policy) };
-    if plan.is_empty() {
-        *capped &= !goes_on;
-        *wanted = None;
-        return None;
+/// What a leader has found of the need for moves.
+#[derive(Default)]
+struct Balance {
+    /// Since when there is something to be moved.
+    wanted: Option<Instant>,
+    looked: Option<Instant>,
+    /// The last state for which the plan was empty, and when.
+    even: Option<(Arc<ClusterState>, Instant)>,
+    /// The last plan had as many moves as one may have.
+    capped: bool,
+}
+
+impl Balance {
+    /// Moves to begin, once the same need has been there for a while.
+    async fn due_moves(&mut self, inner: &Inner, state: &Arc<ClusterState>) -> Option<Command> {
+        let now = Instant::now();
+        if self.looked.is_some_and(|at| now.duration_since(at) < MOVE_INTERVAL) {
+            return None;
+        }
+        self.looked = Some(now);
+        if !state.moves.is_empty() {
+            (self.wanted, self.even) = (None, None);
+            return None;
+        }
+        if self.even.as_ref().is_some_and(|(former, at)| {
+            former.revision == state.revision
+                || (now.duration_since(*at) < BALANCE_INTERVAL && !relevance::balance_differs(former, state))
+        }) {
+            return None;
+        }
+        let (looked_at, policy) = (Arc::clone(state), inner.options.placement.clone());
+        let find = if self.capped { placement::moves::rebalance } else { placement::moves::due };
+        let plan = off_thread(move || find(&looked_at, &policy)).await?;
+        self.even = plan.is_empty().then(|| (Arc::clone(state), now));
+        if plan.is_empty() {
+            (self.wanted, self.capped) = (None, false);
+            return None;
+        }
+        if now.duration_since(*self.wanted.get_or_insert(now)) < inner.options.settle {
+            return None;
+        }
+        self.wanted = None;
+        self.capped = plan.moves.len() >= inner.options.placement.max_placements;
+        tracing::info!(%plan, "moving partitions");
+        Some(plan.into_command())
     }
-    if now.duration_since(*wanted.get_or_insert(now)) < inner.options.settle {
-        return None;
-    }
-    *wanted = None;
-    *capped = plan.moves.len() >= policy.max_placements;
-    tracing::info!(%plan, "moving partitions");
-    Some(plan.into_command())
 }
 
 /// Waits for a moment, for ever without one.
@@ -240,9 +294,13 @@ pub(super) async fn give_up_loads(inner: &Inner) {
 pub(super) async fn check_invariants(inner: &Inner) {
     let mut ticker = tokio::time::interval(CHECK_INTERVAL);
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checked = None;
     loop {
         ticker.tick().await;
         let state = inner.raft.state();
+        if checked.replace(state.revision) == Some(state.revision) {
+            continue;
+        }
         // A large state takes a while.
         let Ok(found) = tokio::task::spawn_blocking(move || violations(&state)).await else { continue };
         for violation in &found {

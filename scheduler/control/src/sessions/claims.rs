@@ -1,8 +1,11 @@
 //! What an executor says of itself in one session, and what of it the replicated state does not know yet. Pure.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ancho_core::ids::{ExecutorId, PartitionId};
-use ancho_proto::v1::{Beat, Hello};
+use ancho_core::{
+    ids::{ExecutorId, PartitionId},
+    release::ClusterVersion,
+};
+use ancho_proto::v1::{Beat, BeatChanges, Hello, Hindrance};
 
 use crate::state::{ClusterState, Command, Executor, Liveness};
 
@@ -17,6 +20,10 @@ pub struct Claims {
     loaded: Option<BTreeMap<PartitionId, u64>>,
     /// What it says it cannot serve: epoch and reason.
     hindered: BTreeMap<PartitionId, (u64, String)>,
+    /// Sequence number of the last heartbeat.
+    sequence: u64,
+    /// The state was found to know all this, and neither has changed since.
+    confirmed: bool,
 }
 
 /// How the state stands to the claims.
@@ -36,13 +43,61 @@ impl Claims {
     /// Of an executor that has introduced itself.
     #[must_use]
     pub fn new(hello: Hello) -> Self {
-        Self { id: ExecutorId(hello.executor_id.clone()), hello, loaded: None, hindered: BTreeMap::new() }
+        let id = ExecutorId(hello.executor_id.clone());
+        Self { id, hello, loaded: None, hindered: BTreeMap::new(), sequence: 0, confirmed: false }
     }
 
     /// Takes in a beat.
     pub fn take(&mut self, beat: Beat) {
-        self.loaded = Some(beat.loaded.iter().map(|l| (PartitionId(l.partition_id), l.epoch)).collect());
-        self.hindered = beat.hindered.into_iter().map(|h| (PartitionId(h.partition_id), (h.epoch, h.reason))).collect();
+        let loaded: Option<BTreeMap<PartitionId, u64>> =
+            Some(beat.loaded.iter().map(|l| (PartitionId(l.partition_id), l.epoch)).collect());
+        self.confirmed &= loaded == self.loaded;
+        (self.loaded, self.sequence) = (loaded, beat.sequence);
+        self.take_hindrances(&beat.hindered);
+    }
+
+    /// Takes in a heartbeat that has only changes. False if it does not follow the last one: the session must end.
+    #[must_use]
+    pub fn take_changes(&mut self, changes: &BeatChanges) -> bool {
+        let next = self.sequence.wrapping_add(1);
+        let beat = changes.beat.as_ref().filter(|beat| beat.sequence == next);
+        let (Some(beat), Some(loaded)) = (beat, &mut self.loaded) else { return false };
+        for id in &changes.unloaded {
+            loaded.remove(&PartitionId(*id));
+        }
+        loaded.extend(beat.loaded.iter().map(|l| (PartitionId(l.partition_id), l.epoch)));
+        self.confirmed &= changes.unloaded.is_empty() && beat.loaded.is_empty();
+        self.sequence = next;
+        if !changes.same_hindrances {
+            self.take_hindrances(&beat.hindered);
+        }
+        true
+    }
+
+    fn take_hindrances(&mut self, said: &[Hindrance]) {
+        let hindered: BTreeMap<PartitionId, (u64, String)> =
+            said.iter().map(|h| (PartitionId(h.partition_id), (h.epoch, h.reason.clone()))).collect();
+        self.confirmed &= hindered == self.hindered;
+        self.hindered = hindered;
+    }
+
+    /// The state has changed in what it says of this executor or gives to it.
+    pub fn reconsider(&mut self) {
+        self.confirmed = false;
+    }
+
+    /// Whether [`check`](Self::check) has nothing to look at.
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.confirmed
+    }
+
+    /// As [`correction`](Self::correction), but free once the state knows the claims, until a heartbeat changes them
+    /// or [`reconsider`](Self::reconsider) is called.
+    pub fn check(&mut self, state: &ClusterState) -> Correction {
+        let correction = if self.confirmed { Correction::None } else { self.correction(state) };
+        self.confirmed = correction == Correction::None;
+        correction
     }
 
     /// The command that takes the executor in.
@@ -97,12 +152,24 @@ impl Claims {
         if owned == known.loaded && hindered == known.hindered {
             return Correction::None;
         }
-        Correction::Write(Box::new(Command::ReportLoaded {
-            executor: self.id.clone(),
-            incarnation: self.hello.incarnation.clone(),
-            loaded: owned,
-            hindered,
-        }))
+        let (executor, incarnation) = (self.id.clone(), self.hello.incarnation.clone());
+        if state.cluster_version() < ClusterVersion::V2 {
+            return Correction::Write(Box::new(Command::ReportLoaded {
+                executor,
+                incarnation,
+                loaded: owned,
+                hindered,
+            }));
+        }
+        let unloaded = known.loaded.keys().filter(|id| !owned.contains_key(*id));
+        let mended = known.hindered.keys().filter(|id| !hindered.contains_key(*id));
+        // A removal takes a partition out of both lists, so what is to stay in the other one is set again.
+        let removed: BTreeSet<PartitionId> = unloaded.chain(mended).copied().collect();
+        let (mut loaded, mut hindered) = (owned, hindered);
+        loaded.retain(|id, epoch| removed.contains(id) || known.loaded.get(id) != Some(&*epoch));
+        hindered.retain(|id, reason| removed.contains(id) || known.hindered.get(id) != Some(&*reason));
+        let removed = removed.into_iter().collect();
+        Correction::Write(Box::new(Command::ChangeLoaded { executor, incarnation, removed, loaded, hindered }))
     }
 
     /// What the executor says hinders it, without what it said of earlier assignments.

@@ -4,9 +4,9 @@
 //!   executor                         leader
 //!     Hello ───────────────────────►  RegisterExecutor through the log
 //!         ◄──────────────────────── Welcome (length of the session), Assignments
-//!     Beat (what is loaded) ───────►  renewed; ReportLoaded through the log if it changed
+//!     Beat (what is loaded) ───────►  renewed; what changed goes through the log
 //!         ◄──────────────────────── Ack, once a majority confirms that this is still the leader
-//!         ◄──────────────────────── Assignments, whenever they change
+//!         ◄──────────────────────── what changes in them
 //!     … silence …                     ExecutorDown through the log, a session's length and a margin later
 //! ```
 //!
@@ -20,15 +20,19 @@
 //! every scheduler checks its state's invariants.
 //!
 //! What is decided here stands in modules without clock and I/O, which the simulation of the control plane runs, too:
-//! [`ledger`], [`claims`], [`assignments`], [`loads`], [`moving`], [`absence`].
+//! [`ledger`], [`claims`], [`assignments`], [`feed`], [`loads`], [`moving`], [`absence`]. [`scale`] drives them at
+//! the size of a large cluster.
 pub mod absence;
 pub mod assignments;
 mod background;
 pub mod claims;
+pub mod feed;
 pub mod ledger;
 pub mod loads;
 pub mod moving;
 mod recovery;
+mod relevance;
+pub mod scale;
 mod session;
 mod stored;
 pub mod wait;
@@ -176,6 +180,14 @@ impl Inner {
         self.raft.propose_in_term(term, request).await?.outcome?;
         Ok(())
     }
+}
+
+/// Does work that grows with the cluster off the network threads.
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .inspect_err(|error| tracing::error!(%error, "a duty of the leader failed"))
+        .ok()
 }
 
 /// How often lapsed sessions are looked for: a tenth of a session, so it lapses that much late at most.

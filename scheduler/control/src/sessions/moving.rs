@@ -181,7 +181,7 @@ impl MoveWatch {
             return Some(MoveAction::Abandon);
         }
         if known.phase == MovePhase::Waiting {
-            return lanes.enter(known).then_some(MoveAction::Copy);
+            return lanes.enter(state, id, known).then_some(MoveAction::Copy);
         }
         let (_, partition) = state.find_partition(id)?;
         let said = copies.of(id, known);
@@ -208,7 +208,12 @@ impl MoveWatch {
     }
 }
 
-/// How many copies each executor receives and gives.
+/// A small partition takes less time to copy than to be told of. Where many moves wait, so many of them count as one copy.
+const SMALL_PER_COPY: usize = 64;
+const SMALL_BYTES: u64 = 4 << 20;
+const MANY_WAITING: usize = 256;
+
+/// How many copies each executor receives and gives, in small partitions.
 struct Lanes {
     limits: (usize, usize),
     into: BTreeMap<ExecutorId, usize>,
@@ -217,30 +222,36 @@ struct Lanes {
 
 impl Lanes {
     fn of(state: &ClusterState, options: &MovingOptions) -> Self {
-        let limits = (options.copies_per_target.max(1), options.copies_per_source.max(1));
+        let limit = |copies: usize| copies.max(1).saturating_mul(SMALL_PER_COPY);
+        let limits = (limit(options.copies_per_target), limit(options.copies_per_source));
         let mut lanes = Self { limits, into: BTreeMap::new(), out_of: BTreeMap::new() };
-        for known in state.moves.values() {
+        for (id, known) in &state.moves {
             if matches!(known.phase, MovePhase::Copying | MovePhase::Closing) {
-                lanes.count(known);
+                lanes.count(known, weight(state, *id));
             }
         }
         lanes
     }
 
-    fn count(&mut self, known: &Move) {
-        *self.into.entry(known.to.clone()).or_default() += 1;
-        *self.out_of.entry(known.from.clone()).or_default() += 1;
+    fn count(&mut self, known: &Move, weight: usize) {
+        *self.into.entry(known.to.clone()).or_default() += weight;
+        *self.out_of.entry(known.from.clone()).or_default() += weight;
     }
 
-    fn enter(&mut self, known: &Move) -> bool {
+    fn enter(&mut self, state: &ClusterState, id: PartitionId, known: &Move) -> bool {
         let into = self.into.get(&known.to).copied().unwrap_or_default();
         let out_of = self.out_of.get(&known.from).copied().unwrap_or_default();
         let free = into < self.limits.0 && out_of < self.limits.1;
         if free {
-            self.count(known);
+            self.count(known, weight(state, id));
         }
         free
     }
+}
+
+fn weight(state: &ClusterState, id: PartitionId) -> usize {
+    let is_small = || state.find_partition(id).is_some_and(|(_, partition)| partition.bytes <= SMALL_BYTES);
+    if state.moves.len() > MANY_WAITING && is_small() { 1 } else { SMALL_PER_COPY }
 }
 
 #[cfg(test)]
@@ -369,6 +380,24 @@ mod tests {
         cluster.apply(Command::ExecutorDown { executor: id("b"), incarnation: "1".into() });
         assert_eq!(cluster.steps(52), [(two, MoveAction::Abandon)]);
         assert_eq!(cluster.state.find_partition(two).unwrap().1.owners, [id("a")]);
+    }
+
+    #[test]
+    fn small_partitions_share_a_turn_when_many_wait() {
+        let mut many = crate::state::testing::Cluster::with_executors(&["a", "b"]);
+        let table = many.create(new_table("t", 300, &["a"]));
+        let parts: Vec<StagedPart> = (0..300).map(|number| many.part(table, number, 1)).collect();
+        let to_b = |part: &StagedPart| NewMove {
+            relieves: Default::default(),
+            partition: part.partition,
+            epoch: 1,
+            to: id("b"),
+        };
+        let moves = parts.iter().map(to_b).collect();
+        many.ok(crate::state::testing::write(table, WriteId::new(), parts));
+        many.ok(Command::StartMoves { moves });
+        let mut watch = MoveWatch::new(MovingOptions { copies_per_target: 1, ..MovingOptions::default() });
+        assert_eq!(watch.steps(&many.0, &Copies::default(), Instant::now()).len(), SMALL_PER_COPY);
     }
 
     #[test]

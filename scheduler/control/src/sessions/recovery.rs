@@ -8,7 +8,7 @@ use ancho_core::{
     recovery::Lineage,
     release::ClusterVersion,
 };
-use ancho_proto::v1::{Hello, session_down::Body as Down};
+use ancho_proto::v1::Hello;
 use uuid::Uuid;
 
 use super::{Inner, claims::Claims};
@@ -89,16 +89,6 @@ pub(super) async fn note_stale(inner: &Inner, term: u64, claims: &Claims, told: 
         false => claims.farewell(false),
     };
     inner.propose(term, command).await.err().unwrap_or_else(|| ahead(&claims.hello.url))
-}
-
-/// The message with the state's history, unless the executor was `told` the same before.
-pub(super) fn lineage_update(state: &ClusterState, executor: &ExecutorId, told: &mut Lineage) -> Option<Down> {
-    let lineage = state.lineage(executor);
-    (lineage != *told).then(|| {
-        *told = lineage;
-        // A history has no part that JSON cannot hold.
-        Down::Lineage(serde_json::to_string(told).unwrap_or_default())
-    })
 }
 
 /// What users are told about an executor that waits for a restore.

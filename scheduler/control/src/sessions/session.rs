@@ -3,7 +3,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use ancho_core::{error::Error, ids::ExecutorId, release::VersionRange};
 use ancho_proto::v1::{
-    Ack, Beat, ClusterInfo, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down,
+    Ack, ClusterInfo, Copied, Hello, NotLeader, SessionDown, SessionUp, Welcome, session_down::Body as Down,
     session_up::Body as Up,
 };
 use futures::{
@@ -19,10 +19,10 @@ use tonic::Status;
 
 use super::{
     Inner,
-    assignments::{Digest, assignments},
     claims::{Claims, Correction},
+    feed::{Due, Feed},
     ledger::{SessionKey, Standing},
-    recovery,
+    off_thread, recovery,
     wait::wait_until,
 };
 use crate::state::{ClusterState, Command};
@@ -63,8 +63,7 @@ struct Held {
     claims: Claims,
     term: u64,
     key: SessionKey,
-    told: Digest,
-    told_lineage: ancho_core::recovery::Lineage,
+    feed: Feed,
     told_at: Instant,
     told_cluster: Option<ClusterInfo>,
     /// A correction of the state that is being written.
@@ -119,11 +118,10 @@ impl Session {
         let Some(key) = opened else { return Err(End::NotLeader) };
         let mut held = Held {
             id,
+            feed: Feed::new(&claims.hello),
             claims,
             term,
             key,
-            told: Digest::default(),
-            told_lineage: Default::default(),
             told_at: Instant::now(),
             told_cluster: None,
             correction: None,
@@ -194,19 +192,27 @@ impl Session {
         .await?;
         let mut states = inner.raft.watch();
         let mut leadership = inner.raft.leadership();
-        let state = Arc::clone(&states.borrow_and_update());
-        self.tell_cluster(held, &state).await?;
-        self.tell(held, &state).await?;
         loop {
-            let state = Arc::clone(&states.borrow());
+            let state = Arc::clone(&states.borrow_and_update());
             self.tell_cluster(held, &state).await?;
-            let mut due = self.tell_changes(held, &state).await?;
+            self.correct(held, &state)?;
+            let mut due = self.tell_changes(held).await?;
             if held.correction_waits {
                 due = due.min(held.correct_from);
             }
             tokio::select! {
                 message = self.inbound.next() => match message {
-                    Some(Ok(SessionUp { body: Some(Up::Beat(beat)) })) => self.beat(held, beat)?,
+                    Some(Ok(SessionUp { body: Some(Up::Beat(beat)) })) => {
+                        self.heard(held, beat.sequence, &beat.copies)?;
+                        held.claims.take(beat);
+                    }
+                    Some(Ok(SessionUp { body: Some(Up::BeatChanges(changes)) })) => {
+                        let follows = held.claims.take_changes(&changes);
+                        let Some(beat) = changes.beat.filter(|_| follows) else {
+                            return Err(End::Failed(Error::invalid("a heartbeat is missing; open another session")));
+                        };
+                        self.heard(held, beat.sequence, &beat.copies)?;
+                    }
                     Some(Ok(SessionUp { body: Some(Up::Hello(_)) })) => {
                         return Err(End::Failed(Error::invalid("a session has one hello; open another session")));
                     }
@@ -215,7 +221,7 @@ impl Session {
                         return Err(End::Quiet("the executor stopped"));
                     }
                     Some(Ok(SessionUp { body: Some(Up::Stale(_)) })) => {
-                        let (claims, told) = (&held.claims, &held.told_lineage);
+                        let (claims, told) = (&held.claims, held.feed.lineage());
                         return Err(End::Failed(recovery::note_stale(&inner, held.term, claims, told).await));
                     }
                     // A message of a newer release.
@@ -235,14 +241,11 @@ impl Session {
                     if let Err(error) = outcome {
                         tracing::warn!(executor = %held.id, %error, "what the executor reports could not be written yet");
                     }
-                    self.correct(held)?;
                 }
                 changed = states.changed() => {
                     if changed.is_err() {
                         return Err(End::Quiet("this scheduler is stopping"));
                     }
-                    states.borrow_and_update();
-                    self.correct(held)?;
                 }
                 changed = leadership.changed() => {
                     if changed.is_err() {
@@ -251,20 +254,20 @@ impl Session {
                     leadership.borrow_and_update();
                     self.check_term(held)?;
                 }
-                () = tokio::time::sleep_until(due) => self.correct(held)?,
+                () = tokio::time::sleep_until(due) => {}
             }
         }
     }
 
-    fn beat(&self, held: &mut Held, beat: Beat) -> Ended<()> {
+    /// A heartbeat arrived.
+    fn heard(&self, held: &mut Held, sequence: u64, copies: &[Copied]) -> Ended<()> {
         self.renew(held)?;
-        let (raft, limit, sequence) = (self.inner.raft.clone(), self.inner.options.ttl / 2, beat.sequence);
-        if self.inner.copies.lock().take(&held.id, &held.claims.hello.incarnation, &beat.copies) {
+        let (raft, limit) = (self.inner.raft.clone(), self.inner.options.ttl / 2);
+        if self.inner.copies.lock().take(&held.id, &held.claims.hello.incarnation, copies) {
             self.inner.copied.notify_one();
         }
-        held.claims.take(beat);
         held.acks.push(async move { raft.linearizable_within(limit).await.is_ok().then_some(sequence) }.boxed());
-        self.correct(held)
+        Ok(())
     }
 
     /// Writes that an executor has stopped, which says that it serves nothing any more. If that cannot be written, its
@@ -289,17 +292,20 @@ impl Session {
 
     /// Starts writing a correction if the state differs from what this session knows: the executor is alive, and can
     /// serve what its last beat said. One at a time and not too often, so that reports are bundled.
-    fn correct(&self, held: &mut Held) -> Ended<()> {
+    fn correct(&self, held: &mut Held, state: &Arc<ClusterState>) -> Ended<()> {
+        if held.feed.observe(state) {
+            held.claims.reconsider();
+        }
         if held.correction.is_some() {
             return Ok(());
         }
         // A session that has lapsed must not undo the verdict on it.
         ended_by(self.inner.ledger.lock().standing(held.term, &held.id, held.key))?;
-        let state = self.inner.raft.state();
-        let Some(command) = held.wanted_correction(&state)? else { return Ok(()) };
         let now = Instant::now();
-        held.correction_waits = now < held.correct_from;
-        if !held.correction_waits {
+        held.correction_waits = !held.claims.is_confirmed() && now < held.correct_from;
+        if !held.correction_waits
+            && let Some(command) = held.wanted_correction(state)?
+        {
             held.correct_from = now + CORRECTION_INTERVAL;
             let (inner, term) = (Arc::clone(&self.inner), held.term);
             held.correction = Some(Box::pin(async move { inner.propose(term, command).await }));
@@ -325,28 +331,28 @@ impl Session {
     }
 
     /// Sends the assignments if they changed. Returns when to look again.
-    async fn tell_changes(&mut self, held: &mut Held, state: &ClusterState) -> Ended<Instant> {
+    async fn tell_changes(&mut self, held: &mut Held) -> Ended<Instant> {
         let now = Instant::now();
-        let digest = Digest::of(state, &held.id);
-        let far = now + self.inner.options.ttl;
-        if digest == held.told {
-            return Ok(far);
+        let (far, due) = (now + self.inner.options.ttl, held.told_at + VERSIONS_INTERVAL);
+        match held.feed.due() {
+            Due::Nothing => return Ok(far),
+            Due::Versions if now < due => return Ok(due),
+            Due::Versions | Due::Now => {}
         }
-        let due = held.told_at + VERSIONS_INTERVAL;
-        if !digest.holds_others_than(&held.told) && now < due {
-            return Ok(due);
+        held.told_at = now;
+        let messages = if held.feed.is_large() {
+            let mut feed = std::mem::replace(&mut held.feed, Feed::new(&held.claims.hello));
+            let built = off_thread(move || (feed.messages(), feed)).await;
+            let (messages, feed) = built.ok_or(End::Quiet("the assignments could not be built"))?;
+            held.feed = feed;
+            messages
+        } else {
+            held.feed.messages()
+        };
+        for message in messages {
+            self.send(message).await?;
         }
-        self.tell(held, state).await?;
         Ok(far)
-    }
-
-    async fn tell(&mut self, held: &mut Held, state: &ClusterState) -> Ended<()> {
-        held.told = Digest::of(state, &held.id);
-        held.told_at = Instant::now();
-        if let Some(lineage) = recovery::lineage_update(state, &held.id, &mut held.told_lineage) {
-            self.send(lineage).await?;
-        }
-        self.send(Down::Assignments(assignments(state, &held.id))).await
     }
 
     async fn send(&mut self, body: Down) -> Ended<()> {
@@ -371,8 +377,8 @@ impl Session {
 
 impl Held {
     /// The command that brings the state in line with this session, if it is not.
-    fn wanted_correction(&self, state: &ClusterState) -> Ended<Option<Command>> {
-        match self.claims.correction(state) {
+    fn wanted_correction(&mut self, state: &ClusterState) -> Ended<Option<Command>> {
+        match self.claims.check(state) {
             Correction::None => Ok(None),
             Correction::Write(command) => Ok(Some(*command)),
             Correction::Refuse(reason) => Err(End::Refused(reason)),

@@ -6,7 +6,7 @@ use ancho_core::{
     ids::{ExecutorId, TableId, WriteId},
 };
 use ancho_proto::v1::{
-    Assignments, Beat, Hello, Loaded, SessionDown, Welcome, scheduler_client::SchedulerClient,
+    Assignment, Assignments, Beat, Hello, Loaded, SessionDown, Welcome, scheduler_client::SchedulerClient,
     session_down::Body as Down, session_up::Body as Up,
 };
 use tempfile::TempDir;
@@ -72,7 +72,7 @@ impl Leader {
     fn open(&self, hello: Hello) -> Client {
         let (up, receiver) = mpsc::channel(16);
         up.try_send(Ok(SessionUp { body: Some(Up::Hello(hello)) })).unwrap();
-        Client { up, down: self.manager.open(ReceiverStream::new(receiver)), sequence: 0 }
+        Client { up, down: self.manager.open(ReceiverStream::new(receiver)), sequence: 0, sum: Sum::default() }
     }
 
     /// Opens a session and reads it up to the first assignments.
@@ -128,18 +128,35 @@ fn hello(executor: &str, incarnation: &str) -> Hello {
     }
 }
 
+/// Adds up changes of assignments, without their tables and former commits.
+#[derive(Default)]
+struct Sum(BTreeMap<u64, Assignment>);
+
+impl Sum {
+    fn of(&mut self, message: Down) -> Down {
+        let Down::AssignmentChanges(changes) = message else { return message };
+        self.0.retain(|id, _| !changes.whole && !changes.removed_partitions.contains(id));
+        self.0.extend(changes.partitions.into_iter().filter_map(|p| p.assignment).map(|a| (a.partition_id, a)));
+        Down::Assignments(Assignments {
+            state_index: changes.state_index,
+            partitions: self.0.values().cloned().collect(),
+        })
+    }
+}
+
 /// The executor's side of a session, without network.
 struct Client {
     up: mpsc::Sender<Result<SessionUp, Status>>,
     down: SessionStream,
     sequence: u64,
+    sum: Sum,
 }
 
 impl Client {
     async fn next(&mut self) -> Option<Down> {
         loop {
             let message = timeout(Duration::from_secs(20), self.down.next()).await.expect("silence");
-            match message.map(|m| m.unwrap().body.unwrap()) {
+            match message.map(|m| self.sum.of(m.unwrap().body.unwrap())) {
                 Some(Down::ClusterInfo(_) | Down::Lineage(_)) => {}
                 other => return other,
             }
@@ -229,11 +246,12 @@ async fn an_executor_registers_and_is_told_what_to_hold_over_the_network() {
     let (up, receiver) = mpsc::channel(16);
     up.send(SessionUp { body: Some(Up::Hello(hello("a", "1"))) }).await.unwrap();
     let mut down = client.session(ReceiverStream::new(receiver)).await.unwrap().into_inner();
+    let mut sum = Sum::default();
     let mut next = async || -> Down {
         loop {
             let message: SessionDown =
                 timeout(Duration::from_secs(20), down.message()).await.unwrap().unwrap().unwrap();
-            match message.body.unwrap() {
+            match sum.of(message.body.unwrap()) {
                 Down::Lineage(_) => {}
                 other => return other,
             }
