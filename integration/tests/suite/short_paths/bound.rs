@@ -31,6 +31,7 @@ fn bound_rows_are_one_write_with_the_outcome_of_many() {
         one_write_is_applied_once(&short, &ordinary).await?;
         rows_before_a_bad_one_stay(&short, &ordinary).await?;
         conflicts_are_resolved_in_order(&short).await?;
+        conflicts_count_as_they_do_one_by_one(&short, &ordinary).await?;
         cluster.stop().await
     });
 }
@@ -92,5 +93,30 @@ async fn conflicts_are_resolved_in_order(client: &Client) -> Result<()> {
     assert_eq!(lines(client, "SELECT * FROM u").await?, ["1 11", "2 23", "3 30", "4 42"]);
     // The repeated key begins a second write.
     assert_eq!(writes(client).await?, before + 3);
+    // A row that runs alone does not make the others do so.
+    assert_eq!(client.update_bound(adding, rows([(5, 1), (5, 2), (6, 6), (7, 7)])?).await?, 4);
+    assert_eq!(lines(client, "SELECT * FROM u WHERE k > 4").await?, ["5 3", "6 6", "7 7"]);
+    assert_eq!(writes(client).await?, before + 5);
+    Ok(())
+}
+
+async fn conflicts_count_as_they_do_one_by_one(short: &Client, ordinary: &Client) -> Result<()> {
+    let given = rows([(1, 5), (2, 5), (1, 3), (3, 3), (1, 7)])?;
+    let cases = [
+        ("k INT PRIMARY KEY, v INT", "INTO", "", 5),
+        ("k INT PRIMARY KEY, v INT", "OR REPLACE INTO", "", 5),
+        ("k INT PRIMARY KEY, v INT", "INTO", "ON CONFLICT (k) DO UPDATE SET v = excluded.v WHERE excluded.v > v", 4),
+        ("k INT UNIQUE, v INT UNIQUE", "OR IGNORE INTO", "", 2),
+    ];
+    for (number, (columns, into, clause, count)) in cases.into_iter().enumerate() {
+        let mut stored = Vec::new();
+        for (client, table) in [(short, format!("a{number}")), (ordinary, format!("b{number}"))] {
+            client.update(&format!("CREATE TABLE {table} ({columns})")).await?;
+            let sql = format!("INSERT {into} {table} VALUES (?, ?) {clause}");
+            assert_eq!(client.update_bound(&sql, given.clone()).await?, count, "{sql}");
+            stored.push(lines(client, &format!("SELECT * FROM {table}")).await?);
+        }
+        assert_eq!(stored[0], stored[1], "{columns}: {into} {clause}");
+    }
     Ok(())
 }

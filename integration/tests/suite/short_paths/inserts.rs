@@ -1,27 +1,40 @@
 //! Small inserts: templates against the ordinary path, and group commit.
+use std::time::Duration;
+
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     client::{Client, first_column, single_integer, sorted_rows},
-    cluster::in_process::ClusterBuilder,
-    run, turns,
+    cluster::{in_process::ClusterBuilder, processes::ProcessBuilder},
+    run, turns, wait_until,
 };
 use anyhow::{Result, ensure};
 use futures::future::join_all;
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+
+const WAIT: Duration = Duration::from_secs(60);
 
 const COLUMNS: &str = "k INT NOT NULL, small SMALLINT, price DECIMAL(6, 2), ratio DOUBLE, \
-    note VARCHAR DEFAULT 'none', born DATE, naive TIMESTAMP(6), instant TIMESTAMP WITH TIME ZONE, id UUID, doc JSON";
+    note VARCHAR DEFAULT 'none', born DATE, naive TIMESTAMP(6), instant TIMESTAMP WITH TIME ZONE, id UUID, doc JSON, \
+    big BIGINT, single REAL, flag BOOLEAN, clock TIME, fine TIMESTAMP, bytes BYTEA";
 
 /// A column, values of one shape that it takes, and values that it may refuse.
-const VALUES: [(&str, &[&str], &[&str]); 9] = [
+const VALUES: [(&str, &[&str], &[&str]); 15] = [
     ("small", &["7", "-32768", "NULL"], &["32768", "2.5", "'12'", "'x'"]),
     ("price", &["1.005", "-3", "'1.5e1'"], &["10000.5"]),
     ("ratio", &["0.1", "0.1234567890123456789", "9007199254740993"], &["-0.0", "'nan'"]),
     ("note", &["'it''s'", "''", "1.50", "DEFAULT"], &["'a\\b'"]),
-    ("born", &["'2024/2/9'", "DATE '9999-12-31'"], &["'2023-02-29'"]),
+    ("born", &["'2024/2/9'", "DATE '9999-12-31'"], &["'2023-02-29'", "20240102", "19000"]),
     ("naive", &["'9999-12-31 23:59:59'", "TIMESTAMP '2024-01-02 03:04:05.5'"], &["'2024-01-02 03:04:05+02:00'"]),
     ("instant", &["'2024-01-02 09:00:00'"], &["'2024-01-02 09:00:00+02:00'", "'9999-12-31'", "DATE '2024-01-02'"]),
     ("id", &["'ABABABAB-ABAB-ABAB-ABAB-ABABABABABAB'"], &["'nothing'"]),
     ("doc", &["'{\"a\": 1}'"], &["'{'"]),
+    ("big", &["9223372036854775807", "-0"], &["9223372036854775808", "-2.5", "1e3", "' 1'"]),
+    ("single", &["0.1", "16777217"], &["0.1234567890123456789", "'inf'"]),
+    ("flag", &["true", "NULL"], &["'yes'", "2", "0.5"]),
+    ("clock", &["'23:59:59.5'"], &["'24:00:01'", "5"]),
+    ("fine", &["'2024-01-02 03:04:05.123456789'"], &["'9999-12-31'", "DATE '2024-01-02'", "1.5"]),
+    ("bytes", &["X'00ff'"], &["'text'", "1"]),
 ];
 
 /// The count, or the SQLSTATE.
@@ -44,6 +57,7 @@ fn small_inserts_mean_what_they_mean_alone_on_the_ordinary_path() {
         values_are_converted_alike(&short, &ordinary).await?;
         a_template_follows_its_table(&short).await?;
         neighbours_share_a_commit_but_no_failure(&cluster.client()?).await?;
+        equal_keys_count_as_they_do_alone(&short, &ordinary).await?;
         cluster.stop().await
     });
 }
@@ -109,4 +123,65 @@ async fn neighbours_share_a_commit_but_no_failure(client: &Client) -> Result<()>
     let writes = single_integer(&client.query(&format!("SELECT count(DISTINCT write_id) {recorded}")).await?)?;
     ensure!(writes < 19, "19 inserts took {writes} writes");
     Ok(())
+}
+
+async fn equal_keys_count_as_they_do_alone(short: &Client, ordinary: &Client) -> Result<()> {
+    short.update("CREATE TABLE e (k INT PRIMARY KEY, v INT)").await?;
+    for client in [short, ordinary] {
+        let texts: Vec<String> = (0..6).map(|v| format!("INSERT INTO e VALUES (1, -1), (1, {v}), (2, {v})")).collect();
+        let inserts: Vec<_> = texts.iter().map(|sql| client.update(sql)).collect();
+        let counts: Vec<_> = join_all(inserts).await.into_iter().map(outcome).collect();
+        assert_eq!(counts, [Ok(3); 6]);
+        // Both rows are those of the statement that came last.
+        assert_eq!(lines(client, "SELECT count(*), count(DISTINCT v) FROM e WHERE v >= 0").await?, ["2 1"]);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_killed_or_departed_insert_cancels_only_itself() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ProcessBuilder::default().schedulers(1).executors(1).session_ttl(WAIT).start().await?;
+        let client = cluster.client(0)?;
+        client.update("CREATE TABLE t (k INT)").await?;
+        client.update("INSERT INTO t VALUES (0)").await?;
+
+        // No write reaches its commit meanwhile.
+        cluster.pause_executor(0, true)?;
+        let (first, stays) = (start_insert(&client, 1).await?, start_insert(&client, 2).await?);
+        let (queued, killed) = (start_insert(&client, 3).await?, start_insert(&client, 4).await?);
+        let (departs, stays_too) = (start_insert(&client, 5).await?, start_insert(&client, 6).await?);
+        // Once the first is gone, the rest are in one write.
+        for (k, insert) in [(3, queued), (1, first), (4, killed)] {
+            assert_eq!(client.update(&format!("KILL QUERY 'insert-{k}'")).await?, 1);
+            assert_eq!(insert.await?, Err(ErrorKind::Cancelled), "{k}");
+        }
+        departs.abort();
+        wait_for_state(&client, 5, "cancelled").await?;
+        cluster.pause_executor(0, false)?;
+
+        assert_eq!([stays.await?, stays_too.await?], [Ok(1); 2]);
+        assert_eq!(lines(&client, "SELECT k FROM t").await?, ["0", "2", "6"]);
+        let recorded = "SELECT count(*), count(DISTINCT write_id) FROM system.writes WHERE request_id LIKE 'insert-%'";
+        assert_eq!(lines(&client, recorded).await?, ["2 1"]);
+        cluster.stop().await
+    });
+}
+
+async fn start_insert(client: &Client, k: i32) -> Result<JoinHandle<Result<i64, ErrorKind>>> {
+    let id = format!("insert-{k}");
+    let named = client.clone().with_header("x-ancho-query-id", &id)?.with_header("x-ancho-request-id", &id)?;
+    let sql = format!("INSERT INTO t VALUES ({k})");
+    let insert = tokio::spawn(async move { named.update(&sql).await.map_err(|failure| failure.kind()) });
+    wait_for_state(client, k, "running").await?;
+    Ok(insert)
+}
+
+async fn wait_for_state(client: &Client, k: i32, state: &str) -> Result<()> {
+    wait_until(&format!("insert {k} is {state}"), WAIT, || async {
+        let status = client.action("ancho.query_status", json!({ "id": format!("insert-{k}") }).to_string()).await?;
+        Ok((serde_json::from_slice::<Value>(&status)?["state"] == state).then_some(()))
+    })
+    .await
 }

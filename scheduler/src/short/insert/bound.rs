@@ -178,8 +178,11 @@ impl QueryEngine {
             return Ok(Tried::Refused);
         };
         let bound = apart.independent_rows(attempt, &rows).unwrap_or(0) / list.rows;
-        if bound < 2 {
-            return Ok(Tried::Refused);
+        match bound {
+            0 => return Ok(Tried::Declined),
+            // The next row repeats its key. Those after it may still share writes.
+            1 => return Ok(Tried::FirstAlone),
+            _ => {}
         }
         let changed = if list.handles_conflicts {
             let Ok(write) = Box::pin(apart.with_rows(attempt, rows.slice(0, bound * list.rows))).await else {
