@@ -5,6 +5,7 @@
 //! <data_dir>/lock             held while a process runs here
 //! <data_dir>/executor.json    format version, executor id, cluster id
 //! <data_dir>/seen.json        the newest cluster state that it has acted on
+//! <data_dir>/assigned.json    the tables of its partitions in that state
 //! <data_dir>/partitions/<id>/ one directory per partition
 //! <data_dir>/copies/<id>/     partitions that are being copied from other executors
 //! <data_dir>/snapshots/      partitions of snapshots while a statement reads them; emptied at each start

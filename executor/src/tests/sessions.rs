@@ -88,10 +88,12 @@ impl Scheduler for Voice {
                             proto::Welcome { cluster_id: voice.cluster.clone(), ttl_millis, scheduler_urls: vec![] };
                         let _ = send(Down::Welcome(welcome)).await;
                     }
-                    Up::Beat(beat) if voice.acknowledges.load(Ordering::Relaxed) => {
+                    Up::Beat(beat) | Up::BeatChanges(proto::BeatChanges { beat: Some(beat), .. })
+                        if voice.acknowledges.load(Ordering::Relaxed) =>
+                    {
                         let _ = send(Down::Ack(proto::Ack { sequence: beat.sequence })).await;
                     }
-                    Up::Beat(_) => {}
+                    Up::Beat(_) | Up::BeatChanges(_) => {}
                     Up::Goodbye(_) | Up::Stale(_) => return,
                 }
             }
@@ -229,4 +231,49 @@ async fn metrics_are_served_where_they_are_asked_for() {
     }
     handle.shutdown().await;
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_go_both_ways_and_a_gap_ends_the_session() {
+    let dir = tempfile::tempdir().unwrap();
+    let (leader, url, _stop) = Voice::start("one", None).await;
+    let handle = executor(dir.path(), &[&url]).await;
+    eventually("heartbeat", || leader.said.lock().len() > 1).await;
+    let changes = |sequence: u64, ids: &[u64], removed_partitions: Vec<u64>| {
+        let proto::Assignment { table_id, table, schema, params, primary_key, schema_version, .. } =
+            assignment(1, 1, 0, &[]);
+        let table = proto::AssignedTable { table_id, table, schema, params, primary_key, schema_version };
+        let change = |id: &u64| proto::PartitionChange {
+            assignment: Some(proto::Assignment { partition_id: *id, table_id, epoch: 1, ..Default::default() }),
+            known_commits: 0,
+        };
+        Down::AssignmentChanges(proto::AssignmentChanges {
+            sequence,
+            state_index: sequence,
+            whole: sequence == 1,
+            tables: if sequence == 1 { vec![table] } else { Vec::new() },
+            partitions: ids.iter().map(change).collect(),
+            removed_partitions,
+            ..Default::default()
+        })
+    };
+    // How many partitions all heartbeats together have named as served, and as not served any more.
+    let named = || {
+        let count = |up: &Up| match up {
+            Up::BeatChanges(said) => (said.beat.as_ref().unwrap().loaded.len(), said.unloaded.len()),
+            _ => (0, 0),
+        };
+        leader.said.lock().iter().map(count).fold((0, 0), |sum, next| (sum.0 + next.0, sum.1 + next.1))
+    };
+    leader.tell(changes(1, &[1, 2, 3], vec![])).await;
+    eventually("report", || named() == (3, 0)).await;
+    leader.tell(changes(2, &[4], vec![2])).await;
+    eventually("report of the changes", || named() == (4, 1)).await;
+    let epochs = || handle.partitions().iter().map(|partition| partition.epoch).collect::<Vec<_>>();
+    assert_eq!(epochs(), [Some(1), None, Some(1), Some(1)]);
+
+    leader.tell(changes(4, &[], vec![1])).await;
+    eventually("another session", || leader.hellos().len() > 1).await;
+    assert_eq!(epochs(), [Some(1), None, Some(1), Some(1)]);
+    handle.shutdown().await;
 }
