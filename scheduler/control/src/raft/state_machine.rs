@@ -73,7 +73,10 @@ impl StateMachine {
         }
         self.state_sender.send_replace(Arc::clone(&self.state));
         self.applied_sender.send_replace(self.applied);
-        let alone = self.membership.nodes().all(|(id, _)| *id == self.identity.node_id);
+        // Another leader that removes itself may go on answering, while this node's view of its own leadership lags.
+        let own = self.identity.node_id;
+        let alone = self.applied.is_some_and(|id| id.leader_id.node_id == own)
+            && self.membership.nodes().all(|(id, _)| *id == own);
         self.alone_sender.send_replace(self.membership.log_id().as_ref().filter(|_| alone).map(|id| id.index));
         Ok(())
     }

@@ -170,7 +170,7 @@ impl Catalog {
                 for (_, dropped) in change.dropped_partitions.iter().filter(|(home, _)| *home == table.id) {
                     partitions.remove(dropped);
                 }
-                partitions.extend(table.partitions.iter().map(|(id, partition)| (*id, partition.clone())));
+                partitions.append(&mut table.partitions);
                 table.partitions = partitions;
             }
             self.tables.insert(table.id, Arc::new(table));

@@ -17,7 +17,7 @@ use super::{
     shared_map::SharedMap, snapshots::Snapshots, statistics::empty_columns, written::Written,
 };
 
-/// The whole replicated state. A clone shares the tables, executors, moves and remembered requests.
+/// The whole replicated state. A clone shares the tables, executors and remembered requests.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClusterState {
     /// Identity of the cluster, set by the first command.
@@ -34,7 +34,7 @@ pub struct ClusterState {
     pub executors: SharedMap<ExecutorId, Executor>,
     /// Partitions on their way to another executor. A partition has one move at most.
     #[serde(default)]
-    pub moves: SharedMap<PartitionId, Move>,
+    pub moves: BTreeMap<PartitionId, Move>,
     /// Answers of the latest requests, so that a repeated request is answered and not applied again.
     pub(crate) answered: Answered,
     /// What became of the latest writes.
@@ -67,6 +67,13 @@ pub struct ClusterState {
     pub(crate) grants: super::grants::Grants,
     #[serde(default, skip_serializing_if = "super::commit_log::CommitLog::is_empty")]
     pub(crate) commit_log: super::commit_log::CommitLog,
+}
+
+// Not for all maps: a second `PartialEq` keeps `map == iterator.collect()` from being inferred.
+impl PartialEq<SharedMap<ExecutorId, Executor>> for BTreeMap<ExecutorId, Executor> {
+    fn eq(&self, other: &SharedMap<ExecutorId, Executor>) -> bool {
+        *other == *self
+    }
 }
 
 /// A table's full name. Names are compared as written; SQL folds unquoted ones to lower case before they get here.

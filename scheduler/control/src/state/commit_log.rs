@@ -108,7 +108,7 @@ impl CommitLog {
         let header = [table.0, version, at_ms, partitions.len() as u64];
         let chunk = [former, header.as_slice(), partitions].concat();
         self.numbers += header.len() + partitions.len();
-        if self.chunks.insert(number, chunk).is_none() {
+        if self.chunks.put(number, chunk).is_none() {
             self.trim(at_ms);
         }
     }

@@ -1,6 +1,6 @@
 //! The partitions of a table, with the indexes that spare a walk over all of them.
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, btree_map},
     fmt,
     ops::{Deref, DerefMut},
     sync::{Arc, OnceLock},
@@ -47,10 +47,13 @@ impl Indexes {
         self.rows = self.rows.wrapping_add(change(|p| p.rows));
         self.bytes = self.bytes.wrapping_add(change(|p| p.bytes));
         if before.map(|p| &p.key) != after.map(|p| &p.key) {
-            if let Some(before) = before {
+            if let Some(before) = before.filter(|p| self.by_key.get(&p.key) == Some(&id)) {
                 self.by_key.remove(&before.key);
             }
-            self.by_key.extend(after.map(|after| (after.key.clone(), id)));
+            // A transaction sees a partition that was given up beside its empty successor, and must not read that one.
+            if let Some(after) = after.filter(|p| self.by_key.get(&p.key).is_none_or(|older| id < *older)) {
+                self.by_key.insert(after.key.clone(), id);
+            }
         }
         if before.map(|p| &p.owners) != after.map(|p| &p.owners) {
             for owner in before.into_iter().flat_map(|p| &p.owners) {
@@ -65,10 +68,7 @@ impl Indexes {
     }
 
     fn set_owned(&mut self, owner: &ExecutorId, id: PartitionId, owned: bool) {
-        if !self.by_owner.contains_key(owner) {
-            self.by_owner.insert(owner.clone(), Ids::new());
-        }
-        let Some(ids) = self.by_owner.get_mut(owner) else { return };
+        let ids = self.by_owner.entry(owner.clone()).or_default();
         set(ids, id, owned);
         if ids.is_empty() {
             self.by_owner.remove(owner);
@@ -92,8 +92,12 @@ impl Partitions {
     }
 
     /// Adds or replaces a partition, and returns the former one.
-    pub fn insert(&mut self, id: PartitionId, partition: Partition) -> Option<Arc<Partition>> {
-        let former = self.by_id.insert(id, partition);
+    pub fn insert(&mut self, id: PartitionId, partition: Partition) -> Option<Partition> {
+        self.put(id, partition).map(Arc::unwrap_or_clone)
+    }
+
+    fn put(&mut self, id: PartitionId, partition: Partition) -> Option<Arc<Partition>> {
+        let former = self.by_id.put(id, partition);
         if let Some(indexes) = self.indexes.get_mut() {
             indexes.replace(id, former.as_deref(), self.by_id.get(&id));
         }
@@ -101,12 +105,22 @@ impl Partitions {
     }
 
     /// Removes a partition, and returns it.
-    pub fn remove(&mut self, id: &PartitionId) -> Option<Arc<Partition>> {
+    pub fn remove(&mut self, id: &PartitionId) -> Option<Partition> {
         let former = self.by_id.remove(id);
         if let Some(indexes) = self.indexes.get_mut() {
-            indexes.replace(*id, former.as_deref(), None);
+            indexes.replace(*id, former.as_ref(), None);
         }
         former
+    }
+
+    /// The ids, in order.
+    pub fn into_keys(self) -> btree_map::IntoKeys<PartitionId, Partition> {
+        self.by_id.into_keys()
+    }
+
+    /// The partitions, by id.
+    pub fn into_values(self) -> btree_map::IntoValues<PartitionId, Partition> {
+        self.by_id.into_values()
     }
 
     /// Changes a partition, if it is there.
@@ -115,7 +129,7 @@ impl Partitions {
         self.indexes();
         let mut partition = self.by_id.get(&id)?.clone();
         let result = change(&mut partition);
-        self.insert(id, partition);
+        self.put(id, partition);
         Some(result)
     }
 
@@ -205,6 +219,18 @@ impl PartialEq for Partitions {
     }
 }
 
+impl PartialEq<BTreeMap<PartitionId, Partition>> for Partitions {
+    fn eq(&self, other: &BTreeMap<PartitionId, Partition>) -> bool {
+        self.by_id == *other
+    }
+}
+
+impl PartialEq<Partitions> for BTreeMap<PartitionId, Partition> {
+    fn eq(&self, other: &Partitions) -> bool {
+        other.by_id == *self
+    }
+}
+
 impl fmt::Debug for Partitions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.by_id, f)
@@ -217,6 +243,38 @@ impl<'a> IntoIterator for &'a Partitions {
 
     fn into_iter(self) -> Self::IntoIter {
         self.by_id.iter()
+    }
+}
+
+impl<'a> IntoIterator for &'a mut Partitions {
+    type Item = (&'a PartitionId, &'a mut Partition);
+    type IntoIter = std::vec::IntoIter<Self::Item>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter_mut()
+    }
+}
+
+impl IntoIterator for Partitions {
+    type Item = (PartitionId, Partition);
+    type IntoIter = btree_map::IntoIter<PartitionId, Partition>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.by_id.into_iter()
+    }
+}
+
+impl Extend<(PartitionId, Partition)> for Partitions {
+    fn extend<I: IntoIterator<Item = (PartitionId, Partition)>>(&mut self, partitions: I) {
+        for (id, partition) in partitions {
+            self.put(id, partition);
+        }
+    }
+}
+
+impl From<Partitions> for BTreeMap<PartitionId, Partition> {
+    fn from(partitions: Partitions) -> Self {
+        partitions.by_id.into()
     }
 }
 

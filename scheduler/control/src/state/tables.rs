@@ -351,15 +351,20 @@ impl ClusterState {
 
     pub(super) fn drop_empty_partitions(&mut self, table: TableId, partitions: &[PartitionId]) -> Applied {
         for id in partitions {
-            let Some(table) = self.tables.get_mut(&table) else { break };
-            if table.partitions.get(id).is_some_and(|partition| partition.version == 0)
-                && let Some(dropped) = Arc::make_mut(table).partitions.remove(id)
-            {
-                self.forget_loaded_by(&dropped.owners, *id);
-                self.moves.remove(id);
-            }
+            self.drop_if_empty(table, *id);
         }
         Ok(Outcome::Done)
+    }
+
+    /// Removes a partition unless it has had a commit. Its id is not used again, so what is staged in it cannot be committed.
+    pub(super) fn drop_if_empty(&mut self, table: TableId, id: PartitionId) {
+        if let Some(table) = self.tables.get_mut(&table)
+            && table.partitions.get(&id).is_some_and(|partition| partition.version == 0)
+            && let Some(dropped) = Arc::make_mut(table).partitions.remove(&id)
+        {
+            self.forget_loaded_by(&dropped.owners, id);
+            self.moves.remove(&id);
+        }
     }
 
     /// Gives partitions new owners. A decision on another epoch than the current one is skipped, as is one that names

@@ -125,13 +125,8 @@ impl Written {
         let now_ms = record.at_ms;
         let number =
             self.chunks.iter().next_back().map_or(0, |(number, chunk)| number + u64::from(chunk.len() >= CHUNK));
-        if !self.chunks.contains_key(&number) {
-            self.chunks.insert(number, Chunk::new());
-        }
         self.index.insert(Arc::from(request.as_str()), number);
-        if let Some(chunk) = self.chunks.get_mut(&number) {
-            chunk.insert(request, record);
-        }
+        self.chunks.entry(number).or_default().insert(request, record);
         let Some((&number, oldest)) = self.chunks.iter().next() else { return };
         let others = self.index.len().saturating_sub(oldest.len());
         let is_recent = |record: &WrittenRecord| now_ms.saturating_sub(record.at_ms) < KEEP_MS;

@@ -74,6 +74,22 @@ impl Transaction {
         if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) }
     }
 
+    /// Refuses to go on once a partition with staged rows was removed: statements would not see them, and the commit fails.
+    pub(crate) fn check_partitions(&self, newest: &ClusterState) -> Result<()> {
+        let inner = self.inner.lock();
+        for write in inner.own.iter() {
+            if let Some(table) = newest.tables.get(&write.target.table_id)
+                && write.sent.keys().any(|partition| !table.partitions.contains_key(partition))
+            {
+                return Err(Error::conflict(format!(
+                    "a partition of table {} that the transaction wrote to was removed; nothing was changed, run it again",
+                    table.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses what cannot be taken back once it has changed something.
     ///
     /// # Errors

@@ -114,6 +114,8 @@ impl<'a> Reconciler<'a> {
     /// Adds, empty, the partitions that known tables got after the state, and reports the others.
     fn add_unknown_partitions(&mut self, state: &mut ClusterState, added: &BTreeMap<TableId, usize>) {
         let known: BTreeSet<PartitionId> = state.tables.values().flat_map(|t| t.partitions.keys()).copied().collect();
+        let written = self.found.iter().filter(|(_, found)| found.iter().any(|f| f.replica.version > 0));
+        let written: BTreeSet<PartitionId> = written.map(|(id, _)| *id).collect();
         for (id, found) in self.found.iter_mut().filter(|(id, _)| !known.contains(id)) {
             // A lower ID is of a table that was dropped.
             found.retain(|f| *id > f.fork.map_or(PartitionId(state.next_partition), |fork| fork.after_partition));
@@ -122,6 +124,15 @@ impl<'a> Reconciler<'a> {
                 added.contains_key(table) || newest.fork.is_none_or(|fork| *table <= fork.after_table)
             };
             let table = newest.replica.table.filter(is_same);
+            // An empty partition may have been dropped since, and its key given to this one.
+            if newest.replica.version > 0
+                && let Some(table) = table.and_then(|table| state.tables.get(&table)).cloned()
+                && let Some(former) = parse_key(&table, &newest.replica.key).and_then(|key| table.partition(&key))
+                && former.id < *id
+                && !written.contains(&former.id)
+            {
+                state.drop_if_empty(table.id, former.id);
+            }
             let home = table
                 .and_then(|table| state.tables.get_mut(&table))
                 .and_then(|table| Some((new_key(table, &newest.replica.key)?, Arc::make_mut(table))));
@@ -305,6 +316,10 @@ fn has_forked(state: &ClusterState, partition: &Partition, Found { disk, replica
 
 /// The key that a text stands for, if that is unambiguous and the table has no such partition.
 fn new_key(table: &Table, text: &str) -> Option<PartitionKey> {
+    parse_key(table, text).filter(|key| table.partition(key).is_none())
+}
+
+fn parse_key(table: &Table, text: &str) -> Option<PartitionKey> {
     let parts = table.partition_spec.expressions.len();
     let values: Vec<&str> = match parts {
         0 => Vec::new(),
@@ -314,7 +329,7 @@ fn new_key(table: &Table, text: &str) -> Option<PartitionKey> {
     // NULL is written like the string "∅".
     let plain = values.len() == parts && !values.contains(&"∅");
     let key = PartitionKey(values.into_iter().map(|value| Some(value.to_owned())).collect());
-    (plain && table.partition(&key).is_none()).then_some(key)
+    plain.then_some(key)
 }
 
 fn columns_of(replica: &Replica) -> Option<SchemaRef> {

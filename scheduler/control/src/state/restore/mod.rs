@@ -161,9 +161,7 @@ impl ClusterState {
         self.written = Written::default();
         self.commit_log = Default::default();
         for (id, executor) in cluster.executors {
-            if !self.executors.contains_key(&id) {
-                self.executors.insert(id, executor);
-            }
+            self.executors.entry(id).or_insert(executor);
         }
         for executor in self.executors.values_mut() {
             executor.loaded.clear();
@@ -175,7 +173,7 @@ impl ClusterState {
     fn admit(&mut self, inventory: &Inventory, rejoins: bool) {
         let Inventory { executor: id, url, seen, .. } = inventory;
         self.recovery.adopted.extend(seen.as_ref().filter(|_| rejoins).map(|seen| (id.clone(), seen.timeline())));
-        let mut executor = self.executors.get(id).cloned().unwrap_or_else(|| Executor {
+        let executor = self.executors.entry(id.clone()).or_insert_with(|| Executor {
             id: id.clone(),
             incarnation: String::new(),
             url: url.clone(),
@@ -190,7 +188,6 @@ impl ClusterState {
             stopped: false,
         });
         executor.stopped |= executor.liveness == Liveness::Down;
-        self.executors.insert(id.clone(), executor);
     }
 }
 

@@ -100,6 +100,19 @@ fn disks_that_are_ahead_are_adopted_with_their_new_partitions() {
 }
 
 #[test]
+fn a_partition_is_adopted_in_place_of_the_empty_one_that_had_its_key() {
+    let mut live = cluster("one", &["a"]);
+    let table = live.create(new_table("t", 1, &["a"]));
+    let mut old = backup(&live);
+    live.ok(Command::DropEmptyPartitions { table, partitions: vec![live.partition(table, 0).id] });
+    let partitions = vec![NewPartition { key: bucket(0), owners: vec![id("a")] }];
+    live.ok(Command::EnsurePartitions { table, partitions });
+    insert(&mut live, table);
+    let report = restore(&mut old, None, vec![disk(&live, "a")]);
+    assert_eq!((rows(&old, "t"), old.0.tables[&table].partitions.len(), report.losses), (5, 1, vec![]));
+}
+
+#[test]
 fn a_table_created_after_the_backup_is_adopted_and_a_dropped_one_is_not() {
     let mut live = cluster("one", &["a", "b"]);
     live.create(new_table("dropped", 1, &["a"]));

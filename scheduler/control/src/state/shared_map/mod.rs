@@ -1,14 +1,23 @@
 //! An ordered map whose copies share what they have in common, so that the next state costs what its entry changes.
 mod changes;
+mod entry;
 mod iter;
 mod node;
+mod plain;
 #[cfg(test)]
 mod tests;
 
-use std::{borrow::Borrow, collections::BTreeMap, fmt, ops::Index, sync::Arc};
+use std::{
+    borrow::Borrow,
+    collections::BTreeMap,
+    fmt,
+    ops::Index,
+    sync::{Arc, OnceLock},
+};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub use self::entry::{MapEntry, OccupiedEntry, VacantEntry};
 use self::{
     iter::Iter,
     node::{Entry, Item, Node},
@@ -19,13 +28,15 @@ use self::{
 pub struct SharedMap<K, V, S = ()> {
     root: Option<Arc<Node<K, V, S>>>,
     len: usize,
+    /// The copy that a reference passes as, once one was asked for.
+    plain: OnceLock<Arc<BTreeMap<K, V>>>,
 }
 
 impl<K, V, S> SharedMap<K, V, S> {
     /// An empty map.
     #[must_use]
     pub fn new() -> Self {
-        Self { root: None, len: 0 }
+        Self { root: None, len: 0, plain: OnceLock::new() }
     }
 
     /// Number of entries.
@@ -67,7 +78,7 @@ impl<K, V, S> SharedMap<K, V, S> {
     where
         K: Borrow<Q>,
     {
-        self.root.as_ref()?.get(key)
+        self.get_key_value(key).map(|(_, value)| value)
     }
 
     /// Whether it has a key.
@@ -107,25 +118,30 @@ impl<K, V, S> SharedMap<K, V, S> {
 
 impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
     /// The value of a key, copied first if it is shared.
-    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
         if !self.contains_key(key) {
             return None;
         }
-        Node::edit(self.root.as_mut()?).get_mut(key)
+        Node::edit(self.root_mut().as_mut()?).get_mut(key)
     }
 
     /// The values, by key. Copies all that are shared.
     pub fn values_mut(&mut self) -> std::vec::IntoIter<&mut V> {
-        let mut values = Vec::with_capacity(self.len);
-        if let Some(root) = &mut self.root {
-            Node::edit(root).collect_mut(&mut values);
-        }
+        let values: Vec<&mut V> = self.iter_mut().map(|(_, value)| value).collect();
         values.into_iter()
     }
 
     /// Sets the value of a key, and returns the former one.
-    pub fn insert(&mut self, key: K, value: V) -> Option<Arc<V>> {
-        let root = self.root.get_or_insert_with(|| Node::new(Vec::new()));
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        self.put(key, value).map(Arc::unwrap_or_clone)
+    }
+
+    /// As [`insert`](Self::insert), without a copy of the former value.
+    pub(super) fn put(&mut self, key: K, value: V) -> Option<Arc<V>> {
+        let root = self.root_mut().get_or_insert_with(|| Node::new(Vec::new()));
         let (former, sibling) = Node::edit(root).insert(key, Arc::new(value));
         if let Some(sibling) = sibling {
             let left = (root.entries[0].0.clone(), Item::Node(Arc::clone(root)));
@@ -136,14 +152,21 @@ impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
     }
 
     /// Removes a key, and returns its value.
-    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<Arc<V>>
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        self.take(key).map(Arc::unwrap_or_clone)
+    }
+
+    fn take<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<Arc<V>>
     where
         K: Borrow<Q>,
     {
         if !self.contains_key(key) {
             return None;
         }
-        let former = Node::edit(self.root.as_mut()?).remove(key);
+        let former = Node::edit(self.root_mut().as_mut()?).remove(key);
         self.len -= 1;
         while let [(_, Item::Node(only))] = self.top() {
             self.root = Some(Arc::clone(only));
@@ -151,12 +174,10 @@ impl<K: Ord + Clone, V: Clone, S> SharedMap<K, V, S> {
         former
     }
 
-    /// Removes the entries that `keep` is false for.
-    pub fn retain(&mut self, mut keep: impl FnMut(&K, &V) -> bool) {
-        let gone: Vec<K> = self.iter().filter(|&(key, value)| !keep(key, value)).map(|(key, _)| key.clone()).collect();
-        for key in gone {
-            self.remove::<K>(&key);
-        }
+    /// The root, for a change.
+    fn root_mut(&mut self) -> &mut Option<Arc<Node<K, V, S>>> {
+        self.plain.take();
+        &mut self.root
     }
 }
 
@@ -168,7 +189,7 @@ impl<K, V, S> Default for SharedMap<K, V, S> {
 
 impl<K, V, S> Clone for SharedMap<K, V, S> {
     fn clone(&self) -> Self {
-        Self { root: self.root.clone(), len: self.len }
+        Self { root: self.root.clone(), len: self.len, plain: OnceLock::new() }
     }
 }
 
@@ -184,10 +205,10 @@ impl<K: Ord, V: PartialEq, S> PartialEq for SharedMap<K, V, S> {
     }
 }
 
-impl<K: Ord, V, S> Index<&K> for SharedMap<K, V, S> {
+impl<K: Borrow<Q>, Q: Ord + ?Sized, V, S> Index<&Q> for SharedMap<K, V, S> {
     type Output = V;
 
-    fn index(&self, key: &K) -> &V {
+    fn index(&self, key: &Q) -> &V {
         self.get(key).expect("no entry found for key")
     }
 }
@@ -204,7 +225,7 @@ impl<'a, K, V, S> IntoIterator for &'a SharedMap<K, V, S> {
 impl<K: Ord + Clone, V: Clone, S> Extend<(K, V)> for SharedMap<K, V, S> {
     fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, entries: I) {
         for (key, value) in entries {
-            self.insert(key, value);
+            self.put(key, value);
         }
     }
 }

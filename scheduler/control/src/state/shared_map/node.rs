@@ -1,6 +1,7 @@
 //! The nodes of the tree. A full node splits and an empty one goes; sparse ones are not merged.
 use std::{
     borrow::Borrow,
+    ops::{Bound, RangeBounds},
     sync::{Arc, OnceLock},
 };
 
@@ -59,13 +60,34 @@ impl<K, V, S> Node<K, V, S> {
         self.entries.partition_point(|(own, _)| <K as Borrow<Q>>::borrow(own) <= key).checked_sub(1)
     }
 
-    pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub(super) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &V)>
     where
         K: Borrow<Q>,
     {
         match &self.entries[self.position(key)?] {
             (_, Item::Node(child)) => child.get(key),
-            (own, Item::Value(value)) => (<K as Borrow<Q>>::borrow(own) == key).then_some(&**value),
+            (own, Item::Value(value)) => (<K as Borrow<Q>>::borrow(own) == key).then_some((own, &**value)),
+        }
+    }
+
+    pub(super) fn collect_range<'a, Q, R>(&'a self, range: &R, found: &mut Vec<(&'a K, &'a V)>)
+    where
+        K: Borrow<Q>,
+        Q: Ord + ?Sized,
+        R: RangeBounds<Q>,
+    {
+        let place = |bound: Bound<&Q>, unbounded: Option<usize>| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => self.position::<Q>(key),
+            Bound::Unbounded => unbounded,
+        };
+        let first = place(range.start_bound(), None).unwrap_or(0);
+        let Some(last) = place(range.end_bound(), self.entries.len().checked_sub(1)) else { return };
+        for (key, item) in self.entries.get(first..=last).unwrap_or_default() {
+            match item {
+                Item::Node(child) => child.collect_range::<Q, R>(range, found),
+                Item::Value(value) if range.contains(<K as Borrow<Q>>::borrow(key)) => found.push((key, &**value)),
+                Item::Value(_) => {}
+            }
         }
     }
 
@@ -93,19 +115,22 @@ impl<K: Ord + Clone, V: Clone, S> Node<K, V, S> {
     }
 
     /// The value of a key that is there.
-    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        let at = self.position::<K>(key)?;
+    pub(super) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let at = self.position(key)?;
         match &mut self.entries[at].1 {
             Item::Node(child) => Self::edit(child).get_mut(key),
             Item::Value(value) => Some(Arc::make_mut(value)),
         }
     }
 
-    pub(super) fn collect_mut<'a>(&'a mut self, values: &mut Vec<&'a mut V>) {
-        for (_, item) in &mut self.entries {
+    pub(super) fn collect_mut<'a>(&'a mut self, values: &mut Vec<(&'a K, &'a mut V)>) {
+        for (key, item) in &mut self.entries {
             match item {
                 Item::Node(child) => Self::edit(child).collect_mut(values),
-                Item::Value(value) => values.push(Arc::make_mut(value)),
+                Item::Value(value) => values.push((&*key, Arc::make_mut(value))),
             }
         }
     }

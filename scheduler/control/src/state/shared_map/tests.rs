@@ -16,9 +16,9 @@ fn it_behaves_as_a_btree_map_and_copies_stay_as_they_were() {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             let key = (seed >> 33) % 3000;
             if seed >> 62 == 0 {
-                assert_eq!(map.remove(&key).map(|value| *value), model.remove(&key));
+                assert_eq!(map.remove(&key), model.remove(&key));
             } else {
-                assert_eq!(map.insert(key, round).map(|value| *value), model.insert(key, round));
+                assert_eq!(map.insert(key, round), model.insert(key, round));
             }
         }
         if round % 10 == 9 {
@@ -28,6 +28,15 @@ fn it_behaves_as_a_btree_map_and_copies_stay_as_they_were() {
             model.values_mut().for_each(|value| *value += 1);
         }
         assert!(map.iter().eq(&model) && map.iter().rev().eq(model.iter().rev()) && copy.iter().eq(&before));
+        for (low, high) in [(0, 0), (round, 70 * round), (2900, 4000)] {
+            assert!(map.range(low..high).eq(model.range(low..high)));
+            assert!(map.range(..=low).eq(model.range(..=low)) && map.range(high..).eq(model.range(high..)));
+        }
+        assert_eq!(map.split_off(&2950), model.split_off(&2950));
+        assert_eq!(map.pop_first(), model.pop_first());
+        *map.entry(round * 50).or_default() += 1;
+        *model.entry(round * 50).or_default() += 1;
+        assert_eq!(map, model);
         let keys: BTreeSet<&u64> = before.keys().chain(model.keys()).collect();
         let all = keys.into_iter().map(|key| (key, before.get(key), model.get(key)));
         assert_eq!(map.changes_since(&copy), all.filter(|(_, old, new)| old != new).collect::<Vec<_>>());

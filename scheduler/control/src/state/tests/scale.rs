@@ -82,7 +82,10 @@ fn only_partitions_that_never_held_rows_are_dropped() {
     let (mut cluster, table) = served(3);
     commit_at(&mut cluster, table, &[0], 1);
     let [filled, empty, unlisted] = [0, 1, 2].map(|number| cluster.partition(table, number).id);
+    let command = write(table, WriteId::new(), vec![cluster.part(table, 1, 5)]);
     cluster.ok(Command::DropEmptyPartitions { table, partitions: vec![filled, empty] });
+    let late = cluster.0.apply(Request { id: RequestId::new(), now_ms: 2, command });
+    assert!(late.outcome.is_err(), "rows that were staged in it are not acknowledged");
     assert_eq!(cluster.0.tables[&table].partitions.keys().copied().collect::<Vec<_>>(), [filled, unlisted]);
     assert!(cluster.0.tables[&table].partition(&bucket(1)).is_none());
     assert!(cluster.0.executors[&id("b")].loaded.is_empty());
