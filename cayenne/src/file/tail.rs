@@ -17,6 +17,7 @@ use vortex::array::stream::ArrayStreamAdapter;
 use vortex::arrow::ArrowSessionExt;
 use vortex::buffer::ByteBuffer;
 use vortex::error::VortexResult;
+use vortex::expr::stats::Stat;
 use vortex::file::{OpenOptionsSessionExt, WriteOptionsSessionExt};
 use vortex::layout::layouts::flat::writer::FlatLayoutStrategy;
 
@@ -82,6 +83,8 @@ async fn flat_file(rows: RecordBatch, schema: &Schema) -> VortexResult<Bytes> {
     read_session()
         .write_options()
         .with_strategy(Arc::new(FlatLayoutStrategy::default()))
+        // The record has the bounds, and a file of one segment has nothing else to skip.
+        .with_file_statistics(vec![Stat::NullCount])
         .write(&mut bytes, rows)
         .await?;
     Ok(bytes.into())

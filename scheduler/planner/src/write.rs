@@ -4,18 +4,22 @@
 //! on all executors, rather than through the scheduler.
 use std::{
     cmp::Ordering,
+    collections::BTreeSet,
     fmt::{self, Formatter},
     hash::{Hash, Hasher},
     pin::Pin,
     sync::{Arc, LazyLock},
 };
 
-use ancho_common::plan::{
-    changes::WriteForm,
-    scan::CayenneScanExec,
-    write::{PartitionWriteExec, WriteTarget, output_schema},
+use ancho_common::{
+    ids::PartitionId,
+    plan::{
+        changes::WriteForm,
+        scan::CayenneScanExec,
+        write::{PartitionWriteExec, WriteTarget, output_schema},
+    },
 };
-use ancho_control::state::Partition;
+use ancho_control::state::{Partition, Table};
 use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
@@ -144,8 +148,8 @@ fn with_routes(topology: &Topology, target: &WriteTarget, input: &Arc<dyn Execut
         // Asking for any other tells why it takes no rows.
         let is_ready = |partition: &&Partition| state.owners_are_ready(partition);
         is_small.then(|| table.partitions.values().filter(is_ready).collect())?
-    } else if let Some(scan) = only_scan(input).filter(|scan| !is_small && scan.source().table_id == table.id) {
-        scan.source().partitions.iter().filter_map(|placed| table.partitions.get(&placed.scan.partition)).collect()
+    } else if !is_small && let Some(scanned) = scanned_partitions(input, table) {
+        scanned.iter().filter_map(|id| table.partitions.get(id)).collect()
     } else {
         table.partitions.values().filter(|partition| state.serving_primary(partition).is_some()).collect()
     };
@@ -153,16 +157,20 @@ fn with_routes(topology: &Topology, target: &WriteTarget, input: &Arc<dyn Execut
     Some(WriteTarget { routes, ..target.clone() })
 }
 
-/// The scan that all rows of a plan come from.
-fn only_scan(mut plan: &Arc<dyn ExecutionPlan>) -> Option<&CayenneScanExec> {
-    loop {
-        let children = plan.children();
-        match children[..] {
-            [] => return plan.downcast_ref::<CayenneScanExec>(),
-            [child] => plan = child,
-            _ => return None,
+/// The partitions of a table that a plan reads with the names of their rows; `None` if it has no such scan.
+fn scanned_partitions(plan: &Arc<dyn ExecutionPlan>, table: &Table) -> Option<BTreeSet<PartitionId>> {
+    let mut scanned: Option<BTreeSet<PartitionId>> = None;
+    let mut pending = vec![plan];
+    while let Some(plan) = pending.pop() {
+        if let Some(scan) = plan.downcast_ref::<CayenneScanExec>() {
+            let source = scan.source();
+            if source.table_id == table.id && source.schema.fields().len() > table.schema.0.fields().len() {
+                scanned.get_or_insert_default().extend(source.partitions.iter().map(|placed| placed.scan.partition));
+            }
         }
+        pending.extend(plan.children());
     }
+    scanned
 }
 
 fn ends_with_sort(mut plan: &LogicalPlan) -> bool {

@@ -137,7 +137,7 @@ impl<'a> Commit<'a> {
 
 /// Commits of one scheduler that are answered and not yet published. A partition remembers many more by write id, so an owner
 /// that missed them all still catches up.
-const MOST_UNPUBLISHED: u32 = 16;
+const MOST_UNPUBLISHED: usize = 16;
 
 /// Carries writes out.
 #[derive(Debug, Clone)]
@@ -167,7 +167,7 @@ impl Writer {
             streams: Arc::default(),
             sessions: None,
             partitioners: Partitioners::default(),
-            unpublished: Arc::new(Semaphore::new(MOST_UNPUBLISHED as usize)),
+            unpublished: Arc::new(Semaphore::new(MOST_UNPUBLISHED)),
             partition_wait: Duration::ZERO,
         }
     }

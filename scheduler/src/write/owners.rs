@@ -15,7 +15,7 @@ use ancho_common::{
     release::ClusterVersion,
     trace::{self, TraceContext},
 };
-use ancho_control::state::{ColumnSummary, CommittedPart, Protection, StagedPart, Table};
+use ancho_control::state::{ColumnSummary, CommittedPart, Partition, Protection, StagedPart, Table};
 use ancho_proto::v1::{
     CommittedVersion, DiscardRequest, PrepareRequest, PublishPartition, PublishRequest, RebasePartition, RebaseRequest,
     SealPartition, SealReply, SealRequest, TransactionPart, executor_client::ExecutorClient,
@@ -23,7 +23,7 @@ use ancho_proto::v1::{
 use futures::future::{join_all, try_join_all};
 use tokio::runtime::Handle;
 
-use super::{MOST_UNPUBLISHED, Writer, scheduler_name};
+use super::{Writer, scheduler_name};
 
 /// Largest answer of an executor: statistics of many partitions with long bounds.
 const MAX_REPLY: usize = 64 << 20;
@@ -149,9 +149,20 @@ impl Writer {
         network().unwrap_or_else(Handle::current).spawn(TraceContext::current().scope(Box::pin(publishing)));
     }
 
-    /// Waits until the owners have been told of all commits that this scheduler has answered.
-    pub(super) async fn published(&self) {
-        drop(self.unpublished.acquire_many(MOST_UNPUBLISHED).await);
+    /// Has an owner publish the newest commits of these partitions, which any scheduler may have answered already.
+    pub(super) async fn publish_newest(&self, url: &str, partitions: &[&Partition]) {
+        let mut by_write: BTreeMap<WriteId, Vec<PublishPartition>> = BTreeMap::new();
+        for partition in partitions {
+            let Some(commit) = partition.commits.last() else { continue };
+            let part =
+                PublishPartition { partition_id: partition.id.0, epoch: partition.epoch, version: commit.version };
+            by_write.entry(commit.write_id).or_default().push(part);
+        }
+        for (write_id, parts) in by_write {
+            if !self.send_publication(write_id, url, parts).await {
+                return;
+            }
+        }
     }
 
     /// What each owner is to publish, by its URL.
@@ -176,15 +187,20 @@ impl Writer {
     }
 
     async fn send_publications(&self, write_id: WriteId, by_owner: HashMap<String, Vec<PublishPartition>>) {
-        let calls = by_owner.into_iter().map(|(url, partitions)| async move {
-            let request = PublishRequest { write_id: write_id.to_string(), partitions };
-            let outcome =
-                async { self.client(&url)?.publish(trace::request(request)).await.map_err(Error::from) }.await;
-            if let Err(error) = outcome {
-                tracing::warn!(%url, %error, write = %write_id, "an owner was not told of a commit");
-            }
-        });
+        let calls = by_owner
+            .into_iter()
+            .map(|(url, partitions)| async move { self.send_publication(write_id, &url, partitions).await });
         join_all(calls).await;
+    }
+
+    /// Answers whether the owner was told.
+    async fn send_publication(&self, write_id: WriteId, url: &str, partitions: Vec<PublishPartition>) -> bool {
+        let request = PublishRequest { write_id: write_id.to_string(), partitions };
+        let outcome = async { self.client(url)?.publish(trace::request(request)).await.map_err(Error::from) }.await;
+        if let Err(error) = &outcome {
+            tracing::warn!(%url, %error, write = %write_id, "an owner was not told of a commit");
+        }
+        outcome.is_ok()
     }
 
     pub(super) async fn discard(&self, write_id: WriteId, url: &str) {

@@ -2,7 +2,7 @@
 //!
 //! Three sound steps, each conjunct of the filter on its own; a partition stays unless a conjunct excludes it:
 //! 1. a conjunct over nothing but partition columns is computed on the partition's own values;
-//! 2. `column = constant`, `column IN (constants)` and `column IS NULL` go through the partition expression
+//! 2. `column = constant`, `column IN (constants)`, `column IS NULL` and an `OR` of these go through the partition expression
 //!    (`bucket(16, k)`, `year(d)`, …): only partitions with one of the resulting values can match;
 //! 3. `column < constant` and its kin go through expressions that keep order (`year(d)`).
 use std::{cmp::Ordering, collections::BTreeSet, sync::Arc};
@@ -14,7 +14,10 @@ use arrow::{
 };
 use datafusion::{
     common::{DFSchema, ScalarValue},
-    logical_expr::{Expr, Operator, utils::split_conjunction},
+    logical_expr::{
+        Expr, Operator,
+        utils::{split_binary, split_conjunction},
+    },
     prelude::SessionContext,
 };
 
@@ -127,6 +130,15 @@ impl Partitioner {
         }
         let is_column = |e: &Expr| matches!(e, Expr::Column(c) if c.name == *name);
         match conjunct {
+            // The optimizer turns a short `IN` list into this.
+            Expr::BinaryExpr(b) if b.op == Operator::Or => {
+                let mut images = BTreeSet::new();
+                for alternative in split_binary(conjunct, Operator::Or) {
+                    let Test::In(more) = self.test(expr, alternative)? else { return None };
+                    images.extend(more);
+                }
+                Some(Test::In(images))
+            }
             Expr::BinaryExpr(b) => {
                 let (op, constant) = match (b.left.as_ref(), b.right.as_ref()) {
                     (l, Expr::Literal(v, _)) if is_column(l) => (b.op, v),
@@ -306,6 +318,9 @@ mod tests {
             ("k = 3", true),
             ("k in (3, 4, null)", true),
             ("k is null", true),
+            ("k = 3 or k = 17 or k is null", true),
+            ("k = 3 or s = ''", false),
+            ("k = 3 or k > 35", false),
             ("k <> 3", false),
             ("s = ''", true),
             ("s is null", true),
@@ -349,5 +364,9 @@ mod tests {
         }
         assert!(pruned > 300, "pruning does something ({pruned})");
         assert!(fixed >= 10, "filters fix keys ({fixed})");
+
+        let buckets = Partitioner::try_new(all.schema(), &PartitionSpec::new(vec!["bucket(500, k)".into()])).unwrap();
+        let short_list = simplified(context.parse_sql_expr("k in (3, 4)", &df_schema).unwrap(), &df_schema).unwrap();
+        assert!(buckets.fixed_keys(&[short_list], 2).is_some());
     }
 }

@@ -1,5 +1,5 @@
 //! A statement that would give a table too many partitions is refused, and a write needs only the owners that it touches.
-use std::{sync::Arc, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
 use ancho_common::{error::ErrorKind, partition::limit::MAX_PARTITIONS};
 use ancho_integration::{
@@ -12,6 +12,8 @@ use ancho_integration::{
 use anyhow::{Context, ensure};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
+use crate::loading::SpecText;
+
 const TOO_MANY: i64 = 2 * MAX_PARTITIONS as i64;
 
 fn keys(keys: impl IntoIterator<Item = i64>) -> anyhow::Result<RecordBatch> {
@@ -23,7 +25,7 @@ async fn number(client: &Client, sql: &str) -> anyhow::Result<i64> {
     single_integer(&client.query(sql).await?)
 }
 
-fn check_refused(outcome: Result<i64, Failure>) -> anyhow::Result<()> {
+fn check_refused<T>(outcome: Result<T, Failure>) -> anyhow::Result<()> {
     let failure = outcome.err().context("it was accepted")?;
     let text = &failure.error.message;
     ensure!(failure.kind() == ErrorKind::Invalid, "{text}");
@@ -39,14 +41,21 @@ fn too_many_partitions_are_refused_and_none_stays() {
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (k)").await?;
         client.update("INSERT INTO t VALUES (-1)").await?;
         let many = format!("SELECT value AS k FROM range(0, {TOO_MANY})");
+        let file = cluster.dir().join("many.csv");
+        let lines: Vec<String> = (0..TOO_MANY).map(|k| k.to_string()).collect();
+        fs::write(&file, format!("k\n{}\n", lines.join("\n")))?;
+        let file = format!("file://{}", file.display());
         for sql in [
             "CREATE TABLE u (k BIGINT) PARTITION BY (bucket(65536, k))".to_owned(),
             format!("CREATE TABLE u PARTITION BY (k) AS {many}"),
             format!("INSERT INTO t {many}"),
+            format!("COPY t FROM '{file}'"),
         ] {
             check_refused(client.update(&sql).await).with_context(|| sql.clone())?;
         }
         check_refused(client.append("t", keys(0..TOO_MANY)?).await)?;
+        let dataset = SpecText::new().dataset("d", &file, &[("file_format", "csv")], &["k"]);
+        check_refused(client.apply(&dataset.0).await).context("a dataset")?;
         ensure!(number(&client, "SELECT count(*) FROM system.partitions").await? == 1);
 
         // Ids are never used again, so the next one tells how many were made meanwhile.
@@ -84,6 +93,14 @@ fn a_write_needs_only_the_owners_that_it_touches() {
         ensure!(client.update(&format!("INSERT INTO t SELECT {up} FROM range(0, 2)")).await? == 2);
         ensure!(client.append("t", keys([up])?).await? == 1);
         ensure!(client.update(&format!("DELETE FROM t WHERE k = {up}")).await? == 5);
+        let merge = format!("MERGE INTO t USING (VALUES ({up})) AS s(k) ON t.k = s.k");
+        for sql in [
+            format!("{merge} WHEN NOT MATCHED THEN INSERT VALUES (s.k)"),
+            format!("UPDATE t SET k = k + 0 WHERE k = {up}"),
+            format!("MERGE INTO t USING (SELECT {up} AS k) AS s ON s.k = t.k WHEN MATCHED THEN DELETE"),
+        ] {
+            ensure!(client.update(&sql).await.with_context(|| sql.clone())? == 1, "{sql}");
+        }
         let refused = client.update(&format!("INSERT INTO t VALUES ({up}), ({down})")).await.err();
         ensure!(refused.as_ref().map(Failure::kind) == Some(ErrorKind::Unavailable), "{refused:?}");
         ensure!(number(&client, &format!("SELECT count(*) FROM t WHERE k = {up}")).await? == 0);

@@ -11,7 +11,7 @@ use datafusion::logical_expr::sqlparser::ast::{
     Query, TableFactor,
 };
 
-use super::{assigned, check_clauses, column_index, quoted, target::Target};
+use super::{assigned, check_clauses, column_index, merge_keys, quoted, target::Target};
 use crate::statements::constraints::{defaults, text::to_sql};
 
 /// Says which clause applies to a row of the join; 0 for none.
@@ -73,7 +73,7 @@ pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
         source(merge)?,
         join(merge),
         target.relation(),
-        merge.on,
+        merge_keys::condition(merge, &target, table),
         quoted("__ancho_merge"),
         quoted(CLAUSE_COLUMN),
     );

@@ -5,9 +5,11 @@
 //! the same commits in all that it reads.
 pub mod insert;
 mod merge;
+mod merge_keys;
 mod returning;
 pub(crate) mod run;
 mod target;
+pub(crate) mod template;
 mod upsert;
 mod written;
 
