@@ -30,11 +30,13 @@ struct Definition {
 
 impl Basis {
     /// `named` are the tables and views that the statement itself names. `None` if one is missing.
-    pub(crate) fn of(state: &ClusterState, scope: Scope, named: Vec<TableName>) -> Option<Self> {
+    pub(crate) fn of(state: &ClusterState, scope: Scope, mut named: Vec<TableName>) -> Option<Self> {
         let views = state.views_below(&named).ok()?;
         let all = named.iter().chain(views.iter().flat_map(|view| &view.reads));
         let tables = all.filter(|name| state.view(name).is_none()).map(|name| Definition::of(state, name));
         let tables = tables.collect::<Option<_>>()?;
+        // A name that is shadowed already was written with its schema.
+        named.retain(|name| !scope.shadows(state, name));
         Some(Self { scope, named, tables, views })
     }
 

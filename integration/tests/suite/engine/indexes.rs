@@ -29,8 +29,17 @@ async fn same(client: &Client, condition: &str) -> anyhow::Result<()> {
     let of = async |table: &str| {
         texts(&client.query(&format!("SELECT * FROM {table} WHERE {condition}")).await?).context(condition.to_owned())
     };
-    let (indexed, plain) = (of("t").await?, of("plain").await?);
-    ensure!(indexed == plain, "{condition}: {} rows with indexes, {} without", indexed.len(), plain.len());
+    let plain = of("plain").await?;
+    // Both scans and look-ups read the indexes.
+    for short_paths in ["off", "on"] {
+        client.update(&format!("SET short_paths = {short_paths}")).await?;
+        let indexed = of("t").await?;
+        let (with, without) = (indexed.len(), plain.len());
+        ensure!(
+            indexed == plain,
+            "{condition}, short paths {short_paths}: {with} rows with indexes, {without} without"
+        );
+    }
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use ancho_integration::{
     run, turns,
 };
 use anyhow::{Context, ensure};
-use arrow::array::{ArrayRef, Float64Array, Int64Array, RecordBatch};
+use arrow::array::{ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, RecordBatch, Time64NanosecondArray};
 use arrow_flight::sql::client::FlightSqlServiceClient;
 use futures::TryStreamExt;
 use tonic::transport::Endpoint;
@@ -31,7 +31,7 @@ const SETUP: [&str; 9] = [
 ];
 
 /// A query, its rows in the order of their texts, and its path.
-const QUERIES: [(&str, &str, bool); 30] = [
+const QUERIES: [(&str, &str, bool); 37] = [
     ("SELECT 1", "1", SHORT),
     ("SELECT * FROM t WHERE k = 1", "1,10,a,0.5", SHORT),
     ("SELECT * FROM t WHERE k = 3", "3,NULL,NULL,NULL", SHORT),
@@ -52,6 +52,13 @@ const QUERIES: [(&str, &str, bool); 30] = [
     ("SELECT v FROM c WHERE b = 2 AND a = 'x'", "12", SHORT),
     ("SELECT v FROM c WHERE a IN ('x', 'y', 'none') AND b IN (1, 3)", "11 21", SHORT),
     ("SELECT v FROM c WHERE (a = 'x' AND b = 2) OR (a = 'y' AND b = 1)", "12 21", SHORT),
+    ("SELECT k FROM t WHERE k = 2 AND k = 2", "2", SHORT),
+    ("SELECT k FROM t WHERE k = 2 AND k <> 2", "", SHORT),
+    ("SELECT k FROM t WHERE k = 2 AND k <> 1", "2", SHORT),
+    ("SELECT k = 2, 'x' FROM t WHERE k = 1", "false,x", SHORT),
+    ("SELECT k = 1, 'y' FROM t WHERE k = 1", "true,y", SHORT),
+    ("SELECT v, k FROM t WHERE k IN (1, -4) ORDER BY 2 LIMIT 1", "it's,-4", SHORT),
+    (r"SELECT k FROM t WHERE k IN (1, -4) AND v IN ('it''s', '\a')", "-4", SHORT),
     ("SELECT v FROM c WHERE a = 'x'", "11 12", ORDINARY),
     ("SELECT v FROM t WHERE k = 1.5", "", ORDINARY),
     ("SELECT v FROM t WHERE k = 1.0", "a", ORDINARY),
@@ -65,7 +72,7 @@ const QUERIES: [(&str, &str, bool); 30] = [
 ];
 
 /// A key's type, a stored value, and an absent one.
-const KEYS: [(&str, &str, &str); 9] = [
+const KEYS: [(&str, &str, &str); 12] = [
     ("TINYINT", "-128", "127"),
     ("BIGINT UNSIGNED", "18446744073709551615", "0"),
     ("DECIMAL(6, 2)", "12.5", "12.51"),
@@ -75,6 +82,9 @@ const KEYS: [(&str, &str, &str); 9] = [
     ("TIMESTAMP", "TIMESTAMP '2024-02-29 01:02:03.5'", "'2024-02-29 01:02:03'"),
     ("TIMESTAMP WITH TIME ZONE", "'2024-02-29T01:02:03Z'", "'2024-02-29 01:02:04+00:00'"),
     ("SMALLINT", "7", "-7"),
+    ("BYTEA", "x'00ff'", "x'00'"),
+    ("BOOLEAN", "FALSE", "TRUE"),
+    ("TIME", "TIME '00:00:01.5'", "TIME '00:00:01'"),
 ];
 
 struct Paths<'a> {
@@ -93,6 +103,13 @@ impl Paths<'_> {
         let rows = [text(&short)?, text(&ordinary)?];
         ensure!(rows == [expected; 2], "{sql}: {rows:?}");
         ensure!(counted == f64::from(u8::from(is_short)), "{sql}: {counted} short statements");
+        Ok(())
+    }
+
+    async fn set(&self, setting: &str) -> anyhow::Result<()> {
+        for client in [&self.short, &self.ordinary] {
+            client.update(&format!("SET {setting}")).await?;
+        }
         Ok(())
     }
 
@@ -157,7 +174,12 @@ fn look_ups_give_what_the_ordinary_path_gives() {
             paths.check_fails(sql).await?;
         }
         bound_values(&paths).await?;
+        let many: Vec<String> = (2..200).map(|key| key.to_string()).collect();
+        paths.check(&format!("SELECT k FROM t WHERE k IN ({})", many.join(", ")), "2 3", SHORT).await?;
+        over_http(&cluster).await?;
         explain_and_transactions(&paths).await?;
+        time_zones(&paths).await?;
+        views_and_names(&paths).await?;
         drop(paths);
         cluster.stop().await
     });
@@ -174,7 +196,69 @@ async fn bound_values(paths: &Paths<'_>) -> anyhow::Result<()> {
         let found = paths.bound("SELECT v FROM t WHERE k = ? AND n = 10", Arc::clone(&values)).await?;
         ensure!(found == (rows.to_owned(), statements), "{values:?}: {found:?}");
     }
+    let keys: [(&str, ArrayRef); 3] = [
+        ("k9", Arc::new(BinaryArray::from_iter_values([&b"\x00"[..], &b"\x00\xff"[..]]))),
+        ("k10", Arc::new(BooleanArray::from(vec![true, false]))),
+        ("k11", Arc::new(Time64NanosecondArray::from(vec![1_000_000_000, 1_500_000_000]))),
+    ];
+    for (table, absent_and_stored) in keys {
+        let found = paths.bound(&format!("SELECT v FROM {table} WHERE k = ?"), absent_and_stored).await?;
+        ensure!(found == ("1".to_owned(), 1.0), "{table}: {found:?}");
+    }
     Ok(())
+}
+
+async fn over_http(cluster: &Processes) -> anyhow::Result<()> {
+    let (host, port) = cluster.http_address(0);
+    let http = reqwest::Client::builder().no_proxy().build()?;
+    let before = cluster.metric(METRIC).await?;
+    for (key, expected) in [(1, "v\r\na\r\n"), (2, "v\r\nB\r\n"), (99, "v\r\n")] {
+        let request = http.post(format!("http://{host}:{port}/v1/sql")).header("accept", "text/csv");
+        let body = request.body(format!("SELECT v FROM t WHERE k = {key}")).send().await?.text().await?;
+        ensure!(body == expected, "{key}: {body:?}");
+    }
+    ensure!(cluster.metric(METRIC).await? - before == 3.0);
+    Ok(())
+}
+
+/// The same texts in two zones.
+async fn time_zones(paths: &Paths<'_>) -> anyhow::Result<()> {
+    paths.ordinary.update("CREATE TABLE z (k INT PRIMARY KEY, ts TIMESTAMPTZ)").await?;
+    paths.ordinary.update("INSERT INTO z VALUES (1, '2024-01-01T00:00:00Z')").await?;
+    for (zone, shown, at_nine) in
+        [("Asia/Tokyo", "2024-01-01T09:00:00+09:00", "1"), ("UTC", "2024-01-01T00:00:00Z", "")]
+    {
+        paths.set(&format!("TIME ZONE '{zone}'")).await?;
+        paths.check("SELECT ts FROM z WHERE k = 1", shown, SHORT).await?;
+        paths.check("SELECT k FROM z WHERE k = 1 AND ts = '2024-01-01 09:00:00'", at_nine, ORDINARY).await?;
+    }
+    Ok(())
+}
+
+/// Each change meets the template from before it.
+async fn views_and_names(paths: &Paths<'_>) -> anyhow::Result<()> {
+    let of_view = "SELECT v FROM w WHERE id = -4";
+    paths.check(of_view, "", SHORT).await?;
+    paths.ordinary.update("CREATE OR REPLACE VIEW w AS SELECT k AS id, v FROM t WHERE n > 10").await?;
+    paths.check(of_view, "it's", SHORT).await?;
+    paths.ordinary.update("DROP VIEW w").await?;
+    paths.check_fails(of_view).await?;
+
+    let renamed = "SELECT v FROM c WHERE a = 'y' AND b = 1";
+    paths.check(renamed, "21", SHORT).await?;
+    paths.ordinary.update("ALTER TABLE c RENAME TO d").await?;
+    paths.check_fails(renamed).await?;
+
+    let sql = "SELECT v FROM t WHERE k = 2";
+    paths.ordinary.update("CREATE SCHEMA own").await?;
+    paths.set("search_path = own, public").await?;
+    paths.check(sql, "B", SHORT).await?;
+    paths.ordinary.update("CREATE TABLE own.t (k INT PRIMARY KEY, v TEXT)").await?;
+    paths.check(sql, "", SHORT).await?;
+    paths.check("SELECT v FROM public.t WHERE k = 2", "B", SHORT).await?;
+    paths.check("SELECT current_schema() FROM public.t WHERE k = 2", "own", ORDINARY).await?;
+    paths.set("search_path = public").await?;
+    paths.check(sql, "B", SHORT).await
 }
 
 async fn explain_and_transactions(paths: &Paths<'_>) -> anyhow::Result<()> {

@@ -18,7 +18,7 @@ use arrow::{
 use datafusion::{
     common::ScalarValue,
     logical_expr::{
-        Expr, Operator, TableScan,
+        Expr, Operator, TableScan, lit,
         utils::{split_binary, split_conjunction},
     },
 };
@@ -212,10 +212,16 @@ fn alternatives(conjunct: &Expr, table: &Schema, parameters: &Schema) -> Option<
             _ => {
                 let mut key = Key::new();
                 for part in split_conjunction(alternative) {
-                    let Expr::BinaryExpr(binary) = part else { return None };
-                    let (column, value) = equality(&binary.left, &binary.right, table, parameters)
-                        .or_else(|| equality(&binary.right, &binary.left, table, parameters))?;
-                    if binary.op != Operator::Eq || key.insert(column, value).is_some() {
+                    let equal = |column: &Expr, value: &Expr| equality(column, value, table, parameters);
+                    let (column, value) = match part {
+                        Expr::BinaryExpr(binary) if binary.op == Operator::Eq => {
+                            equal(&binary.left, &binary.right).or_else(|| equal(&binary.right, &binary.left))
+                        }
+                        // What the optimizer makes of `= FALSE` and `= TRUE`.
+                        Expr::Not(column) => equal(column, &lit(false)),
+                        column => equal(column, &lit(true)),
+                    }?;
+                    if key.insert(column, value).is_some() {
                         return None;
                     }
                 }
@@ -247,7 +253,7 @@ fn equality(column: &Expr, value: &Expr, table: &Schema, parameters: &Schema) ->
 
 #[cfg(test)]
 mod tests {
-    use datafusion::logical_expr::{col, lit};
+    use datafusion::logical_expr::col;
 
     use super::*;
 

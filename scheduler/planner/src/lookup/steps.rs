@@ -11,6 +11,7 @@ use datafusion::{
     common::{
         Column, DFSchema, ScalarValue,
         cast::as_boolean_array,
+        resources_err,
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
@@ -23,6 +24,8 @@ use super::parameters::{is_comparison, position};
 
 /// Most bytes of expressions and their constants.
 const MAX_BYTES: usize = 256 << 10;
+/// Most bytes that constants and parameters may take when they are repeated for each row.
+const MAX_REPEATED_BYTES: usize = 4 << 20;
 /// More operators than this are not evaluated on a network thread.
 const MAX_LIGHT_OPERATORS: usize = 64;
 
@@ -31,6 +34,7 @@ const MAX_LIGHT_OPERATORS: usize = 64;
 pub struct Steps {
     steps: Vec<Step>,
     bytes: usize,
+    constant_bytes: usize,
     operators: usize,
     has_costly_operator: bool,
 }
@@ -67,11 +71,14 @@ impl Steps {
     /// The result for these rows and values of the parameters; `None` if it has no row.
     ///
     /// # Errors
-    /// An expression fails.
+    /// An expression fails, or the rows are too many to be worked on at once.
     pub fn run(&self, mut rows: RecordBatch, values: &[ScalarValue]) -> Result<Option<RecordBatch>> {
         for step in &self.steps {
             if rows.num_rows() == 0 {
                 break;
+            }
+            if rows.num_rows().saturating_mul(self.constant_bytes + step.parameter_bytes(values)) > MAX_REPEATED_BYTES {
+                return resources_err!("{} rows are too many for the constants of a look-up", rows.num_rows());
             }
             rows = step.run(&rows, values)?;
         }
@@ -140,7 +147,9 @@ impl Steps {
 
     fn compile(&mut self, session: &SessionState, expr: Expr, input: &DFSchema) -> Option<Arc<dyn PhysicalExpr>> {
         let walk = expr.apply(|part| {
-            self.bytes += size_of::<Expr>() + part.as_literal().map_or(0, ScalarValue::size);
+            let constant_bytes = part.as_literal().map_or(0, ScalarValue::size);
+            self.constant_bytes += constant_bytes;
+            self.bytes += size_of::<Expr>() + constant_bytes;
             self.operators += usize::from(!matches!(part, Expr::Column(_) | Expr::Literal(..) | Expr::Alias(_)));
             self.has_costly_operator |= !is_light(part, input);
             let is_refused = self.bytes > MAX_BYTES || computes_with_time(part, input);
@@ -154,6 +163,11 @@ impl Steps {
 }
 
 impl Step {
+    fn parameter_bytes(&self, values: &[ScalarValue]) -> usize {
+        let Self::Filter { parameters, .. } = self else { return 0 };
+        parameters.iter().map(|at| values[*at].size()).sum()
+    }
+
     fn run(&self, rows: &RecordBatch, values: &[ScalarValue]) -> Result<RecordBatch> {
         let count = rows.num_rows();
         let batch = |schema: &SchemaRef, columns: Vec<ArrayRef>| {
@@ -231,4 +245,25 @@ fn computes_with_time(expr: &Expr, input: &DFSchema) -> bool {
         input.maybe_index_of_column(column).is_some_and(|at| input.field(at).data_type().is_temporal())
     };
     expr.column_refs().into_iter().any(is_time)
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Int32Array;
+    use datafusion::{logical_expr::lit, prelude::SessionContext};
+
+    use super::*;
+
+    #[test]
+    fn a_large_constant_is_not_repeated_for_many_rows() {
+        let mut steps = Steps::default();
+        let column = steps.compile(&SessionContext::new().state(), lit("x".repeat(10_000)), &DFSchema::empty());
+        let schema = Arc::new(Schema::new(vec![Field::new("x", DataType::Utf8, true)]));
+        steps.steps.push(Step::Project { columns: vec![column.unwrap()], schema });
+        let rows = |count: i32| {
+            RecordBatch::try_from_iter([("k", Arc::new(Int32Array::from_iter_values(0..count)) as ArrayRef)]).unwrap()
+        };
+        assert_eq!(steps.run(rows(10), &[]).unwrap().unwrap().num_rows(), 10);
+        assert!(steps.run(rows(1000), &[]).is_err());
+    }
 }
