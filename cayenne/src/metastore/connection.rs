@@ -66,9 +66,12 @@ impl Metastore {
         self.open.get().is_none()
     }
 
-    /// Whether it is idle, and the database at its path is not the one that it had open.
+    /// Whether it is idle, and the database at its path is not the one that it had open, or was found to lack commits.
     pub(crate) fn is_replaced(&self) -> bool {
         let Some(known) = self.database.filter(|_| self.is_idle() && !self.closed) else { return false };
+        if self.lacks_commits.get() {
+            return true;
+        }
         match std::fs::metadata(self.dir.join(layout::METASTORE)) {
             Ok(found) => FileIdentity::of(&found) != known,
             Err(error) => error.kind() == ErrorKind::NotFound,
@@ -79,6 +82,7 @@ impl Metastore {
     /// stay in the log, where their sync finds them, or SQLite writes them into the database and syncs that.
     pub(crate) fn close_idle(&mut self) -> bool {
         let Some(open) = self.open.take() else { return false };
+        self.closed_at = newest_generation(&open.connection).ok().or(self.closed_at);
         let bytes = std::fs::metadata(self.dir.join(layout::METASTORE_LOG)).map_or(0, |log| log.len());
         let keep = || open.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).is_ok();
         // A commit that failed may be whole in the log, and would be recovered from it.
@@ -103,6 +107,13 @@ impl Metastore {
             return Err(self.damaged(format!("{} is gone or was replaced", layout::METASTORE)));
         }
         let connection = open_database(&self.dir, self.read_only)?;
+        // Without the log that was kept it is a sound database of an earlier time, and the next commit would hide the gap.
+        if let Some(expected) = self.closed_at
+            && newest_generation(&connection).map_err(self.failed("read versions"))? < expected
+        {
+            self.lacks_commits.set(true);
+            return Err(self.damaged(format!("commits are missing: {} was removed or replaced", layout::METASTORE_LOG)));
+        }
         let held = match permit.as_ref().map(|_| File::open(&log)) {
             Some(Ok(file)) => {
                 self.log.hold(Some(file));
@@ -116,6 +127,11 @@ impl Metastore {
         self.kept_log.set(None);
         Ok(open)
     }
+}
+
+fn newest_generation(connection: &Connection) -> rusqlite::Result<i64> {
+    let sql = "SELECT generation FROM versions ORDER BY version DESC LIMIT 1";
+    connection.prepare_cached(sql)?.query_row([], |row| row.get(0))
 }
 
 fn open_database(dir: &Path, read_only: bool) -> Result<Connection> {

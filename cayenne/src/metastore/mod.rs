@@ -60,6 +60,10 @@ pub(crate) struct Metastore {
     schemas: Schemas,
     log: Arc<SyncGroup>,
     kept_log: Cell<Option<KeptLog>>,
+    /// The newest generation when it last became idle.
+    closed_at: Option<i64>,
+    /// It had an older one when it was opened again.
+    lacks_commits: Cell<bool>,
     tuning: Cell<MetastoreTuning>,
     read_only: bool,
     commit_failed: bool,
@@ -121,6 +125,8 @@ impl Metastore {
                 schemas: Schemas::new(),
                 log: Arc::new(SyncGroup::new(log)),
                 kept_log: Cell::new(None),
+                closed_at: None,
+                lacks_commits: Cell::new(false),
                 tuning: Cell::default(),
                 read_only,
                 commit_failed: false,

@@ -238,6 +238,12 @@ impl Metastore {
 
     /// Moves a complete new metastore into place, which is what makes a directory a partition.
     pub(crate) fn put_in_place(dir: &Path) -> Result<()> {
+        // SQLite would apply the log of a former database to this one.
+        let stale = dir.join(layout::METASTORE_LOG);
+        if stale.exists() {
+            layout::remove_file(&stale)?;
+            layout::sync_directory(dir)?;
+        }
         let target = dir.join(layout::METASTORE);
         std::fs::rename(dir.join(layout::NEW_METASTORE), &target)
             .map_err(|source| Error::io("move into place", &target, source))?;

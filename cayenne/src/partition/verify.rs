@@ -43,7 +43,7 @@ impl Partition {
             return Some(format!("{} is gone", inner.dir.join(gone).display()));
         }
         if inner.metastore.try_lock().is_some_and(|metastore| metastore.is_replaced()) {
-            return Some(format!("{} was replaced", inner.dir.join(layout::METASTORE).display()));
+            return Some(format!("{} or its log was replaced", inner.dir.join(layout::METASTORE).display()));
         }
         let file = inner.damage.lock().clone()?;
         let needed = inner.state.lock().living_files().any(|living| living.id == file.id);

@@ -115,3 +115,26 @@ async fn an_idle_partition_does_not_write_to_one_that_took_its_place() {
     assert!(matches!(stage(&former, 1).await, Err(Error::MetastoreDamaged { .. })));
     assert!(former.damage().is_some());
 }
+
+#[tokio::test]
+async fn an_idle_partition_that_lost_its_log_takes_no_write() {
+    let home = tempfile::tempdir().unwrap();
+    let partition = create(&home.path().join("p"));
+    partition.publish(stage(&partition, 3).await.unwrap(), 1).await.unwrap();
+    close_idle(&partition);
+    fs::remove_file(partition.dir().join(layout::METASTORE_LOG)).unwrap();
+    assert!(matches!(stage(&partition, 1).await, Err(Error::MetastoreDamaged { .. })));
+    assert!(partition.damage().is_some());
+}
+
+#[tokio::test]
+async fn a_new_metastore_does_not_inherit_a_kept_log() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().join("p");
+    let former = create(&dir);
+    former.publish(stage(&former, 3).await.unwrap(), 1).await.unwrap();
+    close_idle(&former);
+    former.close();
+    fs::remove_file(dir.join(layout::METASTORE)).unwrap();
+    assert_eq!(create(&dir).version(), 0);
+}

@@ -27,6 +27,8 @@ use crate::storage::from_storage;
 
 /// First copies that are fetched at the same time; those that only catch up do not wait for them.
 const AT_ONCE: usize = 4;
+/// Copies that catch up at the same time. Each has files open, and hundreds of small partitions may be moving.
+const CATCHING_UP: usize = 32;
 /// Bytes of one range, ranges under way per copy, and bytes of all copies in memory.
 const RANGE: u64 = 4 << 20;
 const IN_FLIGHT: usize = 4;
@@ -94,6 +96,7 @@ struct Inner {
     channels: Channels,
     throttle: Arc<Throttle>,
     bulk: Semaphore,
+    catching_up: Semaphore,
     memory: InstallLimit,
     running: Mutex<BTreeMap<PartitionId, Running>>,
     /// Grows with everything worth a report.
@@ -128,6 +131,7 @@ impl Copies {
             channels: Channels::default(),
             throttle: Arc::new(Throttle::new(rate)),
             bulk: Semaphore::new(AT_ONCE),
+            catching_up: Semaphore::new(CATCHING_UP),
             memory: InstallLimit::bytes(IN_MEMORY),
             running: Mutex::default(),
             changes: watch::Sender::new(0),
@@ -349,10 +353,8 @@ impl Inner {
             // Of an earlier start of the process.
             return Ok(whole);
         }
-        let _turn = match whole {
-            Some(_) => None,
-            None => Some(self.bulk.acquire().await.map_err(|e| Error::internal(e.to_string()))?),
-        };
+        let turns = if whole.is_some() { &self.catching_up } else { &self.bulk };
+        let _turn = turns.acquire().await.map_err(|e| Error::internal(e.to_string()))?;
         let (manifest, peer) = Peer::export(&self.channels, &self.throttle, id, wanted).await?;
         let version = manifest.version;
         let dir = self.shelf.of_version(id, version);

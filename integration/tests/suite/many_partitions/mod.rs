@@ -46,6 +46,11 @@ async fn restart(cluster: &mut Processes, executors: usize) -> anyhow::Result<()
         cluster.kill_executor(executor)?;
         cluster.start_executor(executor)?;
     }
+    // A start opens every partition, which for thousands in a debug build outlasts the usual wait.
+    for executor in 0..executors {
+        let ready = || async { Ok(matches!(cluster.executor_is_ready(executor).await, Ok(true)).then_some(())) };
+        wait_until("an executor to open its partitions", Duration::from_secs(240), ready).await?;
+    }
     cluster.wait_executors_ready().await
 }
 
