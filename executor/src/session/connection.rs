@@ -195,10 +195,11 @@ impl Session {
                         return ended;
                     }
                 }
-                changed = copies.changed() => {
+                changed = async { tokio::time::sleep_until(report_from).await; copies.changed().await } => {
                     if changed.is_err() {
                         return Ended::Stopping;
                     }
+                    report_from = tokio::time::Instant::now() + REPORT_PAUSE;
                     if let Some(ended) = self.beat(beats, true) {
                         return ended;
                     }

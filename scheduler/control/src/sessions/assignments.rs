@@ -91,6 +91,7 @@ pub(super) fn assigned_table(table: &Table) -> v1::AssignedTable {
 pub(super) fn is_redefined(before: &Table, after: &Table) -> bool {
     (before.schema_version, before.params_version) != (after.schema_version, after.params_version)
         || Writes::of(before) != Writes::of(after)
+        || before.dataset.is_some() != after.dataset.is_some()
         || before.name != after.name
         || before.primary_key != after.primary_key
         || before.params != after.params

@@ -136,6 +136,8 @@ const MOVE_INTERVAL: Duration = Duration::from_millis(500);
 const BALANCE_INTERVAL: Duration = Duration::from_secs(60);
 /// The next steps of more moves than this are worked out off the network threads.
 const MANY_MOVES: usize = 256;
+/// A look at so many moves costs the same for one step as for hundreds, so steps are gathered for this long.
+const MANY_MOVES_PAUSE: Duration = Duration::from_millis(100);
 
 /// Carries moves on, and begins those that give an executor its share or empty one.
 pub(super) async fn move_partitions(inner: &Inner) {
@@ -170,6 +172,9 @@ pub(super) async fn move_partitions(inner: &Inner) {
             {
                 tracing::warn!(%error, "moves of partitions could not be carried on yet");
                 tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            if state.moves.len() > MANY_MOVES {
+                tokio::time::sleep(MANY_MOVES_PAUSE).await;
             }
         }
         let changed = tokio::select! {

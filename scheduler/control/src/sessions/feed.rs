@@ -44,6 +44,7 @@ struct Stamp {
     epoch: u64,
     duty: Duty,
     journaled: bool,
+    replicated: bool,
     /// `None` for a partition that is being left, which does not change any more.
     progress: Option<Progress>,
 }
@@ -66,7 +67,13 @@ impl Stamp {
             journal: partition.journal.clone(),
             replays: replays(state, executor, partition),
         });
-        Some(Self { epoch: partition.epoch, duty, journaled: partition.journal.is_some(), progress })
+        let (journaled, replicated) = (partition.journal.is_some(), partition.owners.len() > 1);
+        Some(Self { epoch: partition.epoch, duty, journaled, replicated, progress })
+    }
+
+    /// All that the executor must learn at once.
+    fn role(&self) -> (u64, &Duty, bool, bool) {
+        (self.epoch, &self.duty, self.journaled, self.replicated)
     }
 }
 
@@ -207,9 +214,11 @@ impl Feed {
     fn changes_beside_tables(&self, former: &ClusterState, state: &ClusterState, own: bool) -> Vec<Key> {
         let mut found = Vec::new();
         let is_party = |known: &Move| known.from == self.executor || known.to == self.executor;
-        for (id, before, after) in state.moves.changes_since(&former.moves) {
-            if before.is_some_and(is_party) || after.is_some_and(is_party) {
-                found.extend(state.find_partition(*id).map(|(table, _)| (table.id, *id)));
+        if state.moves != former.moves {
+            for (one, other) in [(&state.moves, &former.moves), (&former.moves, &state.moves)] {
+                for (id, _) in one.iter().filter(|&(id, known)| is_party(known) && other.get(id) != Some(known)) {
+                    found.extend(state.find_partition(*id).map(|(table, _)| (table.id, *id)));
+                }
             }
         }
         for table in self.tables.keys().filter(|table| snapshot_differs(former, state, **table)) {
@@ -233,10 +242,7 @@ impl Feed {
         let stamp = find(state, key).and_then(|(table, partition)| Stamp::of(state, &self.executor, table, partition));
         let due = match (self.told.get(&key).map(|told| &told.stamp), &stamp) {
             (None, None) => return,
-            (Some(told), Some(now))
-                if self.tables.get(&key.0) == Some(&true)
-                    && (told.epoch, &told.duty, told.journaled) == (now.epoch, &now.duty, now.journaled) =>
-            {
+            (Some(told), Some(now)) if self.tables.get(&key.0) == Some(&true) && told.role() == now.role() => {
                 if told.progress == now.progress {
                     return;
                 }

@@ -11,7 +11,7 @@ const DRIFT: u64 = 64;
 
 /// Executors or moves differ.
 pub(super) fn moves_differ(former: &ClusterState, state: &ClusterState) -> bool {
-    !state.moves.changes_since(&former.moves).is_empty() || !state.executors.changes_since(&former.executors).is_empty()
+    state.moves != former.moves || !state.executors.changes_since(&former.executors).is_empty()
 }
 
 /// Anything differs that decides who should own a partition.

@@ -60,6 +60,22 @@ fn after_the_first_message_only_changes_are_sent() {
 }
 
 #[test]
+fn an_executor_learns_at_once_that_it_has_the_only_copy() {
+    let mut cluster = Cluster::with_executors(&["a", "b"]);
+    let table = cluster.create(new_table("t", 1, &["a"]));
+    let partition = cluster.partition(table, 0).id;
+    let mut feed = Feed::new(&current());
+    for owners in [vec![id("a"), id("b")], vec![id("a")]] {
+        let replicated = owners.len() > 1;
+        let partitions = &mut Arc::make_mut(cluster.0.tables.get_mut(&table).unwrap()).partitions;
+        partitions.get_mut(&partition).unwrap().owners = owners;
+        feed.observe(&Arc::new(cluster.0.clone()));
+        assert_eq!(feed.due(), Due::Now);
+        assert_eq!(sent(&mut feed, &cluster)[0].partitions[0].assignment.as_ref().unwrap().replicated, replicated);
+    }
+}
+
+#[test]
 fn an_executor_of_an_older_release_gets_everything_each_time() {
     let mut cluster = Cluster::with_executors(&["a"]);
     let table = cluster.create(new_table("t", 3, &["a"]));
