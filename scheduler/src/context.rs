@@ -216,6 +216,9 @@ impl QueryEngine {
 
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
         self.check_permit(state)?;
+        if let Some(transaction) = &self.within {
+            transaction.check_partitions(&self.node.state())?;
+        }
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
