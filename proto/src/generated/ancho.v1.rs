@@ -126,7 +126,7 @@ pub struct Route {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionUp {
-    #[prost(oneof = "session_up::Body", tags = "1, 2, 3, 14")]
+    #[prost(oneof = "session_up::Body", tags = "1, 2, 3, 13, 14")]
     pub body: ::core::option::Option<session_up::Body>,
 }
 /// Nested message and enum types in `SessionUp`.
@@ -140,6 +140,8 @@ pub mod session_up {
         Beat(super::Beat),
         #[prost(message, tag = "3")]
         Goodbye(super::Goodbye),
+        #[prost(message, tag = "13")]
+        BeatChanges(super::BeatChanges),
         /// The executor has seen a state that the leader's does not descend from, and has refused its assignments.
         #[prost(bool, tag = "14")]
         Stale(bool),
@@ -190,6 +192,21 @@ pub struct Beat {
     /// Partitions that it is to copy.
     #[prost(message, repeated, tag = "6")]
     pub copies: ::prost::alloc::vec::Vec<Copied>,
+}
+/// A heartbeat that says only what differs from the one before it, whose sequence number is one less. Sent only to a
+/// leader that has sent AssignmentChanges in this session.
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BeatChanges {
+    /// Its `loaded` has the partitions that are new or have another epoch.
+    #[prost(message, optional, tag = "1")]
+    pub beat: ::core::option::Option<Beat>,
+    /// Partitions that are not served any more.
+    #[prost(uint64, repeated, tag = "2")]
+    pub unloaded: ::prost::alloc::vec::Vec<u64>,
+    /// The hindrances are as before, and left out.
+    #[prost(bool, tag = "3")]
+    pub same_hindrances: bool,
 }
 /// Last message of an executor that stops by itself. It serves nothing any more, so its lease need not run out. The
 /// scheduler ends the session when this is written.
@@ -253,7 +270,7 @@ pub struct Hindrance {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionDown {
-    #[prost(oneof = "session_down::Body", tags = "1, 2, 3, 4, 5, 14, 15")]
+    #[prost(oneof = "session_down::Body", tags = "1, 2, 3, 4, 5, 13, 14, 15")]
     pub body: ::core::option::Option<session_down::Body>,
 }
 /// Nested message and enum types in `SessionDown`.
@@ -271,6 +288,9 @@ pub mod session_down {
         NotLeader(super::NotLeader),
         #[prost(string, tag = "5")]
         Refused(::prost::alloc::string::String),
+        /// In place of `assignments`, to executors that support cluster version 2.
+        #[prost(message, tag = "13")]
+        AssignmentChanges(super::AssignmentChanges),
         /// JSON of `ancho_core::recovery::Lineage`; sent before assignments when it has changed, from cluster version 2 on.
         #[prost(string, tag = "14")]
         Lineage(::prost::alloc::string::String),
@@ -312,6 +332,58 @@ pub struct Assignments {
     pub state_index: u64,
     #[prost(message, repeated, tag = "2")]
     pub partitions: ::prost::alloc::vec::Vec<Assignment>,
+}
+/// What differs from the assignments that were sent before in this session.
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AssignmentChanges {
+    /// Counts these messages in the session, from 1. An executor that finds a gap opens a new session.
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    #[prost(uint64, tag = "2")]
+    pub state_index: u64,
+    /// Nothing that was sent before counts any more.
+    #[prost(bool, tag = "3")]
+    pub whole: bool,
+    /// The next message continues this one; they take effect together.
+    #[prost(bool, tag = "4")]
+    pub more: bool,
+    /// New or redefined tables. All assigned partitions of such a table follow.
+    #[prost(message, repeated, tag = "5")]
+    pub tables: ::prost::alloc::vec::Vec<AssignedTable>,
+    #[prost(message, repeated, tag = "6")]
+    pub partitions: ::prost::alloc::vec::Vec<PartitionChange>,
+    #[prost(uint64, repeated, tag = "7")]
+    pub removed_partitions: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "8")]
+    pub removed_tables: ::prost::alloc::vec::Vec<u64>,
+}
+/// The fields of `Assignment` that are the same for all partitions of a table.
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AssignedTable {
+    #[prost(uint64, tag = "1")]
+    pub table_id: u64,
+    #[prost(string, tag = "2")]
+    pub table: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub schema: ::prost::bytes::Bytes,
+    #[prost(string, tag = "4")]
+    pub params: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "5")]
+    pub primary_key: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub schema_version: u64,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PartitionChange {
+    /// Without the fields of its table, but for `table_id`.
+    #[prost(message, optional, tag = "1")]
+    pub assignment: ::core::option::Option<Assignment>,
+    /// So many of the newest commits that were sent before come in front of those that it lists.
+    #[prost(uint32, tag = "2")]
+    pub known_commits: u32,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1232,6 +1304,32 @@ pub struct SealRequest {
     pub schema_version: u64,
 }
 #[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PrepareRequest {
+    #[prost(message, optional, tag = "1")]
+    pub seal: ::core::option::Option<SealRequest>,
+    /// The newest commits that the scheduler knows of the sealed partitions. Their `Publish` may still be on its way.
+    #[prost(message, repeated, tag = "2")]
+    pub committed: ::prost::alloc::vec::Vec<CommittedVersion>,
+    /// As in `StageHeader`.
+    #[prost(uint32, tag = "3")]
+    pub key_rule: u32,
+    /// The rows of a write that is too small to be worth a `Stage`.
+    #[prost(message, repeated, tag = "4")]
+    pub batches: ::prost::alloc::vec::Vec<StageBatch>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CommittedVersion {
+    #[prost(uint64, tag = "1")]
+    pub partition_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// The write that made the version.
+    #[prost(string, tag = "3")]
+    pub write_id: ::prost::alloc::string::String,
+}
+#[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealPartition {
     #[prost(uint64, tag = "1")]
@@ -1650,6 +1748,27 @@ pub mod executor_client {
             req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Seal"));
             self.inner.unary(req, path, codec).await
         }
+        /// As `Seal`, after it has published what is committed and staged the rows that come along. From cluster version 2 on.
+        pub async fn prepare(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PrepareRequest>,
+        ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/ancho.v1.Executor/Prepare",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Executor", "Prepare"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Has a follower stage what the primary has sealed: durable when it answers.
         pub async fn replicate(
             &mut self,
@@ -1864,6 +1983,11 @@ pub mod executor_server {
             &self,
             request: tonic::Request<super::SealRequest>,
         ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status>;
+        /// As `Seal`, after it has published what is committed and staged the rows that come along. From cluster version 2 on.
+        async fn prepare(
+            &self,
+            request: tonic::Request<super::PrepareRequest>,
+        ) -> std::result::Result<tonic::Response<super::SealReply>, tonic::Status>;
         /// Has a follower stage what the primary has sealed: durable when it answers.
         async fn replicate(
             &self,
@@ -2065,6 +2189,49 @@ pub mod executor_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/ancho.v1.Executor/Prepare" => {
+                    #[allow(non_camel_case_types)]
+                    struct PrepareSvc<T: Executor>(pub Arc<T>);
+                    impl<T: Executor> tonic::server::UnaryService<super::PrepareRequest>
+                    for PrepareSvc<T> {
+                        type Response = super::SealReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PrepareRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Executor>::prepare(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PrepareSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3391,6 +3558,32 @@ pub struct ExportChunk {
     pub manifest: ::prost::bytes::Bytes,
 }
 #[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CompareRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub partitions: ::prost::alloc::vec::Vec<FollowedFiles>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowedFiles {
+    #[prost(uint64, tag = "1")]
+    pub partition_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    /// The digest of the ids of the version's data files, 16 bytes.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub digest: ::prost::bytes::Bytes,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareReply {
+    /// Those that are held here under their epoch, and are not known to have the same files.
+    #[prost(uint64, repeated, tag = "1")]
+    pub partition_ids: ::prost::alloc::vec::Vec<u64>,
+}
+#[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadRequest {
     #[prost(string, tag = "1")]
@@ -3542,6 +3735,27 @@ pub mod transfer_client {
             req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Transfer", "Read"));
             self.inner.unary(req, path, codec).await
         }
+        /// Which of a follower's partitions have other data files here.
+        pub async fn compare(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompareRequest>,
+        ) -> std::result::Result<tonic::Response<super::CompareReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/ancho.v1.Transfer/Compare",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Transfer", "Compare"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3573,6 +3787,11 @@ pub mod transfer_server {
             &self,
             request: tonic::Request<super::ReadRequest>,
         ) -> std::result::Result<tonic::Response<super::ReadReply>, tonic::Status>;
+        /// Which of a follower's partitions have other data files here.
+        async fn compare(
+            &self,
+            request: tonic::Request<super::CompareRequest>,
+        ) -> std::result::Result<tonic::Response<super::CompareReply>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct TransferServer<T> {
@@ -3724,6 +3943,49 @@ pub mod transfer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/ancho.v1.Transfer/Compare" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompareSvc<T: Transfer>(pub Arc<T>);
+                    impl<T: Transfer> tonic::server::UnaryService<super::CompareRequest>
+                    for CompareSvc<T> {
+                        type Response = super::CompareReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompareRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Transfer>::compare(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompareSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4081,6 +4343,348 @@ pub mod recovery_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "ancho.v1.Recovery";
     impl<T> tonic::server::NamedService for RecoveryServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetRequest {
+    /// The executor that the request is meant for.
+    #[prost(string, tag = "1")]
+    pub executor_id: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub lookups: ::prost::alloc::vec::Vec<GetLookup>,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetLookup {
+    #[prost(uint64, tag = "1")]
+    pub partition_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    /// The 16 bytes of the write that made the version; may be empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub write_id: ::prost::bytes::Bytes,
+    /// Positions in the table's schema: all columns of the primary key or of one secondary index, in any order.
+    #[prost(uint32, repeated, tag = "5")]
+    pub key_columns: ::prost::alloc::vec::Vec<u32>,
+    /// Positions of the columns to return. May be empty, to count rows.
+    #[prost(uint32, repeated, tag = "6")]
+    pub columns: ::prost::alloc::vec::Vec<u32>,
+    /// A hash of the names and types of `key_columns` and `columns`. An executor that finds others declines.
+    #[prost(fixed64, tag = "7")]
+    pub digest: u64,
+    /// One row for each key, in the encoding of `ancho_core::lookup`.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub keys: ::prost::bytes::Bytes,
+}
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetReply {
+    /// One for each look-up, in their order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<GetResult>,
+}
+/// With neither field set, the look-up is declined.
+#[allow(clippy::all)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetResult {
+    /// The rows that have one of the keys, in the encoding of `ancho_core::lookup`.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub rows: ::core::option::Option<::prost::bytes::Bytes>,
+    /// As an error displays, with its kind.
+    #[prost(string, optional, tag = "2")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Generated client implementations.
+pub mod lookup_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct LookupClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl LookupClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> LookupClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> LookupClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            LookupClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Independent look-ups, each with its own result.
+        pub async fn get(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/ancho.v1.Lookup/Get");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("ancho.v1.Lookup", "Get"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod lookup_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with LookupServer.
+    #[async_trait]
+    pub trait Lookup: std::marker::Send + std::marker::Sync + 'static {
+        /// Independent look-ups, each with its own result.
+        async fn get(
+            &self,
+            request: tonic::Request<super::GetRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetReply>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct LookupServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> LookupServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for LookupServer<T>
+    where
+        T: Lookup,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/ancho.v1.Lookup/Get" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetSvc<T: Lookup>(pub Arc<T>);
+                    impl<T: Lookup> tonic::server::UnaryService<super::GetRequest>
+                    for GetSvc<T> {
+                        type Response = super::GetReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lookup>::get(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for LookupServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "ancho.v1.Lookup";
+    impl<T> tonic::server::NamedService for LookupServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
