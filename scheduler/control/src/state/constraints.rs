@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(command.since(), ClusterVersion::V2);
         cluster.ok(command);
         assert_eq!(cluster.0.tables[&table].constraints().unwrap(), constraints);
-        assert_eq!(cluster.0.check_columns(table, WriteId::new(), 0).unwrap_err().kind, ErrorKind::Conflict);
+        assert_eq!(cluster.0.check_columns(table, WriteId::new(), &[], 0).unwrap_err().kind, ErrorKind::Conflict);
         assert_eq!(cluster.0.alter_constraints(change, 0).unwrap_err().kind, ErrorKind::Conflict);
 
         let mut new = new_table("u", 1, &["a"]);
