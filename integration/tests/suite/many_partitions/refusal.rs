@@ -41,7 +41,8 @@ fn too_many_partitions_are_refused_and_none_stays() {
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (k)").await?;
         client.update("INSERT INTO t VALUES (-1)").await?;
         let many = format!("SELECT value AS k FROM range(0, {TOO_MANY})");
-        let file = cluster.dir().join("many.csv");
+        fs::create_dir_all(cluster.dir().join("files"))?;
+        let file = cluster.dir().join("files/many.csv");
         let lines: Vec<String> = (0..TOO_MANY).map(|k| k.to_string()).collect();
         fs::write(&file, format!("k\n{}\n", lines.join("\n")))?;
         let file = format!("file://{}", file.display());
