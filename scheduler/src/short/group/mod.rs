@@ -2,12 +2,14 @@
 //!
 //! A table has a queue and a task only while inserts wait or are written. A group is committed as a whole or not at
 //! all. A refused one is tried in halves, and whoever is refused alone gets its error from the ordinary path.
+mod gather;
 mod queue;
 
 use std::{
     collections::{HashMap, hash_map::Entry},
     panic::AssertUnwindSafe,
     sync::Arc,
+    time::Duration,
 };
 
 use ancho_common::{
@@ -26,10 +28,16 @@ use futures::{
     future::{BoxFuture, select_all},
 };
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
-use self::queue::{Member, Queue};
+use self::{
+    gather::gather,
+    queue::{Member, Queue},
+};
 use super::Runner;
 use crate::write::{GroupError, asked_by, unknown_outcome};
 
@@ -55,9 +63,16 @@ struct Insert {
 
 type Group = Vec<Member<Insert>>;
 
+/// The inserts into one table, and the signal that another has come.
+#[derive(Debug, Default)]
+struct Waiting {
+    queue: Queue<Insert>,
+    arrived: Arc<Notify>,
+}
+
 /// The queues of one scheduler.
 #[derive(Debug, Default)]
-pub(super) struct Groups(Mutex<HashMap<TableId, Queue<Insert>>>);
+pub(super) struct Groups(Mutex<HashMap<TableId, Waiting>>);
 
 impl Groups {
     /// Adds rows that have the columns of `table`, and says how many they were. `None` if nothing was written and the
@@ -103,23 +118,26 @@ impl Groups {
     /// Returns whether there was room.
     fn join(self: &Arc<Self>, runner: &Runner, table: TableId, member: Member<Insert>) -> bool {
         let has_joined = match self.0.lock().entry(table) {
-            Entry::Occupied(queue) => return queue.into_mut().push(member),
-            Entry::Vacant(place) => place.insert(Queue::default()).push(member),
+            Entry::Occupied(mut waiting) => {
+                waiting.get().arrived.notify_one();
+                return waiting.get_mut().queue.push(member);
+            }
+            Entry::Vacant(place) => place.insert(Waiting::default()).queue.push(member),
         };
         tokio::spawn(Arc::clone(self).write_all(runner.clone(), table));
         has_joined
     }
 
     fn with_queue(&self, table: TableId, change: impl FnOnce(&mut Queue<Insert>)) {
-        if let Some(queue) = self.0.lock().get_mut(&table) {
-            change(queue);
+        if let Some(waiting) = self.0.lock().get_mut(&table) {
+            change(&mut waiting.queue);
         }
     }
 
     /// The next group. If there is none the queue goes, and the next insert starts a new task.
     fn next_group(&self, table: TableId) -> Option<Group> {
         let mut queues = self.0.lock();
-        let queue = queues.get_mut(&table)?;
+        let queue = &mut queues.get_mut(&table)?.queue;
         dismiss_leavers(queue);
         let group = queue.take();
         if group.is_empty() {
@@ -127,6 +145,16 @@ impl Groups {
             return None;
         }
         Some(group)
+    }
+
+    /// Answers a committed group, and lets its clients join those that wait. A lone client is never held up.
+    async fn acknowledge(&self, table: TableId, group: Group, took: Duration) {
+        let others = self.0.lock().get(&table).map(|waiting| (waiting.queue.len(), Arc::clone(&waiting.arrived)));
+        let answered = group.len();
+        answer(group, || Outcome::Committed);
+        let Some((others, arrived)) = others.filter(|(others, _)| others + answered > 1) else { return };
+        let is_incomplete = || self.0.lock().get(&table).is_some_and(|waiting| waiting.queue.lacks(others + answered));
+        gather(&arrived, is_incomplete, took).await;
     }
 
     async fn write_all(self: Arc<Self>, runner: Runner, id: TableId) {
@@ -139,9 +167,10 @@ impl Groups {
                 group.into_iter().partition(|member| Some(member.item.schema_version) == version);
             answer(outdated, || Outcome::NotWritten);
             let Some(table) = table.filter(|_| !group.is_empty()) else { continue };
+            let begun = Instant::now();
             let written = write_unless_left(&runner, state, table, &group).await;
             match written {
-                Ok(()) => answer(group, || Outcome::Committed),
+                Ok(()) => self.acknowledge(id, group, begun.elapsed()).await,
                 Err(GroupError::Unknown(error)) => answer(group, || Outcome::Unknown(error.clone())),
                 Err(GroupError::NotCommitted(_)) if group.iter().any(|member| member.item.left.is_cancelled()) => {
                     self.with_queue(id, |queue| queue.put_back(group));

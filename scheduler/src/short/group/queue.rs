@@ -50,6 +50,16 @@ impl<T> Queue<T> {
         has_room
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Whether fewer than `expected` wait, and the next group has room for more.
+    pub(super) fn lacks(&self, expected: usize) -> bool {
+        let most = self.waiting.front().map_or(MAX_MEMBERS, |first| first.most);
+        self.waiting.len() < expected.min(most) && self.bytes < MAX_BYTES
+    }
+
     /// The next group; empty only if nobody waits.
     pub(super) fn take(&mut self) -> Vec<Member<T>> {
         let (mut requests, mut most, mut bytes) = (HashSet::new(), MAX_MEMBERS, 0);
@@ -115,6 +125,8 @@ mod tests {
         assert_eq!(items(&many.take()), Vec::from_iter(0..MAX_MEMBERS));
         assert!(many.push(Member::new("more".into(), 1, 0)));
 
+        assert!(queue(2, 1).lacks(3) && !queue(2, 1).lacks(2));
+        assert!(!queue(MAX_MEMBERS, 1).lacks(MAX_WAITING) && !queue(1, MAX_BYTES).lacks(2));
         assert_eq!(items(&queue(3, MAX_BYTES / 2).take()), [0, 1]);
         let mut large = queue(2, MAX_WAITING_BYTES / 2);
         assert!(!large.push(Member::new("more".into(), 1, 0)));
