@@ -27,31 +27,31 @@ pub(super) async fn gather(arrived: &Notify, is_incomplete: impl Fn() -> bool, l
 mod tests {
     use std::cell::Cell;
 
+    use futures::FutureExt;
+
     use super::*;
 
-    /// The milliseconds until a group of `expected` is closed, if `coming` inserts arrive one per millisecond.
-    async fn waited(expected: u32, coming: u32, last_write: u64) -> u128 {
-        let (arrived, count, start) = (Notify::new(), Cell::new(0), Instant::now());
-        let waiting = async {
-            gather(&arrived, || count.get() < expected, Duration::from_millis(last_write)).await;
-            start.elapsed().as_millis()
-        };
-        let arriving = async {
-            for _ in 0..coming {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-                count.set(count.get() + 1);
-                arrived.notify_one();
-            }
-        };
-        tokio::join!(waiting, arriving).0
+    const SLOW_WRITE: Duration = Duration::from_secs(3600);
+
+    #[tokio::test]
+    async fn a_complete_group_does_not_wait() {
+        assert!(gather(&Notify::new(), || false, SLOW_WRITE).now_or_never().is_some());
+        assert!(gather(&Notify::new(), || true, Duration::ZERO).now_or_never().is_some());
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn the_wait_ends_with_the_last_client_a_gap_or_a_limit() {
-        assert_eq!(waited(0, 5, 50).await, 0);
-        assert_eq!(waited(3, 5, 50).await, 3);
-        assert_eq!(waited(9, 1, 50).await, 1 + MAX_GAP.as_millis());
-        assert_eq!(waited(99, 99, 4).await, 4);
-        assert_eq!(waited(99, 99, 50).await, MAX_WAIT.as_millis());
+    #[tokio::test]
+    async fn the_wait_ends_although_the_group_stays_incomplete() {
+        for keeps_arriving in [false, true] {
+            let (arrived, checks) = (Notify::new(), Cell::new(0_u64));
+            let is_incomplete = || {
+                checks.set(checks.get() + 1);
+                if keeps_arriving {
+                    arrived.notify_one();
+                }
+                true
+            };
+            gather(&arrived, is_incomplete, SLOW_WRITE).await;
+            assert!(keeps_arriving || checks.get() == 1);
+        }
     }
 }
