@@ -19,6 +19,17 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two checks of the invariants.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
+/// Wakes the sessions that a change of the state concerns.
+pub(super) async fn wake_sessions(inner: &Inner) {
+    let mut states = inner.raft.watch();
+    loop {
+        drop(inner.fanout());
+        if states.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
 /// Proposes [`Command::ExecutorDown`] for every executor whose session has lapsed, until the state shows it down.
 pub(super) async fn mark_down(inner: &Arc<Inner>) {
     let mut ticker = tokio::time::interval(sweep_interval(inner.options.ttl));

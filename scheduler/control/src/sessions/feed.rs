@@ -25,7 +25,15 @@ pub const MESSAGE_BYTES: usize = 1 << 20;
 /// Messages for more partitions than this take too long for a network thread.
 const MANY: usize = 128;
 
-type Key = (TableId, PartitionId);
+pub(super) type Key = (TableId, PartitionId);
+
+/// What is known of the changes since the last state that a feed looked at.
+#[derive(Debug)]
+pub(super) enum Changed {
+    /// Nothing else concerns the executor.
+    Partitions(BTreeSet<Key>),
+    Anything,
+}
 
 /// How soon the executor must be told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -167,9 +175,7 @@ impl Feed {
         if self.state.as_ref().is_some_and(|former| Arc::ptr_eq(former, state)) {
             return false;
         }
-        // In a restored state the same IDs may mean other things.
-        let timeline = |state: &ClusterState| (state.history().current(), state.history().restored_at);
-        let former = self.state.replace(Arc::clone(state)).filter(|former| timeline(former) == timeline(state));
+        let former = self.state.replace(Arc::clone(state)).filter(|former| !timeline_differs(former, state));
         let Some(former) = former.filter(|_| !self.whole) else {
             (self.whole, self.due) = (true, Due::Now);
             return true;
@@ -183,6 +189,19 @@ impl Feed {
         own || self.due == Due::Now
     }
 
+    /// As [`observe`](Self::observe), without comparing the states if the changes are known.
+    pub(super) fn observe_changed(&mut self, state: &Arc<ClusterState>, changed: Changed) -> bool {
+        let keys = match changed {
+            Changed::Partitions(keys) if !self.whole => keys,
+            _ => return self.observe(state),
+        };
+        self.state = Some(Arc::clone(state));
+        for key in keys {
+            self.examine(state, key);
+        }
+        self.due == Due::Now
+    }
+
     fn changes_of_tables(&mut self, former: &ClusterState, state: &ClusterState) -> Vec<Key> {
         let mut found = Vec::new();
         for change in state.tables_changed_since(former) {
@@ -193,9 +212,7 @@ impl Feed {
                     self.tables.insert(change.id, false);
                     found.extend(self.told_of(change.id));
                 }
-                let outline = |table: &Table| (table.load.is_some(), table.partitions.len());
-                self.lineage_is_stale |= outline(before) != outline(after)
-                    || before.dataset.as_ref().map(|d| &d.definition) != after.dataset.as_ref().map(|d| &d.definition);
+                self.lineage_is_stale |= outline_differs(before, after);
             }
             for (id, before, after) in change.partitions() {
                 let is_party = |p: &Partition| p.owners.contains(&self.executor) || p.eligible.contains(&self.executor);
@@ -344,6 +361,19 @@ impl Feed {
         }
         pieces
     }
+}
+
+/// In a restored state the same IDs may mean other things.
+pub(super) fn timeline_differs(former: &ClusterState, state: &ClusterState) -> bool {
+    let timeline = |state: &ClusterState| (state.history().current(), state.history().restored_at);
+    timeline(former) != timeline(state)
+}
+
+/// Whether the table's definition in a lineage may differ.
+pub(super) fn outline_differs(before: &Table, after: &Table) -> bool {
+    let outline = |table: &Table| (table.load.is_some(), table.partitions.len());
+    outline(before) != outline(after)
+        || before.dataset.as_ref().map(|d| &d.definition) != after.dataset.as_ref().map(|d| &d.definition)
 }
 
 fn find(state: &ClusterState, (table, partition): Key) -> Option<(&Table, &Partition)> {

@@ -26,6 +26,7 @@ pub mod absence;
 pub mod assignments;
 mod background;
 pub mod claims;
+mod fanout;
 pub mod feed;
 pub mod ledger;
 pub mod loads;
@@ -46,13 +47,14 @@ use ancho_core::ids::RequestId;
 use ancho_proto::v1::SessionUp;
 use async_trait::async_trait;
 use futures::{Stream, StreamExt};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status, Streaming};
 
 use self::{
+    fanout::Fanout,
     ledger::Ledger,
     moving::{Copies, MovingOptions},
     session::Session,
@@ -118,6 +120,7 @@ struct Inner {
     raft: RaftNode,
     options: SessionOptions,
     ledger: Mutex<Ledger>,
+    fanout: Mutex<Fanout>,
     /// What executors said of their copies since this scheduler leads.
     copies: Mutex<Copies>,
     /// They said something new.
@@ -133,9 +136,9 @@ impl SessionManager {
     #[must_use]
     pub fn new(raft: RaftNode, options: SessionOptions, stop: CancellationToken) -> Self {
         let ledger = Mutex::new(Ledger::new(options.ttl + options.margin, sweep_interval(options.ttl)));
-        let (copies, copied) = (Mutex::default(), Notify::new());
+        let (fanout, copies, copied) = (Mutex::default(), Mutex::default(), Notify::new());
         let timeline = tokio::sync::Mutex::new(None);
-        Self { inner: Arc::new(Inner { raft, options, ledger, copies, copied, timeline, stop }) }
+        Self { inner: Arc::new(Inner { raft, options, ledger, fanout, copies, copied, timeline, stop }) }
     }
 
     /// Works off the background duties until the manager's token is cancelled.
@@ -145,6 +148,7 @@ impl SessionManager {
             tokio::join!(
                 recovery::begin_timelines(inner),
                 inner.raft.keep_catalog(),
+                background::wake_sessions(inner),
                 background::mark_down(inner),
                 background::place(inner),
                 background::move_partitions(inner),
@@ -165,6 +169,13 @@ impl SessionManager {
 }
 
 impl Inner {
+    /// The fan-out at the newest state, which is read under its lock so that it never goes back.
+    fn fanout(&self) -> MutexGuard<'_, Fanout> {
+        let mut fanout = self.fanout.lock();
+        fanout.advance(self.raft.state());
+        fanout
+    }
+
     /// The term in which this scheduler leads now, if it does.
     fn term_led(&self) -> Option<u64> {
         let receiver = self.raft.leadership();

@@ -190,10 +190,13 @@ impl Session {
             scheduler_urls: inner.options.scheduler_urls.clone(),
         }))
         .await?;
-        let mut states = inner.raft.watch();
+        let inbox = inner.fanout().subscribe(&held.id);
         let mut leadership = inner.raft.leadership();
         loop {
-            let state = Arc::clone(&states.borrow_and_update());
+            let (state, changed) = inner.fanout().take(&inbox);
+            if held.feed.observe_changed(&state, changed) {
+                held.claims.reconsider();
+            }
             self.tell_cluster(held, &state).await?;
             self.correct(held, &state)?;
             let mut due = self.tell_changes(held).await?;
@@ -242,11 +245,7 @@ impl Session {
                         tracing::warn!(executor = %held.id, %error, "what the executor reports could not be written yet");
                     }
                 }
-                changed = states.changed() => {
-                    if changed.is_err() {
-                        return Err(End::Quiet("this scheduler is stopping"));
-                    }
-                }
+                () = inbox.filled.notified() => {}
                 changed = leadership.changed() => {
                     if changed.is_err() {
                         return Err(End::Quiet("this scheduler is stopping"));
@@ -292,10 +291,7 @@ impl Session {
 
     /// Starts writing a correction if the state differs from what this session knows: the executor is alive, and can
     /// serve what its last beat said. One at a time and not too often, so that reports are bundled.
-    fn correct(&self, held: &mut Held, state: &Arc<ClusterState>) -> Ended<()> {
-        if held.feed.observe(state) {
-            held.claims.reconsider();
-        }
+    fn correct(&self, held: &mut Held, state: &ClusterState) -> Ended<()> {
         if held.correction.is_some() {
             return Ok(());
         }

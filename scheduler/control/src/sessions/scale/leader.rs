@@ -1,10 +1,13 @@
 //! A leader without I/O, and executors that serve at once whatever they are assigned.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ancho_core::{
     durability::REPLICAS,
     error::{Error, Result},
-    ids::{RequestId, TableId, WriteId},
+    ids::{ExecutorId, RequestId, TableId, WriteId},
     release::Release,
 };
 use ancho_proto::v1::{self, session_down::Body as Down, session_up::Body as Up};
@@ -16,6 +19,7 @@ use crate::{
     placement::{self, PlacementPolicy},
     sessions::{
         claims::{Claims, Correction},
+        fanout::{Fanout, Inbox},
         feed::{Due, Feed},
         relevance,
     },
@@ -33,11 +37,19 @@ const MOST_ROUNDS: usize = 1_000;
 struct Link {
     claims: Claims,
     feed: Feed,
+    inbox: Arc<Inbox>,
     /// Of the executor's last heartbeat.
     sequence: u64,
 }
 
 impl Link {
+    fn look(&mut self, fanout: &Fanout) {
+        let (state, changed) = fanout.take(&self.inbox);
+        if self.feed.observe_changed(&state, changed) {
+            self.claims.reconsider();
+        }
+    }
+
     /// The executor says what it serves now. Answers the bytes of that.
     fn beat(&mut self, loaded: Vec<v1::Loaded>, unloaded: Vec<u64>) -> Result<usize> {
         self.sequence += 1;
@@ -68,18 +80,21 @@ impl Link {
     }
 }
 
+#[derive(Default)]
 pub(super) struct Leader {
     state: Arc<ClusterState>,
     executors: usize,
-    links: Vec<Link>,
+    fanout: Fanout,
+    links: BTreeMap<ExecutorId, Link>,
+    /// The sessions that have something to do.
+    awake: BTreeSet<ExecutorId>,
     cost: Cost,
 }
 
 impl Leader {
     /// The state of a cluster of this size, without sessions.
     pub(super) fn build(size: Size) -> Result<Self> {
-        let mut leader =
-            Self { state: Arc::default(), executors: size.executors, links: Vec::new(), cost: Cost::default() };
+        let mut leader = Self { executors: size.executors, ..Self::default() };
         leader.apply(Command::InitCluster { cluster_id: "scale".into() })?;
         leader.apply(Command::RaiseClusterVersion { to: Release::BUILT.cluster_versions.max })?;
         for number in 0..size.executors {
@@ -103,11 +118,14 @@ impl Leader {
     pub(super) fn open_sessions(&mut self) -> Result<usize> {
         let mut largest = 0;
         for hello in (0..self.executors).map(hello) {
-            let mut link = Link { feed: Feed::new(&hello), claims: Claims::new(hello), sequence: 0 };
+            let id = ExecutorId(hello.executor_id.clone());
+            let inbox = self.fanout.subscribe(&id);
+            let mut link = Link { feed: Feed::new(&hello), claims: Claims::new(hello), inbox, sequence: 0 };
             link.claims.take(v1::Beat::default());
-            link.feed.observe(&self.state);
+            link.look(&self.fanout);
             largest = largest.max(link.tell(&mut self.cost)?);
-            self.links.push(link);
+            self.awake.insert(id.clone());
+            self.links.insert(id, link);
         }
         self.settle()?;
         Ok(largest)
@@ -126,9 +144,10 @@ impl Leader {
 
     /// Answers its bytes.
     pub(super) fn idle_heartbeat(&mut self) -> Result<usize> {
-        let bytes = self.links[0].beat(Vec::new(), Vec::new())?;
-        self.links[0].feed.observe(&self.state);
-        match self.links[0].claims.check(&self.state) {
+        let link = self.links.values_mut().next().ok_or_else(|| Error::internal("there is no session"))?;
+        let bytes = link.beat(Vec::new(), Vec::new())?;
+        link.look(&self.fanout);
+        match link.claims.check(&self.state) {
             Correction::None => Ok(bytes),
             other => Err(Error::internal(format!("an idle heartbeat calls for {other:?}"))),
         }
@@ -163,7 +182,7 @@ impl Leader {
     }
 
     pub(super) fn lose_an_executor(&mut self) -> Result<()> {
-        let lost = self.links.swap_remove(0).claims;
+        let lost = self.links.pop_first().ok_or_else(|| Error::internal("there is no session"))?.1.claims;
         self.apply(lost.farewell(true))?;
         self.place(&PlacementPolicy { given_up: BTreeSet::from([lost.id]), ..PlacementPolicy::default() })
     }
@@ -182,7 +201,7 @@ impl Leader {
         Err(Error::internal("placement does not come to an end"))
     }
 
-    /// Applies an entry while the former state is still shared, and shows the new one to every session.
+    /// Applies an entry while the former state is still shared, and shows the new one to the sessions that it concerns.
     fn apply(&mut self, command: Command) -> Result<()> {
         let mut request = request(command);
         placement::stamp(&self.state, &mut request);
@@ -192,11 +211,12 @@ impl Leader {
         let mut state = ClusterState::clone(&self.state);
         state.apply(request).outcome?;
         self.state = Arc::new(state);
-        for link in &mut self.links {
+        for executor in self.fanout.advance(Arc::clone(&self.state)) {
+            let Some(link) = self.links.get_mut(&executor) else { continue };
             let before = link.feed.examined();
-            if link.feed.observe(&self.state) {
-                link.claims.reconsider();
-            }
+            link.look(&self.fanout);
+            self.cost.woken += 1;
+            self.awake.insert(executor);
             self.cost.examined += link.feed.examined() - before;
         }
         Ok(())
@@ -206,12 +226,14 @@ impl Leader {
     fn settle(&mut self) -> Result<()> {
         for _ in 0..MOST_ROUNDS {
             let mut corrections = Vec::new();
-            for link in &mut self.links {
+            for executor in std::mem::take(&mut self.awake) {
+                let Some(link) = self.links.get_mut(&executor) else { continue };
                 if link.feed.due() != Due::Nothing {
                     link.tell(&mut self.cost)?;
                 }
                 if let Correction::Write(command) = link.claims.check(&self.state) {
                     corrections.push(*command);
+                    self.awake.insert(executor);
                 }
             }
             if corrections.is_empty() {

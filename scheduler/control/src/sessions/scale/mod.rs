@@ -85,6 +85,8 @@ pub struct Cost {
     pub largest_message_bytes: usize,
     /// Assignments that sessions compared with what their executors know.
     pub examined: u64,
+    /// Sessions that looked at an entry.
+    pub woken: usize,
 }
 
 impl Report {
@@ -143,6 +145,7 @@ pub fn run(size: Size) -> Result<Report> {
         time: all.time / SAMPLES,
         entries: all.entries / SAMPLES as usize,
         messages: all.messages / SAMPLES as usize,
+        woken: all.woken / SAMPLES as usize,
         examined: all.examined / u64::from(SAMPLES),
         ..all
     };

@@ -6,8 +6,9 @@ fn check(size: Size) -> Report {
     let held = size.partitions * size.replicas / size.executors;
     assert!(report.heartbeat_bytes < 32, "{report:?}");
     assert!(report.whole_assignment_bytes < 2_000 + held * 400, "{report:?}");
-    let Cost { entries, messages, examined, largest_message_bytes, .. } = report.commit;
+    let Cost { entries, messages, examined, woken, largest_message_bytes, .. } = report.commit;
     assert_eq!((entries, messages, examined), (1, size.replicas, size.replicas as u64), "{report:?}");
+    assert_eq!(woken, size.replicas, "{report:?}");
     assert!(largest_message_bytes < 200, "{report:?}");
     // Marked down, replicas dropped, a report of each executor at most, replicas ordered.
     assert!(report.failover.entries <= size.executors + 4, "{report:?}");
