@@ -169,6 +169,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn stored_files_are_read_whole() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../integration/fixtures/executor_records");
+        let (seen, holdings) = SeenFile::open(&dir).unwrap().record();
+        assert_eq!((holdings.tables.len(), holdings.definitions.len()), (2, 1));
+        let written = [(FILE, serde_json::to_vec(&Record { seen })), (ASSIGNED_FILE, serde_json::to_vec(&holdings))];
+        for (name, bytes) in written {
+            assert_eq!(bytes.unwrap(), fs::read(dir.join(name)).unwrap(), "{name}");
+        }
+    }
+
     #[tokio::test]
     async fn a_commit_writes_the_revision_and_not_the_list_of_partitions() {
         let dir = tempfile::tempdir().unwrap();
