@@ -135,6 +135,12 @@ pub(crate) fn fit_in_zone(
             (Ok(fitted), StatementKind::Update) => fitted,
             // 9999-12-31 can be compared with a TIMESTAMP; storing it there fails later.
             (Err(_), StatementKind::Update) if fits_microseconds(column, target) => Arc::clone(column),
+            (Err(reason), StatementKind::Update) if column.len() > 1 => {
+                let row = first_unfit(column, target);
+                let reason = fit(&column.slice(row, 1), target).err().unwrap_or(reason);
+                let place = format!("row {} of {} (no row is applied)", row + 1, column.len());
+                return Err(Error::invalid(format!("parameter ${}: {place}: {reason}", index + 1)));
+            }
             (Err(reason), StatementKind::Update) => return Err(invalid(reason)),
         };
         fields.push(Field::new(format!("${}", index + 1), fitted.data_type().clone(), true));
@@ -143,6 +149,17 @@ pub(crate) fn fit_in_zone(
     let options = RecordBatchOptions::new().with_row_count(Some(given.num_rows()));
     RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options)
         .map_err(|e| Error::internal(format!("parameters do not form rows: {e}")))
+}
+
+/// The first of the values that does not fit, given that one does not.
+fn first_unfit(values: &ArrayRef, wanted: &DataType) -> usize {
+    let (mut first, mut length) = (0, values.len());
+    while length > 1 {
+        let half = length / 2;
+        let fits = fit(&values.slice(first, half), wanted).is_ok();
+        (first, length) = if fits { (first + half, length - half) } else { (first, half) };
+    }
+    first
 }
 
 /// Whether one type is a date or a local time, and the other an instant in another zone than UTC.
@@ -247,6 +264,16 @@ mod tests {
         let given = RecordBatch::try_from_iter_with_nullable([("x", column, true)]).unwrap();
         let wanted = Schema::new(vec![Field::new("$1", wanted.clone(), true)]);
         fit_parameters(&given, &wanted, kind).map(|batch| batch.column(0).data_type().clone())
+    }
+
+    #[test]
+    fn the_first_row_that_does_not_fit_is_named() {
+        for bad in 0..5 {
+            let values = (0..5).map(|row| if row == bad || row == 4 { i64::MAX } else { row });
+            let values = Arc::new(Int64Array::from_iter_values(values));
+            let error = fitted(values, &DataType::Int32, StatementKind::Update).unwrap_err();
+            assert!(error.message.starts_with(&format!("parameter $1: row {} of 5 ", bad + 1)), "{error}");
+        }
     }
 
     #[test]
