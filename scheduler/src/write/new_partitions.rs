@@ -8,7 +8,10 @@ use std::{collections::HashSet, sync::Arc};
 use ancho_common::{
     error::{Condition, Error, Result},
     ids::{PartitionId, TableId},
-    partition::{Partitioner, limit::check_new_partitions},
+    partition::{
+        Partitioner,
+        limit::{MAX_PARTITIONS, check_new_partitions},
+    },
     release::ClusterVersion,
 };
 use ancho_control::{
@@ -16,7 +19,10 @@ use ancho_control::{
     state::{Command, Table},
 };
 use ancho_planner::{attempt::Attempt, refusal::PlanResult, write::without_final_sort};
-use arrow::datatypes::{Field, Schema};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema},
+};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 use futures::TryStreamExt;
 
@@ -49,6 +55,17 @@ impl Writer {
         }
         self.node.ensure_partitions(table.id, missing).await?;
         Ok(())
+    }
+
+    /// Why the table cannot have the partitions that these rows of it need, if they are too many.
+    pub(crate) fn partition_limit_error(&self, table: &Table, rows: &RecordBatch) -> Option<Error> {
+        let existing = table.partitions.len();
+        if existing + rows.num_rows() <= MAX_PARTITIONS {
+            return None;
+        }
+        let parts = self.partitioners.of(table).ok()?.split(rows).ok()?;
+        let missing = parts.iter().filter(|(key, _)| table.partition(key).is_none()).count();
+        check_new_partitions(&table.name.to_string(), existing, missing).err()
     }
 
     /// The partition that a table got last. Later ones have higher ids.

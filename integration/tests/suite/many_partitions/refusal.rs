@@ -55,6 +55,10 @@ fn too_many_partitions_are_refused_and_none_stays() {
             check_refused(client.update(&sql).await).with_context(|| sql.clone())?;
         }
         check_refused(client.append("t", keys(0..TOO_MANY)?).await)?;
+        check_refused(client.update_bound("INSERT INTO t VALUES (?)", keys(0..TOO_MANY)?).await)?;
+        client.update("CREATE TABLE keyed (k BIGINT PRIMARY KEY) PARTITION BY (k)").await?;
+        let skipping = "INSERT INTO keyed VALUES (?) ON CONFLICT DO NOTHING";
+        check_refused(client.update_bound(skipping, keys(0..TOO_MANY)?).await)?;
         let dataset = SpecText::new().dataset("d", &file, &[("file_format", "csv")], &["k"]);
         check_refused(client.apply(&dataset.0).await).context("a dataset")?;
         ensure!(number(&client, "SELECT count(*) FROM system.partitions").await? == 1);

@@ -1,7 +1,8 @@
 //! An update with many bound rows. Those of an `INSERT … VALUES` become one write.
 //!
 //! The outcome is that of running the rows one by one. A write that is refused is tried in halves, so the rows before
-//! a bad one stay, and the bad one gets its error from the ordinary path.
+//! a bad one stay, and the bad one gets its error from the ordinary path. Rows that need too many partitions are
+//! refused as a whole.
 //!
 //! A write that begins at row *i* has the request ID of that row, and its count tells how many rows it covered. So a
 //! repeated request skips what was applied, however that was divided.
@@ -37,6 +38,13 @@ use crate::{
     write::expressions::MAX_LISTED_ROWS,
 };
 
+/// The bound rows of one write.
+struct Bound<'a> {
+    rows: RecordBatch,
+    /// With the first of several writes, those of all: their partitions are counted before any is created.
+    all: Option<&'a RecordBatch>,
+}
+
 /// What came of trying bound rows together. Only the first changed anything.
 enum Tried {
     /// So many of them were written, and changed so many rows.
@@ -47,6 +55,8 @@ enum Tried {
     Refused,
     /// They are to run one by one.
     Declined,
+    /// They need more partitions than the table may have.
+    TooManyPartitions(Error),
 }
 
 impl QueryEngine {
@@ -70,13 +80,15 @@ impl QueryEngine {
             None => 1,
         };
         let (mut done, mut sum) = (0, 0);
+        let mut unchecked = (step < total).then_some(&parameters);
         while done < total {
             let caller = if is_in_transaction { caller.unnamed() } else { caller.with_part(done) };
             let length = step.min(total - done);
             let tried = match list.filter(|_| length > 1) {
                 None => Tried::FirstAlone,
                 Some(list) => {
-                    let (engine, rows) = (self.for_request(caller.context()), parameters.slice(done, length));
+                    let engine = self.for_request(caller.context());
+                    let rows = Bound { rows: parameters.slice(done, length), all: unchecked.take() };
                     let tried = Box::pin(engine.try_together(sql, list, &rows, &caller)).await;
                     tried.map_err(|error| self.failed_at(redacted_error(error, sql), done, length, total))?
                 }
@@ -98,6 +110,8 @@ impl QueryEngine {
                     step = 1;
                     continue;
                 }
+                Tried::TooManyPartitions(error) if done == 0 => return Err(error),
+                Tried::TooManyPartitions(error) => return Err(self.failed_at(error, done, 1, total)),
             };
             sum += changed;
             done += match list.filter(|_| is_named) {
@@ -123,13 +137,13 @@ impl QueryEngine {
         }
     }
 
-    async fn try_together(&self, sql: &str, list: List, parameters: &RecordBatch, caller: &Caller) -> Result<Tried> {
+    async fn try_together(&self, sql: &str, list: List, bound: &Bound<'_>, caller: &Caller) -> Result<Tried> {
         let Ok(engine) = self.hinted(sql) else { return Ok(Tried::Declined) };
         let engine: &Self = &engine;
         let Ok(Statement::Insert(insert)) = engine.parsed(sql).await else { return Ok(Tried::Declined) };
         let insert = &insert;
         let written = engine.write_attempts(|state, attempt| async move {
-            engine.write_together(&attempt, &state, (insert, list), parameters, caller).await
+            engine.write_together(&attempt, &state, (insert, list), bound, caller).await
         });
         let error = match written.await {
             Ok(tried) => return Ok(tried),
@@ -152,7 +166,7 @@ impl QueryEngine {
         attempt: &Attempt,
         state: &ClusterState,
         (insert, list): (&DfStatement, List),
-        parameters: &RecordBatch,
+        Bound { rows: parameters, all }: &Bound<'_>,
         caller: &Caller,
     ) -> PlanResult<Tried> {
         if caller.may_repeat() {
@@ -174,9 +188,13 @@ impl QueryEngine {
             .filter(|template| template.parameters.fields().len() == parameters.num_columns())
             .filter(|template| template.takes(parameters));
         let Some(template) = template else { return Ok(Tried::Declined) };
-        let Ok(rows) = template.rows(parameters.columns(), parameters.num_rows(), Some(attempt.session())) else {
-            return Ok(Tried::Refused);
-        };
+        let stored =
+            |bound: &RecordBatch| template.rows(bound.columns(), bound.num_rows(), Some(attempt.session())).ok();
+        let Some(rows) = stored(parameters) else { return Ok(Tried::Refused) };
+        if let Some(error) = self.writer().partition_limit_error(&table, all.and_then(stored).as_ref().unwrap_or(&rows))
+        {
+            return Ok(Tried::TooManyPartitions(error));
+        }
         let bound = apart.independent_rows(attempt, &rows).unwrap_or(0) / list.rows;
         match bound {
             0 => return Ok(Tried::Declined),
