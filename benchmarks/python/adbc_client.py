@@ -1,7 +1,8 @@
 """Times short statements through the ADBC Flight SQL driver, and checks every answer.
 
 Arguments: the operation, the cluster's URL, a number of rows, and the seconds to measure for. Prints a JSON object with
-the seconds of each run, by what was run. The candidates take turns, and a first turn is not counted.
+the seconds of each run, by what was run, and this process's CPU seconds per run of each turn. The candidates take
+turns, and a first turn is not counted.
 
 `lookups` reads the table `numbers`, whose rows are (k, k * 7, 'row k'). `executemany` creates its own tables.
 """
@@ -28,10 +29,12 @@ CLOSE = flight.Action("ClosePreparedStatement", bytes([0x0A, len(CLOSE_TYPE)]) +
 def in_turns(candidates: dict[str, Callable[[], object]], runs_per_turn: int, seconds: float) -> Samples:
     def turn(samples: Samples) -> None:
         for name, candidate in candidates.items():
+            cpu = time.process_time()
             for _ in range(runs_per_turn):
                 start = time.perf_counter()
                 candidate()
                 samples.setdefault(name, []).append(time.perf_counter() - start)
+            samples.setdefault(f"{name} CPU", []).append((time.process_time() - cpu) / runs_per_turn)
 
     turn({})
     timed: Samples = {}
