@@ -151,7 +151,11 @@ fn skipped_zones_cached_segments_and_superseded_rows_are_counted() {
 
         client.update("CREATE TABLE u (k BIGINT PRIMARY KEY)").await?;
         client.update("INSERT INTO u VALUES (1), (1), (2), (1)").await?;
-        ensure!((cluster.metric("dataset_acceleration_rows_superseded").await? - 2.0).abs() < 0.5);
+        // A small insert is answered before its owner publishes it.
+        wait_until("two superseded rows are counted", Duration::from_secs(30), || async {
+            Ok(((cluster.metric("dataset_acceleration_rows_superseded").await? - 2.0).abs() < 0.5).then_some(()))
+        })
+        .await?;
         wait_until("the cache is in the metrics", Duration::from_secs(30), || async {
             Ok((cluster.metric("cayenne_segment_cache_reads_total").await? > 0.0).then_some(()))
         })
