@@ -124,13 +124,13 @@ mod tests {
         sessions::feed::Feed,
         state::{
             Command, MoveAction, MoveStep, TableName,
-            testing::{Cluster, id, new_table, register, write},
+            testing::{Cluster, id, new_table, write},
         },
     };
 
     #[test]
     fn a_commit_wakes_only_its_parties_and_they_are_told_what_a_full_comparison_finds() {
-        let mut cluster = Cluster::with_executors(&["a", "b"]);
+        let mut cluster = Cluster::with_executors(&["a", "b", "c"]);
         let table = cluster.create(new_table("t", 6, &["a", "b"]));
         let mut fanout = Fanout::default();
         let mut sessions = ["a", "b", "c"].map(|name| {
@@ -153,7 +153,6 @@ mod tests {
             assert_eq!(woken(&cluster), owner);
         }
 
-        cluster.ok(register("c", "1"));
         cluster.load_all();
         assert_eq!(woken(&cluster), "abc");
         cluster.ok(placement::moves::due(&cluster.0, &PlacementPolicy::default()).into_command());
