@@ -9,7 +9,7 @@ use ancho_common::{
     error::{Condition, Error, Result},
     ids::{PartitionId, TableId},
     partition::{
-        Partitioner,
+        PartitionKey, Partitioner,
         limit::{MAX_PARTITIONS, check_new_partitions},
     },
     release::ClusterVersion,
@@ -31,6 +31,25 @@ use super::{Writer, fitting::Fitting};
 /// Partitions that one entry of the log removes.
 const PER_ENTRY: usize = 500;
 
+/// The keys of some rows for which their table has no partition.
+#[derive(Default)]
+struct MissingKeys {
+    seen: HashSet<PartitionKey>,
+    in_order: Vec<PartitionKey>,
+}
+
+impl MissingKeys {
+    /// Adds those of more rows, and fails if the table cannot have them all.
+    fn add(&mut self, table: &Table, partitioner: &Partitioner, rows: &RecordBatch) -> Result<()> {
+        for (key, _) in partitioner.split(rows)? {
+            if table.partition(&key).is_none() && self.seen.insert(key.clone()) {
+                self.in_order.push(key);
+            }
+        }
+        check_new_partitions(&table.name.to_string(), table.partitions.len(), self.in_order.len())
+    }
+}
+
 impl Writer {
     /// Creates the partitions for all rows of a plan that has the table's columns, or none if they are too many.
     pub(super) async fn create_partitions(
@@ -44,28 +63,25 @@ impl Writer {
         let mut batches = Box::pin(attempt.stream(plan)).await?;
         let state = self.node.state();
         let table = state.tables.get(&table.id).map_or(table, Arc::as_ref);
-        let (name, mut seen, mut missing) = (table.name.to_string(), HashSet::new(), Vec::new());
+        let mut missing = MissingKeys::default();
         while let Some(batch) = batches.try_next().await? {
-            for (key, _) in partitioner.split(&fitting.fit(&batch)?)? {
-                if table.partition(&key).is_none() && seen.insert(key.clone()) {
-                    missing.push(key);
-                }
-            }
-            check_new_partitions(&name, table.partitions.len(), missing.len())?;
+            missing.add(table, &partitioner, &fitting.fit(&batch)?)?;
         }
-        self.node.ensure_partitions(table.id, missing).await?;
+        self.node.ensure_partitions(table.id, missing.in_order).await?;
         Ok(())
     }
 
     /// Why the table cannot have the partitions that these rows of it need, if they are too many.
     pub(crate) fn partition_limit_error(&self, table: &Table, rows: &RecordBatch) -> Option<Error> {
-        let existing = table.partitions.len();
-        if existing + rows.num_rows() <= MAX_PARTITIONS {
+        if table.partitions.len() + rows.num_rows() <= MAX_PARTITIONS {
             return None;
         }
-        let parts = self.partitioners.of(table).ok()?.split(rows).ok()?;
-        let missing = parts.iter().filter(|(key, _)| table.partition(key).is_none()).count();
-        check_new_partitions(&table.name.to_string(), existing, missing).err()
+        let partitioner = self.partitioners.of(table).ok()?;
+        if partitioner.enumerated_keys().is_some_and(|keys| keys.len() <= MAX_PARTITIONS) {
+            return None;
+        }
+        let error = MissingKeys::default().add(table, &partitioner, rows).err()?;
+        (error.condition == Some(Condition::LimitExceeded)).then_some(error)
     }
 
     /// The partition that a table got last. Later ones have higher ids.
