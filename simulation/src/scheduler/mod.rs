@@ -19,6 +19,7 @@ use ancho_control::{
     placement::{self, PlacementPolicy},
     sessions::{
         absence::Absence,
+        fanout::Fanout,
         ledger::Ledger,
         moving::{Copies, MoveWatch, MovingOptions},
         sweep_interval,
@@ -64,6 +65,7 @@ pub struct Scheduler {
     /// The term whose sessions are open here.
     led: Option<u64>,
     sessions: BTreeMap<u64, Session>,
+    fanout: Fanout,
     proposals: BTreeMap<u64, Proposal>,
     /// Entries written here that are not applied yet: term and proposal.
     written: BTreeMap<u64, (u64, u64)>,
@@ -99,6 +101,7 @@ impl Scheduler {
             swept: context.now,
             led: None,
             sessions: BTreeMap::new(),
+            fanout: Fanout::default(),
             proposals: BTreeMap::new(),
             written: BTreeMap::new(),
             indices: BTreeMap::new(),

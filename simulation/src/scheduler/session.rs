@@ -5,11 +5,15 @@ use std::{
 };
 
 use ancho_common::release::VersionRange;
-use ancho_control::sessions::{
-    assignments::assignments,
-    claims::{Claims, Correction},
-    feed::{Due, Feed},
-    ledger::{SessionKey, Standing},
+use ancho_control::{
+    sessions::{
+        assignments::assignments,
+        claims::{Claims, Correction},
+        fanout::{Fanout, Inbox},
+        feed::{Due, Feed},
+        ledger::{SessionKey, Standing},
+    },
+    state::ClusterState,
 };
 use ancho_proto::v1::{Beat, session_down::Body};
 use tokio::time::Instant as LedgerInstant;
@@ -35,9 +39,19 @@ pub(super) struct Session {
     key: SessionKey,
     welcomed: bool,
     feed: Feed,
+    inbox: Arc<Inbox>,
     told_at: Instant,
     correcting: bool,
     correct_from: Instant,
+}
+
+impl Session {
+    /// Takes in the changes up to `state`. True: the claims need another check.
+    fn observe(&mut self, fanout: &mut Fanout, state: &Arc<ClusterState>) -> bool {
+        fanout.advance(Arc::clone(state));
+        let (state, changed) = fanout.take(&self.inbox);
+        self.feed.observe_changed(&state, changed)
+    }
 }
 
 impl Scheduler {
@@ -60,6 +74,7 @@ impl Scheduler {
                 let session = Session {
                     executor,
                     feed: Feed::new(&claims.hello),
+                    inbox: self.fanout.subscribe(&claims.id),
                     claims,
                     term,
                     key,
@@ -133,7 +148,7 @@ impl Scheduler {
         }
         let Some(session) = self.sessions.get_mut(&connection) else { return };
         session.welcomed = true;
-        session.feed.observe(&self.state);
+        session.observe(&mut self.fanout, &self.state);
         context.send(Node::Executor(session.executor), Message::Down(connection, Down::Welcome));
         self.tell(connection, context);
     }
@@ -157,7 +172,7 @@ impl Scheduler {
     fn correct(&mut self, connection: u64, context: &mut Context<'_>) {
         let standing = self.standing(connection);
         let Some(session) = self.sessions.get_mut(&connection) else { return };
-        if session.feed.observe(&self.state) {
+        if session.observe(&mut self.fanout, &self.state) {
             session.claims.reconsider();
         }
         if session.correcting || !session.welcomed {

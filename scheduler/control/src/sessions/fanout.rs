@@ -18,7 +18,7 @@ use crate::state::ClusterState;
 
 /// What changed for one session since it last looked.
 #[derive(Debug)]
-pub(super) struct Inbox {
+pub struct Inbox {
     changed: Mutex<Changed>,
     pub(super) filled: Notify,
 }
@@ -35,8 +35,9 @@ impl Inbox {
     }
 }
 
+/// The inboxes of all sessions.
 #[derive(Debug, Default)]
-pub(super) struct Fanout {
+pub struct Fanout {
     /// The inboxes have all changes up to this state.
     state: Arc<ClusterState>,
     /// A session that was replaced may last a moment beside its successor.
@@ -45,14 +46,14 @@ pub(super) struct Fanout {
 
 impl Fanout {
     /// An inbox that is filled until it is dropped.
-    pub(super) fn subscribe(&mut self, executor: &ExecutorId) -> Arc<Inbox> {
+    pub fn subscribe(&mut self, executor: &ExecutorId) -> Arc<Inbox> {
         let inbox = Arc::new(Inbox { changed: Mutex::new(Changed::Anything), filled: Notify::new() });
         self.inboxes.entry(executor.clone()).or_default().push(Arc::downgrade(&inbox));
         inbox
     }
 
     /// Passes on what changed up to a newer state. Returns the executors that it concerns.
-    pub(super) fn advance(&mut self, state: Arc<ClusterState>) -> BTreeSet<ExecutorId> {
+    pub fn advance(&mut self, state: Arc<ClusterState>) -> BTreeSet<ExecutorId> {
         let former = std::mem::replace(&mut self.state, state);
         if Arc::ptr_eq(&former, &self.state) || self.inboxes.is_empty() {
             return BTreeSet::new();
@@ -79,7 +80,7 @@ impl Fanout {
     }
 
     /// Empties an inbox. Returns the state up to which it had the changes, and those.
-    pub(super) fn take(&self, inbox: &Inbox) -> (Arc<ClusterState>, Changed) {
+    pub fn take(&self, inbox: &Inbox) -> (Arc<ClusterState>, Changed) {
         let changed = std::mem::replace(&mut *inbox.changed.lock(), Changed::Partitions(BTreeSet::new()));
         (Arc::clone(&self.state), changed)
     }

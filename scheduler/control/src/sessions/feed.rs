@@ -25,13 +25,15 @@ pub const MESSAGE_BYTES: usize = 1 << 20;
 /// Messages for more partitions than this take too long for a network thread.
 const MANY: usize = 128;
 
-pub(super) type Key = (TableId, PartitionId);
+/// A partition, with its table.
+pub type Key = (TableId, PartitionId);
 
 /// What is known of the changes since the last state that a feed looked at.
 #[derive(Debug)]
-pub(super) enum Changed {
+pub enum Changed {
     /// Nothing else concerns the executor.
     Partitions(BTreeSet<Key>),
+    /// The states have to be compared.
     Anything,
 }
 
@@ -190,7 +192,7 @@ impl Feed {
     }
 
     /// As [`observe`](Self::observe), without comparing the states if the changes are known.
-    pub(super) fn observe_changed(&mut self, state: &Arc<ClusterState>, changed: Changed) -> bool {
+    pub fn observe_changed(&mut self, state: &Arc<ClusterState>, changed: Changed) -> bool {
         let keys = match changed {
             Changed::Partitions(keys) if !self.whole => keys,
             _ => return self.observe(state),

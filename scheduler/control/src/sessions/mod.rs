@@ -26,7 +26,7 @@ pub mod absence;
 pub mod assignments;
 mod background;
 pub mod claims;
-mod fanout;
+pub mod fanout;
 pub mod feed;
 pub mod ledger;
 pub mod loads;
