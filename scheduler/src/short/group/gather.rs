@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::{
     sync::Notify,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout},
 };
 
 /// The wait ends when no insert has arrived for this long.
@@ -15,12 +15,18 @@ const MAX_WAIT: Duration = Duration::from_millis(10);
 
 /// Waits while `is_incomplete` and inserts keep arriving, but no longer than the last write took: that is all it can save.
 pub(super) async fn gather(arrived: &Notify, is_incomplete: impl Fn() -> bool, last_write: Duration) {
-    let end = Instant::now() + last_write.min(MAX_WAIT);
-    while is_incomplete() && Instant::now() < end {
-        if timeout_at(end.min(Instant::now() + MAX_GAP), arrived.notified()).await.is_err() {
+    let start = Instant::now();
+    while is_incomplete()
+        && let Some(wait) = next_wait(start.elapsed(), last_write)
+    {
+        if timeout(wait, arrived.notified()).await.is_err() {
             return;
         }
     }
+}
+
+fn next_wait(waited: Duration, last_write: Duration) -> Option<Duration> {
+    Some(last_write.min(MAX_WAIT).saturating_sub(waited).min(MAX_GAP)).filter(|wait| !wait.is_zero())
 }
 
 #[cfg(test)]
@@ -32,6 +38,16 @@ mod tests {
     use super::*;
 
     const SLOW_WRITE: Duration = Duration::from_secs(3600);
+
+    #[test]
+    fn a_wait_is_bounded_by_the_gap_the_total_and_the_last_write() {
+        let ms = Duration::from_millis;
+        assert_eq!(next_wait(ms(0), SLOW_WRITE), Some(ms(2)));
+        assert_eq!(next_wait(ms(9), SLOW_WRITE), Some(ms(1)));
+        assert_eq!(next_wait(ms(10), SLOW_WRITE), None);
+        assert_eq!(next_wait(ms(3), ms(4)), Some(ms(1)));
+        assert_eq!(next_wait(ms(5), ms(4)), None);
+    }
 
     #[tokio::test]
     async fn a_complete_group_does_not_wait() {
