@@ -32,9 +32,9 @@ impl ShortBench {
         let empty = ("empty Flight call", samples.median("empty")? * 1e6);
         for (name, sample, aim) in [
             ("look-up through ADBC, bound key", "bound", Some(8.0)),
-            ("  CPU time of the client", "bound CPU", None),
+            ("  client's CPU time, bound key", "bound CPU", None),
             ("look-up through ADBC, literal key", "literal", Some(8.0)),
-            ("  CPU time of the client", "literal CPU", None),
+            ("  client's CPU time, literal key", "literal CPU", None),
             ("  SELECT 1", "constant", None),
             ("  ListActions", "list_actions", None),
         ] {
