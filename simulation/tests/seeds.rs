@@ -55,7 +55,8 @@ fn add(total: &mut Counts, counts: Counts) {
 #[test]
 fn seeds_that_have_found_something_pass() {
     // A move whose new owner lost a commit never ended; a publisher whose lease was over read a newer state than its successor.
-    for seed in [513, 992] {
+    // A message overtook those that waited for a paused executor.
+    for seed in [513, 992, 80, 149] {
         assert_eq!(run(seed, false).broken, None, "seed {seed}");
     }
 }

@@ -12,6 +12,7 @@ pub(super) enum Event {
     Start(Node),
     Open(Vec<(Node, Node)>),
     Clear,
+    Resume(Node),
 }
 
 /// An event and its time; of two at the same time the one that was put first comes first.

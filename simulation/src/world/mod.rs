@@ -5,7 +5,7 @@ mod trouble;
 
 use std::{
     cmp::Reverse,
-    collections::BinaryHeap,
+    collections::{BTreeMap, BinaryHeap},
     fmt::Write as _,
     time::{Duration, Instant},
 };
@@ -51,6 +51,8 @@ pub struct World {
     rng: StdRng,
     zero: Instant,
     network: Network,
+    /// The messages that reached a paused process, in order.
+    held: BTreeMap<Node, Vec<Event>>,
     schedulers: Vec<Process<Scheduler>>,
     logs: Vec<Stored>,
     executors: Vec<Process<Executor>>,
@@ -83,6 +85,7 @@ impl World {
             rng,
             zero,
             network: Network::default(),
+            held: BTreeMap::new(),
             schedulers: Vec::new(),
             logs: vec![Stored::default(); members],
             executors: Vec::new(),
@@ -210,14 +213,17 @@ impl World {
                 }
             }
             Event::Clear => self.network.clear(),
+            Event::Resume(node) => self.resume(node),
             Event::Deliver { from, to, start, message } => {
                 if self.is_late(to, start) {
                     return;
                 }
                 let until = *self.paused(to);
                 if until > self.now {
-                    return self.push(until, Event::Deliver { from, to, start, message });
+                    self.held.entry(to).or_default().push(Event::Deliver { from, to, start, message });
+                    return self.push(until, Event::Resume(to));
                 }
+                self.resume(to);
                 if self.trace.is_some() && worth_telling(&message) {
                     self.say(|| format!("{from:?} → {to:?}: {}", shortened(&message)));
                 }
@@ -241,6 +247,17 @@ impl World {
                     Running::Client(client) => client.remind(timer, context),
                 });
             }
+        }
+    }
+
+    /// Delivers what was held. A pause may be prolonged or end early, and no message of a connection may overtake another.
+    fn resume(&mut self, node: Node) {
+        let until = *self.paused(node);
+        if until > self.now {
+            return self.push(until, Event::Resume(node));
+        }
+        for event in self.held.remove(&node).unwrap_or_default() {
+            self.handle(event);
         }
     }
 
