@@ -3,7 +3,7 @@ use std::{fs, time::Duration};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{run, turns, wait_until};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use tokio::time::sleep;
 
 use super::{Capped, chained, joined, nested};
@@ -120,16 +120,17 @@ fn planning_ends_at_its_time_limit() {
     });
 }
 
-/// The clock ticks of processor time that a process takes in one second.
-async fn ticks_per_second(pid: u32) -> anyhow::Result<u64> {
-    let ticks = || -> anyhow::Result<u64> {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        let fields = stat.rsplit_once(')').context("no name")?.1.split_whitespace();
-        fields.skip(11).take(2).map(|field| Ok(field.parse::<u64>()?)).sum()
-    };
-    let before = ticks()?;
-    sleep(Duration::from_secs(1)).await;
-    Ok(ticks()? - before)
+/// Whether a thread of a process is runnable for a whole second. Its CPU time would depend on the machine's other work.
+async fn is_computing(pid: u32) -> anyhow::Result<bool> {
+    let mut threads: Vec<_> = fs::read_dir(format!("/proc/{pid}/task"))?.collect::<Result<_, _>>()?;
+    for _ in 0..20 {
+        threads.retain(|thread| {
+            let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('R'))
+        });
+        sleep(Duration::from_millis(50)).await;
+    }
+    Ok(!threads.is_empty())
 }
 
 #[test]
@@ -139,10 +140,10 @@ fn planning_ends_when_the_client_has_left() {
         let t = Capped::start("1h").await?;
         let scheduler = t.cluster.pids()[0];
         let connection = t.send(&slow_to_plan()).await?;
-        let busy = || async { Ok((ticks_per_second(scheduler).await? > 20).then_some(())) };
+        let busy = || async { Ok(is_computing(scheduler).await?.then_some(())) };
         wait_until("the scheduler plans", Duration::from_secs(60), busy).await?;
         drop(connection);
-        let idle = || async { Ok((ticks_per_second(scheduler).await? < 8).then_some(())) };
+        let idle = || async { Ok((!is_computing(scheduler).await?).then_some(())) };
         wait_until("the scheduler is idle", Duration::from_secs(60), idle).await?;
         t.finish().await
     });
