@@ -1,6 +1,9 @@
 //! The section `runtime`. Nodes are configured by flags, so only its keys about datasets and snapshots have an effect.
 use super::{refresh_keys::READY_STATES, snapshots::Defaults, stored};
-use crate::fields::{Fields, Problems};
+use crate::{
+    fields::{Fields, Problems},
+    table_options::moot,
+};
 
 /// Refused, since with only a warning the user would believe that the cluster is protected.
 const SECURITY_KEYS: [(&str, &str); 2] = [
@@ -28,6 +31,14 @@ impl Runtime {
             if let Some(mut params) = fields.section("params", problems) {
                 let pool = params.one_of(stored::THREAD_POOL, &["sql_engine", "enabled", "disabled"], problems);
                 runtime.shares_threads = pool == Some("disabled");
+                for name in moot::runtime_names() {
+                    let Some((path, text)) = params.scalar(name, problems) else { continue };
+                    match moot::notice(name, &text) {
+                        Some(Ok(notice)) => problems.warn(&path, notice),
+                        Some(Err(problem)) => problems.add(&path, problem),
+                        None => {}
+                    }
+                }
                 params.finish_with_warnings(problems);
             }
             for (key, problem) in SECURITY_KEYS {

@@ -10,7 +10,7 @@ pub use crate::table_options::{
 use crate::{
     fields::{KeyPath, Problems, kind, scalar},
     snapshot::SnapshotLocation,
-    table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, snapshots::SnapshotPolicy},
+    table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, moot, snapshots::SnapshotPolicy},
 };
 
 /// Where a table's own options have its snapshots go, if they say so.
@@ -106,6 +106,17 @@ pub(super) fn read(
             problems.add(&path, format!("a single value is needed here, not {}", kind(value)));
             continue;
         };
+        match moot::notice(&key, &text) {
+            Some(Ok(notice)) => {
+                problems.warn(&path, notice);
+                continue;
+            }
+            Some(Err(problem)) => {
+                problems.add(&path, problem);
+                continue;
+            }
+            None => {}
+        }
         match check_param(&key, &text) {
             Ok(()) => {
                 params.insert(key.clone(), text.trim().to_owned());

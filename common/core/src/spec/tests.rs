@@ -188,10 +188,6 @@ fn values_of_engine_parameters_are_checked() {
     assert!(both.starts_with("datasets[0].acceleration.params.cayenne_cluster_by: "), "{both}");
     // Known, and not of one dataset: the way out is named.
     for (key, value, part) in [
-        ("cayenne_file_path", "/tmp", "data directory"),
-        ("cayenne_footer_cache_mb", "64", "--footer-cache"),
-        ("cayenne_segment_cache_mb", "64", "--segment-cache"),
-        ("cayenne_compaction_memory_fraction", "0.2", "--compaction-memory-fraction"),
         ("cayenne_datalake_clustering_columns", "a", "`cayenne_cluster_by`"),
         ("time_column", "at", "beside `name`"),
     ] {

@@ -2,47 +2,32 @@
 use super::{
     AUTO, Group, INDEXES, OPTIONS, OptionSpec, TIME_COLUMN,
     durability::{DURABILITY, REPLICAS},
-    values::{
-        Columns,
-        Number::{AtLeast, AtMost},
-        Refused, Values, Words,
-    },
+    moot,
+    values::{Number::AtMost, Refused, Values, Words},
 };
 use crate::fields::nearest;
 
 const NOT_OFFERED: &str = "this parameter is known but not offered by this version: remove it";
-const PLACED_BY_EXECUTORS: &str = "executors keep partitions below their own data directory: remove it";
-const ENGINE_WIDE: &str = "this is a setting of the whole engine, not of one dataset: remove it";
-const FOOTER_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --footer-cache";
-const SEGMENT_CACHE: &str = "executors have one cache for all tables: remove it, and start them with --segment-cache";
-const COMPACTION_SHARE: &str = "compaction has one share of an executor's memory: remove it, and start executors with --compaction-memory-fraction";
 const RENAMED_CLUSTERING: &str = "this parameter is withdrawn: write `cayenne_cluster_by`";
 
 /// Parameters that the format knows. They are refused rather than ignored; a wrong value is reported first.
 const UNSUPPORTED: &[(&str, &dyn Values)] = &[
-    ("cayenne_bake_deletion_index_trigger", &AtLeast(1, &[])),
-    ("cayenne_compaction_memory_fraction", &Refused(COMPACTION_SHARE)),
     ("cayenne_datalake_clustering_columns", &Refused(RENAMED_CLUSTERING)),
     ("cayenne_delta_encoding", &AtMost(10, AUTO)),
-    ("cayenne_file_path", &Refused(PLACED_BY_EXECUTORS)),
-    ("cayenne_filter_propagation", &Refused(ENGINE_WIDE)),
-    ("cayenne_footer_cache_mb", &Refused(FOOTER_CACHE)),
     ("cayenne_force_view_types", &Words(&[("true", true), ("false", false)])),
-    ("cayenne_metadata_dir", &Refused(PLACED_BY_EXECUTORS)),
-    ("cayenne_optimizer_rules", &Refused(ENGINE_WIDE)),
-    ("cayenne_segment_cache_mb", &Refused(SEGMENT_CACHE)),
-    ("cayenne_shard_key_columns", &Columns),
-    ("cayenne_upload_concurrency", &AtLeast(1, AUTO)),
 ];
 
 /// Families of parameters that the format knows and Ancho does not offer yet.
-const NOT_YET: [&str; 5] = ["cayenne_s3_", "cayenne_datalake_", "cayenne_cdc_", "cayenne_metastore_", "cayenne_sort_"];
+const NOT_YET: [&str; 2] = ["cayenne_s3_", "cayenne_datalake_"];
 
 /// Whether a table may have this engine parameter with this value.
 ///
 /// # Errors
 /// Says why not, and what to write.
 pub fn check_param(name: &str, value: &str) -> Result<(), String> {
+    if let Some(notice) = moot::notice(name, value) {
+        return Err(format!("{}: remove it", notice?));
+    }
     let (_, values) = params().find(|(known, _)| *known == name).ok_or_else(|| unknown(name))?;
     values.check(value.trim())?;
     OptionSpec::find(name).map(drop).ok_or_else(|| NOT_OFFERED.to_owned())
@@ -79,7 +64,8 @@ fn unknown(key: &str) -> String {
     if [INDEXES, REPLICAS, DURABILITY].contains(&key) {
         return "it belongs to the acceleration itself: write it beside `params`".to_owned();
     }
-    match nearest(key, params().map(|(name, _)| name)) {
+    let without_effect = moot::OF_DATASET.iter().chain(moot::OF_RUNTIME).map(|(name, ..)| *name);
+    match nearest(key, params().map(|(name, _)| name).chain(without_effect)) {
         Some(near) => format!("unknown parameter; did you mean `{near}`?"),
         None => "unknown parameter: the engine's parameters start with `cayenne_`".to_owned(),
     }

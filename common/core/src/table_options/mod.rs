@@ -5,6 +5,7 @@
 mod check;
 pub mod durability;
 mod indexes;
+pub(crate) mod moot;
 mod reference;
 pub mod snapshots;
 #[cfg(test)]
