@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use serde::Serialize;
 
-use crate::storage::{Better, Measure};
+use crate::measure::{Better, Measure};
 
 /// What a run has found so far.
 #[derive(Debug, Default, Serialize)]
@@ -29,6 +29,11 @@ impl Findings {
         let measure = Measure { aim: measure.aim.filter(|_| !measure.ratio().is_nan()), ..measure };
         println!("{}{}", measure.line(), if measure.reached() == Some(true) { "  (met)" } else { "" });
         self.measures.push(measure);
+    }
+
+    /// Adds figures that have been printed already.
+    pub fn extend(&mut self, measures: Vec<Measure>) {
+        self.measures.extend(measures);
     }
 
     /// Adds a remark that does not fail the run.

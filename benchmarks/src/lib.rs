@@ -11,17 +11,20 @@
 //! * [`storage`]: what writes, look-ups and changed tables cost, next to DuckDB and SQLite;
 //! * [`short`]: look-ups and small writes from many clients, next to DuckDB and PostgreSQL;
 //! * [`findings`]: the figures and failures of a run in sections;
+//! * [`clients`]: concurrent clients, checked answers and alternating rounds, for such sections;
 //! * [`load`]: how fast files load, next to DuckDB;
 //! * [`refresh`]: how fast and how fresh a dataset's copy of its source is;
 //! * [`postgres`]: a PostgreSQL server of one's own, also used by the end-to-end tests;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 
+pub mod clients;
 pub mod compare;
 pub mod dataset;
 pub mod events;
 pub mod findings;
 mod generator;
 pub mod load;
+mod measure;
 mod peer;
 pub mod postgres;
 pub mod python;

@@ -91,6 +91,20 @@ fn short_measures_each_target_and_its_peers() {
     assert_eq!(text.matches("short_paths off").count(), 4, "{text}");
 }
 
+#[test]
+fn storage_measures_every_section() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let flags = "--scale 0.001 --buckets 2 --insert-seconds 1 --duration 300ms --data-dir data";
+    let (text, report) = bench_with(dir.path(), &format!("storage {flags}"));
+    assert!(text.starts_with("lineitem at scale 0.001, ") && text.ends_with("failures: 0\n"), "{text}");
+    assert_eq!(report["scale"], 0.001);
+    assert_eq!(report["executors"], 2);
+    assert_eq!(report["measures"][0]["name"], "bulk load");
+    assert_eq!(aims(&report)[..3], [0.7, 1.1, 0.7], "{text}");
+    let left: Vec<_> = fs::read_dir(dir.path().join("data")).expect("the data directory").collect();
+    assert_eq!(left.len(), 1, "only the generated files are kept: {left:?}");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn partitions_measures_small_statements_and_each_operation() {

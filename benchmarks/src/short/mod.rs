@@ -15,8 +15,9 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use anyhow::Context;
 
 use self::clients::Clients;
-pub use self::statement::expect_integers;
+pub use crate::clients::expect_integers;
 use crate::{
+    clients::ROUNDS,
     findings::Findings,
     python::PythonEnv,
     runner::FlightSqlEngine,
@@ -25,9 +26,6 @@ use crate::{
 
 /// Rows of the look-up table, unless chosen otherwise.
 pub const DEFAULT_ROWS: i64 = tables::NUMBERS;
-
-/// The two sides of a comparison take turns this often, and their medians count.
-const ROUNDS: u32 = 3;
 
 /// What to run on.
 #[derive(Debug, Clone)]

@@ -1,12 +1,8 @@
 //! The statements that clients send, each with its right answer.
 
-use anyhow::{Context, ensure};
-use arrow::{array::AsArray, datatypes::Int64Type};
+use anyhow::ensure;
 
-use crate::{
-    runner::{FlightSqlEngine, SqlEngine},
-    storage::tables,
-};
+use crate::{clients::expect_integers, runner::FlightSqlEngine, storage::tables};
 
 /// Keys of a look-up by `IN`.
 pub(super) const LIST: i64 = 10;
@@ -59,24 +55,5 @@ impl Statement {
 async fn insert_one(ancho: &mut FlightSqlEngine, sql: &str) -> anyhow::Result<()> {
     let rows = ancho.update(sql).await?;
     ensure!(rows == 1, "{sql} reports {rows} rows");
-    Ok(())
-}
-
-/// Runs a query of `BIGINT` columns, whose values must be `expected`: column after column, each in ascending order.
-///
-/// # Errors
-/// The query fails or has another answer.
-pub async fn expect_integers(ancho: &mut FlightSqlEngine, sql: &str, expected: &[i64]) -> anyhow::Result<()> {
-    let batches = ancho.run(sql).await.with_context(|| sql.to_owned())?;
-    let mut found: Vec<Option<i64>> = Vec::with_capacity(expected.len());
-    for column in 0..batches.first().map_or(0, |batch| batch.num_columns()) {
-        let start = found.len();
-        for batch in &batches {
-            let values = batch.column(column).as_primitive_opt::<Int64Type>();
-            found.extend(values.with_context(|| format!("{sql} gives another type than BIGINT"))?.iter());
-        }
-        found[start..].sort_unstable();
-    }
-    ensure!(found.iter().copied().eq(expected.iter().copied().map(Some)), "{sql} gives {found:?}, not {expected:?}");
     Ok(())
 }

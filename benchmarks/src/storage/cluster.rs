@@ -1,9 +1,11 @@
-//! The run: each part on the cluster and on the peer, one right after the other.
+//! The section `peers`: each part on the cluster and on the peer, one right after the other.
 
+use super::bench::StorageBench;
 use super::lookups::Numbers;
 use super::peer::{Done, StoragePeer};
-use super::report::{Better, Measure, StorageReport};
+use super::report::StorageReport;
 use super::tables::{self, CLIENTS, LOOKUPS_BY_SCAN, NUMBERS};
+use crate::measure::{Better, Measure};
 use crate::python::PythonEnv;
 use crate::runner::{FlightSqlEngine, SqlEngine};
 use crate::tpch::{GeneratedData, Table};
@@ -45,6 +47,24 @@ pub struct StorageOptions {
     pub insert_seconds: u64,
     /// Partitions of each table.
     pub buckets: u32,
+}
+
+/// The section.
+pub(super) async fn run(bench: &mut StorageBench) -> anyhow::Result<()> {
+    let data = bench.tpch().await?;
+    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
+    let mut cluster = bench.cluster().await?;
+    let options = StorageOptions {
+        url: cluster.url.clone(),
+        executor_dirs: cluster.executor_dirs.clone(),
+        work_dir: bench.dir("peers")?,
+        cores: bench.options.cores,
+        insert_seconds: bench.options.insert_seconds,
+        buckets: bench.options.buckets,
+    };
+    let report = run_storage(cluster.loader.as_mut(), &data, &python, &options, &mut std::io::stdout()).await?;
+    bench.findings.extend(report.measures);
+    Ok(())
 }
 
 /// Runs all parts and writes one line each.
@@ -146,7 +166,7 @@ impl Run<'_> {
         let theirs = self.peer.change(delete).await?;
         ensure!(rows == theirs.rows, "{rows} rows deleted and {} by the peer", theirs.rows);
         let ours = Done { seconds, rows };
-        self.add("deletes of 10 %", ("rows/s", Better::Higher), ours.rate(), ("duckdb", theirs.rate()), None)?;
+        self.add("deletes of 10 %", ("rows/s", Better::Higher), ours.rate(), ("duckdb", theirs.rate()), Some(0.7))?;
         self.same_rows("lineitem_plain").await?;
         let (deleted, peer_deleted) = (self.fastest(sql).await?, self.peer_fastest(sql).await?);
         let unit = ("ms", Better::Lower);

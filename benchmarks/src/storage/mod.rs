@@ -2,12 +2,19 @@
 //!
 //! The parts that a client of a cluster sees run through Flight SQL; look-ups by key and the size of files are those of
 //! the storage engine in this process. After every change both sides must hold the same rows.
+//!
+//! That is the section `peers`. Each other one of [`SECTIONS`] measures one storage feature against Ancho without it.
 
+mod bench;
 mod cluster;
 mod lookups;
 pub(crate) mod peer;
 mod report;
+mod sections;
 pub(crate) mod tables;
 
+pub use crate::measure::{Better, Measure};
+pub use bench::{BenchOptions, Cluster, ClusterShape, Host, StorageBench};
 pub use cluster::{Loader, StorageOptions, run_storage};
-pub use report::{Better, Measure, StorageReport};
+pub use report::StorageReport;
+pub use sections::{SECTIONS, Section};

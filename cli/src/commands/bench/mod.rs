@@ -46,7 +46,7 @@ pub enum BenchCommand {
     Tpch(TpchArgs),
     /// The 99 queries of TPC-DS
     Tpcds(TpcdsArgs),
-    /// Loads, upserts, deletes, single-row inserts and look-ups by key, beside DuckDB and SQLite
+    /// Loads, upserts, deletes, single-row inserts and look-ups by key beside DuckDB and SQLite, and each storage feature
     Storage(StorageArgs),
     /// Loads of Parquet files and of one large CSV file: rows per second beside DuckDB, and peak memory
     Load(load::Args),
@@ -118,7 +118,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::Control(args) => control::run(args).await,
         BenchCommand::Storage(args) => {
             let dir = working_dir(args.data_dir.as_deref())?;
-            storage::run(args, &dir).await
+            Box::pin(storage::run(args, &dir)).await
         }
     }
 }
@@ -214,13 +214,19 @@ async fn with_processes<T>(
         result = measure(url, executor_dirs) => result,
         signal = stop_signal() => signal.and_then(|signal| Err(anyhow::anyhow!("stopped by {signal} before the end"))),
     };
-    let stopped = local::down(&cluster_dir, false).await;
-    if keep || result.is_err() {
+    let stopped = stop_cluster(&cluster_dir, keep || result.is_err()).await;
+    result.and_then(|measured| stopped.map(|()| measured))
+}
+
+/// Stops a cluster, and removes its directory unless it is to be kept.
+async fn stop_cluster(cluster_dir: &Path, keep: bool) -> anyhow::Result<()> {
+    let stopped = local::down(cluster_dir, false).await;
+    if keep {
         eprintln!("the cluster's directory and logs are kept in {}", cluster_dir.display());
     } else {
-        fs::remove_dir_all(&cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
+        fs::remove_dir_all(cluster_dir).with_context(|| format!("remove {}", cluster_dir.display()))?;
     }
-    result.and_then(|measured| stopped.map(|_| measured))
+    stopped.map(drop)
 }
 
 /// The names and process ids of a cluster's nodes, the schedulers first.

@@ -1,25 +1,33 @@
-//! `ancho bench storage`: writes, look-ups and scans of changed tables beside DuckDB and SQLite.
+//! `ancho bench storage`: writes, look-ups and scans beside DuckDB and SQLite, and what each storage feature gains or costs.
 use std::{
     fs,
-    io::{self, Write},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use ancho_benchmarks::{
-    python::PythonEnv,
-    storage::{Loader, StorageOptions, run_storage},
-    tpch::DEFAULT_BUCKETS,
+    storage::{self, BenchOptions, ClusterShape, Host, Loader, SECTIONS, StorageBench},
+    tpch::{DEFAULT_BUCKETS, GeneratedData},
 };
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use async_trait::async_trait;
+use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use super::{Cluster, cores, with_cluster};
-use crate::{commands::apply, connection::Connection, tpch, values::scale};
+use super::{Cluster, cores, stop_cluster, suite::write_file};
+use crate::{
+    commands::{apply, server::stop_signal, up::report},
+    connection::Connection,
+    local, tpch,
+    values::{duration, scale},
+};
 
 /// How to measure.
 #[derive(Debug, clap::Args)]
 pub struct StorageArgs {
-    /// Scale factor of the table `lineitem`: 1 is 6 million rows
+    /// Sections to run; by default all
+    #[arg(long, value_delimiter = ',', value_name = "SECTION,…", value_parser = section_names())]
+    only: Vec<String>,
+    /// Scale factor of all tables: at 1, `lineitem` has 6 million rows
     #[arg(long, value_name = "S", default_value = "0.1", value_parser = scale)]
     pub(super) scale: f64,
     /// Executors of the cluster to start
@@ -31,6 +39,9 @@ pub struct StorageArgs {
     /// How long clients insert single rows
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     insert_seconds: u64,
+    /// How long each other rate is measured
+    #[arg(long, value_name = "TIME", default_value = "6s", value_parser = duration)]
+    duration: Duration,
     /// Write the figures as JSON to this file
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -42,37 +53,90 @@ pub struct StorageArgs {
     keep: bool,
 }
 
+fn section_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(SECTIONS.iter().map(|section| PossibleValue::new(section.name).help(section.about)))
+}
+
 /// Measures.
 ///
 /// # Errors
-/// A part failed, or the two sides hold different rows.
+/// A section failed; the other sections have run then.
 pub(super) async fn run(args: StorageArgs, dir: &Path) -> anyhow::Result<()> {
-    let data = tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
-    let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??;
     let work_dir = dir.join(format!("storage-{}", std::process::id()));
-    let cluster = Cluster { dir, executors: usize::from(args.executors), streams: None, keep: args.keep };
-    let measured = with_cluster(&cluster, async |url: String, executor_dirs: Vec<PathBuf>| {
-        let mut loader = Applying(Connection::open(&url).await?);
-        let options = StorageOptions {
-            url,
-            executor_dirs,
-            work_dir: work_dir.clone(),
-            cores: cores(),
-            insert_seconds: args.insert_seconds,
-            buckets: args.buckets,
-        };
-        let mut out = io::stdout();
-        let report = run_storage(&mut loader, &data, &python, &options, &mut out).await?;
-        if let Some(file) = &args.json {
-            fs::write(file, report.to_json()? + "\n").with_context(|| format!("write {}", file.display()))?;
+    let executors = usize::from(args.executors);
+    let options = BenchOptions {
+        scale: args.scale,
+        executors,
+        cores: cores(),
+        buckets: args.buckets,
+        duration: args.duration,
+        insert_seconds: args.insert_seconds,
+        work_dir: work_dir.clone(),
+    };
+    let host = Processes { dir: dir.to_owned(), executors, keep: args.keep, started: 0, running: Vec::new() };
+    let mut bench = StorageBench::new(options, Box::new(host));
+    let sections = async {
+        for section in SECTIONS {
+            if args.only.is_empty() || args.only.iter().any(|name| name == section.name) {
+                bench.run(section).await;
+            }
         }
-        Ok(out.flush()?)
-    });
-    let measured = measured.await;
+    };
+    let ended: anyhow::Result<()> = tokio::select! {
+        () = sections => Ok(()),
+        signal = stop_signal() => signal.and_then(|signal| Err(anyhow!("stopped by {signal} before the end"))),
+    };
+    let stopped = bench.stop(true).await;
     if !args.keep && work_dir.exists() {
         fs::remove_dir_all(&work_dir).with_context(|| format!("remove {}", work_dir.display()))?;
     }
-    measured
+    ended.and(stopped)?;
+    if let Some(file) = &args.json {
+        write_file(file, &(bench.to_json()? + "\n"))?;
+    }
+    bench.findings.conclude()
+}
+
+/// Starts the sections' clusters as local processes.
+struct Processes {
+    dir: PathBuf,
+    executors: usize,
+    keep: bool,
+    started: usize,
+    /// The directories of the clusters to stop.
+    running: Vec<PathBuf>,
+}
+
+#[async_trait(?Send)]
+impl Host for Processes {
+    async fn start(&mut self, shape: &ClusterShape) -> anyhow::Result<storage::Cluster> {
+        let executors = shape.executors.unwrap_or(self.executors);
+        let mut options = Cluster { dir: &self.dir, executors, streams: None, keep: self.keep }.options();
+        self.started += 1;
+        if self.started > 1 {
+            options.data_dir.as_mut_os_string().push(format!("-{}", self.started));
+        }
+        self.running.push(options.data_dir.clone());
+        let up = local::up_with(&options, false, &shape.scheduler_flags, &shape.executor_flags, &|_| {}).await;
+        let cluster = up.map_err(report)?.cluster;
+        let url = cluster.flight_urls.first().cloned().context("the cluster has no scheduler")?;
+        let executor_dirs = cluster.executors.iter().map(|executor| options.data_dir.join(&executor.name)).collect();
+        let loader = Box::new(Applying(Connection::open(&url).await?));
+        Ok(storage::Cluster { url, executor_dirs, loader })
+    }
+
+    async fn stop(&mut self, failed: bool) -> anyhow::Result<()> {
+        let mut result = Ok(());
+        while let Some(dir) = self.running.last() {
+            result = result.and(stop_cluster(dir, self.keep || failed).await);
+            self.running.pop();
+        }
+        result
+    }
+
+    async fn tpch(&mut self, scale: f64) -> anyhow::Result<GeneratedData> {
+        tpch::generate(&self.dir.join(format!("tpch-{scale}")), scale).await
+    }
 }
 
 struct Applying(Connection);

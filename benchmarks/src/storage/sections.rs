@@ -1,0 +1,26 @@
+//! The sections of `ancho bench storage`.
+
+use futures::future::LocalBoxFuture;
+
+use super::bench::StorageBench;
+
+/// A part of the benchmark that can run alone. It fails on a wrong answer.
+#[derive(Debug)]
+pub struct Section {
+    /// For `--only`.
+    pub name: &'static str,
+    /// One line of help.
+    pub about: &'static str,
+    pub(super) run: fn(&mut StorageBench) -> LocalBoxFuture<'_, anyhow::Result<()>>,
+}
+
+/// All sections, in the order in which they run.
+pub const SECTIONS: &[Section] = &[
+    // Beside other engines.
+    Section {
+        name: "peers",
+        about: "Loads, size on disk, upserts, deletes, inserts and look-ups, beside DuckDB and SQLite",
+        run: |bench| Box::pin(super::cluster::run(bench)),
+    },
+    // Each feature beside Ancho without it.
+];
