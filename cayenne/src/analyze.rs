@@ -12,10 +12,12 @@ use datafusion::physical_plan::execute_stream;
 use futures::TryStreamExt;
 
 use crate::error::{Error, Result};
-use crate::file::statistics::sample::Sampler;
+use crate::file::cold::{Section, decode_entries};
+use crate::file::statistics::sample::{SampledRows, Sampler};
 use crate::file::statistics::{
     MIN_ROWS, SAMPLED_ROWS, StatisticsBuilder, covered_columns, decode_sample, sample_name, sketch_name, values,
 };
+use crate::partition::cold::local_section;
 use crate::partition::pin::PinnedVersion;
 use crate::scan::reader::PinnedFile;
 use crate::scan::{ScanRequest, scan_files};
@@ -110,7 +112,7 @@ impl PinnedVersion {
         let names = [self.entry_names(&columns, sketch_name), self.sample_names(&columns)].concat();
         let mut analyzed = 0;
         for entry in self.files() {
-            if entry.file.summary.rows < MIN_ROWS {
+            if entry.file.summary.rows < MIN_ROWS || entry.file.cold().is_some() {
                 continue;
             }
             let (file, names) = (entry.file.name.clone(), names.clone());
@@ -143,6 +145,10 @@ impl PinnedVersion {
         let mut stored = Stored::default();
         stored.statistics.sketches.resize(request.counted.len(), Sketch::default());
         for entry in self.files() {
+            if entry.file.cold().is_some() {
+                self.add_cold(entry, (&sketch_names, &sample_names), request, &mut stored.statistics);
+                continue;
+            }
             let load = |names: &[String]| {
                 let keeps_some = entry.file.summary.rows >= MIN_ROWS;
                 if keeps_some { self.inner().metastore.lock().statistics(&entry.file.name, names) } else { None }
@@ -167,6 +173,33 @@ impl PinnedVersion {
             }
         }
         stored
+    }
+
+    /// Adds what a cold file's metadata has, however coarse: estimates are not worth a download. Blocks.
+    fn add_cold(
+        &self,
+        entry: &VisibleFile,
+        (sketch_names, sample_names): (&[String], &[String]),
+        request: &StatisticsRequest,
+        statistics: &mut VersionStatistics,
+    ) -> Option<()> {
+        let file = &entry.file;
+        let section = file.cold()?.object.section(Section::Statistics);
+        let entries = decode_entries(&local_section(&self.inner().dir, file.id, section)?)?;
+        let content = |name: &String| entries.iter().find(|entry| entry.name == *name).map(|entry| &entry.content);
+        for (all, name) in statistics.sketches.iter_mut().zip(sketch_names) {
+            if let Some(own) = content(name).and_then(|content| Sketch::decode(content)) {
+                all.merge(&own);
+            }
+        }
+        if !request.sampled.is_empty() {
+            let contents: Vec<Vec<u8>> =
+                sample_names.iter().map(|name| content(name).cloned()).collect::<Option<_>>()?;
+            let rate = SampledRows::decode(contents.first()?)?.rate.min(request.rate);
+            let is_deleted = |row: u64| entry.deleted.as_ref().is_some_and(|rows| rows.positions().contains(row));
+            statistics.sample.push(decode_sample(&contents, file.id, rate, is_deleted)?);
+        }
+        Some(())
     }
 
     fn entry_names(&self, columns: &[usize], name: fn(&Field) -> String) -> Vec<String> {

@@ -66,10 +66,19 @@ pub enum Step {
     Install,
     /// The copy is a partition, and nobody has been told.
     Installed,
+    /// An object of a cold file is about to be uploaded.
+    Upload,
+    /// A file is in the store, and about to be recorded as cold.
+    RecordCold,
+    /// It is recorded; its local copy is still there.
+    RemoveLocalCopy,
 }
 
 impl Step {
-    /// Every step.
+    /// The steps of moving a file to the cold tier.
+    pub const OF_COLD_TIER: [Step; 3] = [Step::Upload, Step::RecordCold, Step::RemoveLocalCopy];
+
+    /// Every other step.
     pub const ALL: [Step; 30] = [
         Step::CreateFile,
         Step::FileCreated,

@@ -26,6 +26,7 @@
 //! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
+//! | `offload` | moves data files to the cold tier |
 //! | `keyed` | reads rows by primary key or index, and resolves a write against the stored keys |
 //! | `scan` | pinned versions as a DataFusion plan |
 //! | `partition` | the open partition: pins, the key index, garbage collection, verification |
@@ -56,6 +57,7 @@ mod keys;
 mod lookup_index;
 mod manifest;
 mod metastore;
+mod offload;
 mod options;
 mod partition;
 mod row_order;
@@ -80,8 +82,9 @@ pub use compaction::{
 };
 pub use descriptors::directory_lock::DirectoryLock;
 pub use descriptors::limit::{descriptor_limit, is_out_of_descriptors};
-pub use error::{Error, Place, Result};
+pub use error::{Error, Place, Result, is_cold_unavailable};
 pub use failpoint::{Failpoints, Outcome, Step};
+pub use file::cold::{ColdObject, ColdSection, cold_keys_in_use};
 pub use format::session::{Compression, use_refresh_encoders};
 pub use keyed::get::{GetOutcome, GetRequest};
 pub use keys::spec::{ConflictDetection, DeletionMode, TableSettings};
@@ -98,6 +101,7 @@ pub use format::row_id::{FILE_COLUMN, ROW_COLUMN};
 pub use options::tuning::Tuning;
 pub use options::{Clock, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
+pub use partition::cold::{ColdStore, ColdTier, TierFile};
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};

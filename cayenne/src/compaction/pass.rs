@@ -10,12 +10,14 @@ use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::StreamExt;
 use uuid::Uuid;
 
+use super::cold::without_cold;
 use super::policy;
 use super::policy::{CompactionTrigger, FileFacts, Pick, TableFacts};
 use super::resources::CompactionResources;
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
 use crate::file::encoder_memory;
+use crate::format::layout::written_ms;
 use crate::options::WriteOptions;
 use crate::partition::Partition;
 use crate::partition::pin::PinnedVersion;
@@ -87,13 +89,14 @@ impl Partition {
         Ok(report)
     }
 
-    /// Rewrites all files as one, whether or not it is worth it.
+    /// Rewrites all local files as one, whether or not it is worth it, and each cold file that has deleted rows.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
     pub async fn compact_all(&self, resources: &CompactionResources) -> Result<CompactionReport> {
         let mut report = CompactionReport::default();
         self.compact_once(resources, &mut report, |files, table| policy::pick_all(files, table.ordered)).await?;
+        report.add(&Box::pin(self.purge_cold(resources)).await?);
         Ok(report)
     }
 
@@ -103,12 +106,13 @@ impl Partition {
         if tuning.follows {
             return Ok(false);
         }
-        let mut files = self.file_facts(&self.pin(None)?);
+        let pin = self.pin(None)?;
+        let mut files = self.file_facts(&pin);
         for file in &mut files {
             file.busy = false;
         }
         let table = TableFacts { now_ms: u64::MAX, ..self.table_facts() };
-        Ok(policy::pick(&files, table, &tuning.compaction.clone().checked()?).is_some())
+        Ok(policy::pick(&without_cold(files, &pin), table, &tuning.compaction.clone().checked()?).is_some())
     }
 
     /// One pass over what `pick` chooses. Whether there was one.
@@ -124,7 +128,9 @@ impl Partition {
         }
         for _ in 0..ATTEMPTS {
             let pin = self.pin(None)?;
-            let Some(chosen) = pick(&self.file_facts(&pin), self.table_facts()) else { return Ok(false) };
+            let Some(chosen) = pick(&without_cold(self.file_facts(&pin), &pin), self.table_facts()) else {
+                return Ok(false);
+            };
             self.inner.step(Step::CompactionPicked)?;
             match self.rewrite(&pin, &chosen, resources).await {
                 Ok(done) => {
@@ -142,7 +148,7 @@ impl Partition {
     }
 
     /// Sorting needs room for a few batches at least, so long rows are sorted in smaller ones.
-    async fn rewrite(
+    pub(super) async fn rewrite(
         &self,
         pin: &PinnedVersion,
         pick: &Pick,
@@ -227,7 +233,7 @@ impl Partition {
         })
     }
 
-    fn file_facts(&self, pin: &PinnedVersion) -> Vec<FileFacts> {
+    pub(super) fn file_facts(&self, pin: &PinnedVersion) -> Vec<FileFacts> {
         let held = self.held_files();
         let added = self.inner.state.lock().added_generations();
         pin.files()
@@ -240,7 +246,7 @@ impl Partition {
                     deleted_rows: entry.deleted_rows(),
                     tombstones: 0,
                     generation,
-                    since_ms: created_ms(entry.file.id),
+                    since_ms: written_ms(entry.file.id),
                     // A rewritten file has seen the deletes of the generation it was read from, which is an older one.
                     settled: entry.sequence < generation,
                     busy: held.contains(&entry.file.id),
@@ -249,7 +255,7 @@ impl Partition {
             .collect()
     }
 
-    fn table_facts(&self) -> TableFacts {
+    pub(super) fn table_facts(&self) -> TableFacts {
         let options = self.inner.tuning();
         TableFacts {
             keyless: self.inner.unique_key().is_none(),
@@ -262,11 +268,4 @@ impl Partition {
 
 fn is_short_of_memory(error: &DataFusionError) -> bool {
     matches!(error.find_root(), DataFusionError::ResourcesExhausted(_))
-}
-
-/// When a file was begun, which its id says.
-fn created_ms(file: Uuid) -> u64 {
-    let Some(timestamp) = file.get_timestamp() else { return 0 };
-    let (seconds, nanos) = timestamp.to_unix();
-    seconds.saturating_mul(1_000).saturating_add(u64::from(nanos / 1_000_000))
 }

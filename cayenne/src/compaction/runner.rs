@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::pass::CompactionReport;
 use super::resources::CompactionResources;
@@ -144,6 +145,16 @@ impl CompactionRunner {
             result
         });
         pass.await.map_err(|error| inner.died("compaction", error))?
+    }
+
+    /// Runs other background work on the threads of this runner, with its memory. It takes no turn, so it may wait for
+    /// the network without delaying compaction. Dropping the handle cancels it.
+    pub fn spawn<F>(&self, work: impl FnOnce(CompactionResources) -> F) -> Option<AbortOnDropHandle<F::Output>>
+    where
+        F: Future + Send + 'static,
+        F::Output: Send + 'static,
+    {
+        Some(AbortOnDropHandle::new(self.runtime.as_ref()?.spawn(work(self.shared.resources.clone()))))
     }
 
     /// What has been done so far.

@@ -23,6 +23,16 @@ pub fn is_out_of_descriptors(error: &(dyn std::error::Error + 'static)) -> bool 
         .any(|error| Errno::from_io_error(error).is_some_and(|errno| errno == Errno::MFILE || errno == Errno::NFILE))
 }
 
+/// Whether an error or one of its causes is [`Error::ColdUnavailable`].
+pub fn is_cold_unavailable(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source()).any(|error| {
+        // An I/O error skips what it wraps when asked for its source.
+        let wrapped = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+        let own = error.downcast_ref::<Error>().or_else(|| wrapped?.downcast_ref::<Error>());
+        matches!(own, Some(Error::ColdUnavailable { .. }))
+    })
+}
+
 impl Error {
     /// Whether the same request can succeed later without anybody repairing something.
     pub fn is_retryable(&self) -> bool {
@@ -41,6 +51,7 @@ impl Error {
                 | Error::CopyFailed { .. }
                 | Error::OutOfMemory { .. }
         ) || self.is_out_of_descriptors()
+            || is_cold_unavailable(self)
     }
 
     /// Whether the process or the system may open no more files, whichever layer noticed.

@@ -11,7 +11,7 @@ use arrow::datatypes::DataType;
 use datafusion::error::DataFusionError;
 use uuid::Uuid;
 
-pub use self::kinds::is_out_of_descriptors;
+pub use self::kinds::{is_cold_unavailable, is_out_of_descriptors};
 use crate::failpoint::Step;
 use crate::stats::WriteSummary;
 
@@ -316,6 +316,14 @@ pub enum Error {
     /// A data file was fetched and is not what the manifest says.
     #[error("{place}: the copy of data file '{file}' is damaged: {detail}; use another snapshot or replica")]
     CopyDamaged { place: Arc<Place>, file: String, detail: String },
+    /// The store of cold files does not answer, or does not give what was asked for.
+    #[error("{place}: the cold store is not available for data file '{file}': {detail}; try again")]
+    ColdUnavailable { place: Arc<Place>, file: String, detail: String },
+
+    /// A cold file's object fails its checksum. All replicas share it, so the partition does not count as damaged.
+    #[error("{place}: cold data file '{file}' is corrupt: {detail}; restore the object or the table from a backup")]
+    ColdFileCorrupt { place: Arc<Place>, file: String, detail: String },
+
     /// A copy does not fit on the disk.
     #[error(
         "{place}: the copy needs {needed} more bytes and writes leave {limit} bytes free, and {free} bytes are free on the disk of '{}'; \

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::data_file::DataFile;
 
 /// Bytes under one checksum.
-const BLOCK: usize = 16 << 10;
+pub(crate) const BLOCK: usize = 16 << 10;
 /// Bytes that the pass over a whole file reads at a time.
 const STRIDE: usize = 16 * BLOCK;
 
@@ -46,7 +46,7 @@ impl CheckedFile {
         Ok(Bytes::from(blocks).slice(start % BLOCK..start % BLOCK + length))
     }
 
-    fn sums(&self) -> io::Result<BlockSums> {
+    pub(crate) fn sums(&self) -> io::Result<BlockSums> {
         // Held during the pass, so that readers who come together make one.
         let mut known = self.file.sums.lock();
         if known.is_none() {

@@ -1,7 +1,8 @@
 //! One immutable data file of an open partition.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use datafusion::common::Statistics;
 use object_store::path::Path as ObjectPath;
@@ -9,6 +10,7 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::checked::BlockSums;
+use super::cold::Cold;
 use super::record::{FileRecord, Storage};
 use super::resident::Resident;
 use crate::error::Place;
@@ -27,6 +29,10 @@ pub(crate) struct DataFile {
     /// Its bytes are not at that path, but in the metastore, or resident.
     pub(crate) in_tail: bool,
     pub(crate) resident: Option<Arc<Resident>>,
+    /// Set before the file at the path is removed, so whoever misses that file looks here again.
+    cold: OnceLock<Box<Cold>>,
+    /// This process has made it part of a version.
+    published: AtomicBool,
     pub(crate) sha256: [u8; 32],
     /// Known once the file at the path was found to have that hash.
     pub(crate) sums: Mutex<Option<BlockSums>>,
@@ -46,13 +52,36 @@ impl DataFile {
             id: layout::file_id(&record.path)?,
             name: record.path.clone(),
             path: dir.join(&record.path),
-            in_tail: !matches!(record.storage, Storage::File),
+            in_tail: !matches!(record.storage, Storage::File | Storage::Cold(_)),
+            cold: match &record.storage {
+                Storage::Cold(object) => OnceLock::from(Box::new(Cold::new(object.as_ref().clone()))),
+                _ => OnceLock::new(),
+            },
+            published: AtomicBool::new(false),
             resident: if let Storage::Memory(resident) = &record.storage { Some(Arc::clone(resident)) } else { None },
             sha256: record.sha256,
             sums: Mutex::new(record.sums.clone()),
             summary: record.summary.clone(),
             statistics: Mutex::default(),
         })
+    }
+
+    /// Where it is in the cold tier, if it is not on disk.
+    pub(crate) fn cold(&self) -> Option<&Cold> {
+        self.cold.get().map(Box::as_ref)
+    }
+
+    /// To be called with the metastore locked.
+    pub(crate) fn set_cold(&self, cold: Cold) {
+        self.cold.get_or_init(|| Box::new(cold));
+    }
+
+    pub(crate) fn is_published(&self) -> bool {
+        self.published.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_published(&self) {
+        self.published.store(true, Ordering::Relaxed);
     }
 
     /// The summary in DataFusion's form.

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::data_file::DataFile;
 use super::index_collector::Collector;
 use super::late_timestamps::IntegerColumns;
-use super::record::FileRecord;
+use super::record::{FileRecord, Storage};
 use super::resident::Reclaim;
 use super::sizes::slice_bytes;
 use super::tail;
@@ -41,6 +41,8 @@ pub(crate) struct FileSet {
     pool: Option<Arc<dyn MemoryPool>>,
     /// The files are compaction's.
     rewrites: bool,
+    /// The files get the time of this one in their IDs.
+    as_old_as: Option<Uuid>,
     /// All rows so far, while they are few enough for the tail.
     few: Vec<RecordBatch>,
     open: Option<DataFileWriter>,
@@ -62,6 +64,17 @@ pub(crate) struct FinishedFiles {
 }
 
 impl FinishedFiles {
+    /// Has those of the files recorded as cold that were uploaded since they were finished.
+    pub(crate) fn note_cold(&mut self, files: &[Arc<DataFile>]) {
+        for file in files {
+            if let Some(cold) = file.cold()
+                && let Some(record) = self.records.iter_mut().find(|record| record.path == file.name)
+            {
+                record.storage = Storage::Cold(Box::new(cold.object.clone()));
+            }
+        }
+    }
+
     /// The files as the picture knows them.
     pub(crate) fn data_files(&self, dir: &Path) -> Vec<Arc<DataFile>> {
         self.records.iter().filter_map(|record| DataFile::new(dir, record, &self.schema)).map(Arc::new).collect()
@@ -95,6 +108,7 @@ impl FileSet {
             // The tail saves syncs, of which there are none in memory.
             options: if context.in_memory() { WriteOptions { tail_bytes: 0, ..options } } else { options },
             rewrites: false,
+            as_old_as: None,
             pool: context.options.memory_pool.clone(),
             few: Vec::new(),
             open: None,
@@ -114,6 +128,17 @@ impl FileSet {
     /// Rows like these will come. Told before the first one, it need not end a file early for a late timestamp.
     pub(crate) fn expect(&mut self, summary: &DataSummary) {
         self.integers.cover_bounds(summary);
+    }
+
+    /// Rewritten rows keep their age, by which files go to the cold tier.
+    pub(crate) fn backdate(&mut self, as_old_as: Option<Uuid>) {
+        self.as_old_as = as_old_as;
+    }
+
+    /// The complete files after the first `known`.
+    pub(crate) fn finished_after(&self, known: usize) -> Vec<Arc<DataFile>> {
+        let records = self.finished.iter().skip(known);
+        records.filter_map(|record| DataFile::new(&self.context.dir, record, &self.schema)).map(Arc::new).collect()
     }
 
     /// The schema of the rows.
@@ -216,7 +241,7 @@ impl FileSet {
         let mut file = match self.open.take() {
             Some(file) => file,
             None => {
-                let file = layout::new_file_id();
+                let file = self.as_old_as.map_or_else(layout::new_file_id, layout::new_file_id_as_old_as);
                 self.created.names.push(layout::file_name(file));
                 let writer = DataFileWriter::create(
                     &self.context,
@@ -296,7 +321,12 @@ impl Drop for CreatedFiles {
         if self.context.crashed() {
             return;
         }
+        let has_cold = !self.names.is_empty() && self.context.dir.join(layout::COLD).exists();
         for name in &self.names {
+            if let Some(file) = layout::file_id(name).filter(|_| has_cold) {
+                // The next start removes it otherwise.
+                let _ = layout::remove_file(&layout::cold_metadata(&self.context.dir, file));
+            }
             if let Err(error) = layout::remove_file(&self.context.dir.join(name)) {
                 tracing::warn!(%error, "cannot remove a file of an abandoned write; the next start will");
             }

@@ -3,6 +3,7 @@
 //! Writers get a [`FileContext`](context::FileContext), not the partition, so nothing here knows versions or the metastore.
 
 pub(crate) mod checked;
+pub(crate) mod cold;
 pub(crate) mod context;
 pub(crate) mod data_file;
 pub(crate) mod encoder_memory;

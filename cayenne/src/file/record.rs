@@ -18,6 +18,8 @@ pub(crate) enum Storage {
     Tail,
     /// Here, on their way into the metastore.
     NewInTail(bytes::Bytes),
+    /// In the store of the cold tier.
+    Cold(Box<super::cold::ColdObject>),
     /// Here and nowhere else.
     Memory(Arc<Resident>),
 }

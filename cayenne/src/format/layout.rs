@@ -4,6 +4,7 @@
 //! <partition>/partition.db      metastore (SQLite; -wal and -shm beside it while open)
 //! <partition>/partition.lock    held while a writer has the partition open
 //! <partition>/files/<id>.vortex immutable data files
+//! <partition>/cold/<id>.meta    checksums, key filter and statistics of a cold file; a copy of what the store has
 //! <partition>/lookup_index/<id>-<run>.idx  runs of secondary indexes, each of one data file
 //! ```
 
@@ -22,12 +23,31 @@ pub(crate) const LOCK: &str = "partition.lock";
 pub(crate) const FILES: &str = "files";
 /// Runs of indexes. Not there before the first one.
 pub(crate) const RUNS: &str = "lookup_index";
+/// Metadata of cold files. Not there before the first one.
+pub(crate) const COLD: &str = "cold";
 const EXTENSION: &str = "vortex";
 const RUN_EXTENSION: &str = "idx";
 
 /// A fresh id for a data file.
 pub(crate) fn new_file_id() -> Uuid {
     Uuid::now_v7()
+}
+
+/// A fresh id with the time of another one.
+pub(crate) fn new_file_id_as_old_as(other: Uuid) -> Uuid {
+    other.get_timestamp().map_or_else(new_file_id, Uuid::new_v7)
+}
+
+/// The time in a file's id, in milliseconds since 1970.
+pub(crate) fn written_ms(file: Uuid) -> u64 {
+    let Some(timestamp) = file.get_timestamp() else { return 0 };
+    let (seconds, nanos) = timestamp.to_unix();
+    seconds.saturating_mul(1_000).saturating_add(u64::from(nanos / 1_000_000))
+}
+
+/// The local copy of a cold file's metadata.
+pub(crate) fn cold_metadata(dir: &Path, file: Uuid) -> PathBuf {
+    dir.join(COLD).join(format!("{}.meta", file.simple()))
 }
 
 /// The name of a data file, relative to the partition directory.

@@ -9,7 +9,7 @@ use super::effort::{Effort, Stop};
 use crate::keys::encoder::{Key, Keys};
 use crate::keys::index::KeyIndex;
 use crate::keys::position::Position;
-use crate::partition::keyed::Keyed;
+use crate::partition::keyed::{Indexed, Keyed};
 use crate::partition::pin::PinnedVersion;
 
 /// A get has the index take in so many rows at most. Beyond that a scan answers sooner.
@@ -28,31 +28,36 @@ pub(super) async fn positions(
     let nulls = columns
         .iter()
         .fold(None, |all: Option<NullBuffer>, column| NullBuffer::union(all.as_ref(), column.logical_nulls().as_ref()));
-    match keyed.try_with_index(|indexed| locate_all(pin, &indexed.index, &keys, nulls.as_ref())) {
+    match keyed.try_with_index(|indexed| locate_all(pin, indexed, &keys, nulls.as_ref())) {
         None | Some(Err(Stop::NeedsRead)) => effort.may_read()?,
         Some(found) => return found,
     }
     catch_up(pin, keyed).await?;
-    keyed.with_index(|indexed| locate_all(pin, &indexed.index, &keys, nulls.as_ref())).map_err(|_| Stop::Declined)
+    keyed.with_index(|indexed| locate_all(pin, indexed, &keys, nulls.as_ref())).map_err(|_| Stop::Declined)
 }
 
 fn locate_all(
     pin: &PinnedVersion,
-    index: &KeyIndex,
+    indexed: &Indexed,
     keys: &Keys,
     nulls: Option<&NullBuffer>,
 ) -> Result<Vec<Position>, Stop> {
+    let index = &indexed.index;
     if !index.is_exact() {
         return Err(Stop::Declined);
     }
     let mut found = Vec::with_capacity(keys.len());
+    let mut absent = Vec::new();
     for number in (0..keys.len()).filter(|number| nulls.is_none_or(|nulls| nulls.is_valid(*number))) {
         // A key has one visible row, so one that is found is right. That there is none takes an index that knows all rows.
         match locate(pin, index, keys.get(number)) {
             Some(at) => found.push(at),
-            None if index.knows(pin.generation()) => {}
+            None if index.knows(pin.generation()) => absent.push(keys.get(number)),
             None => return Err(Stop::NeedsRead),
         }
+    }
+    if !absent.is_empty() && !indexed.cold_candidates(pin, absent.into_iter()).is_empty() {
+        return Err(Stop::Declined);
     }
     Ok(found)
 }

@@ -5,14 +5,33 @@ use std::collections::HashSet;
 use futures::StreamExt;
 
 use crate::error::Result;
+use crate::file::cold::Section;
+use crate::file::data_file::DataFile;
 use crate::keyed::reader::{KeyReader, StoredKeys};
+use crate::keys::bloom::BloomFilter;
 use crate::keys::position::Position;
 use crate::keys::times::time_at;
+use crate::partition::Inner;
+use crate::partition::cold::load_section;
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::pin::PinnedVersion;
 use crate::state::VisibleFile;
 
 impl Keyed {
+    /// Returns whether the file is cold and not in the index, and then loads its filter if that is on disk. It never asks
+    /// the store, since commits wait for it.
+    pub(crate) async fn load_cold_filter(&self, inner: &Inner, file: &DataFile) -> bool {
+        let Some(cold) = file.cold() else { return false };
+        if self.with_index(|indexed| indexed.index.number_of(file.id).is_some()) {
+            return false;
+        }
+        let stored = load_section(&inner.dir, file.id, cold, Section::Keys).await;
+        if let Some(filter) = stored.and_then(|bytes| BloomFilter::decode(&bytes)) {
+            self.with_index(|indexed| indexed.cold.insert(file.id, filter));
+        }
+        true
+    }
+
     /// Takes in the files of the pinned version that the index does not know. The caller holds the guard, so that
     /// the pinned version is the newest one.
     pub(crate) async fn cover(&self, pin: &PinnedVersion, _guard: &CommitGuard) -> Result<()> {
@@ -21,12 +40,17 @@ impl Keyed {
             // A file that went may come back to a replica, and its keys point elsewhere by then.
             let visible: HashSet<_> = pin.files().iter().map(|entry| entry.file.id).collect();
             indexed.covered.retain(|file| visible.contains(file));
+            indexed.cold.keep_only(&visible);
             pin.files().iter().filter(|entry| !indexed.covered.contains(&entry.file.id)).cloned().collect()
         });
         if !missing.is_empty() {
             self.with_index(|indexed| indexed.generation = None);
         }
         for entry in missing {
+            if self.load_cold_filter(pin.inner(), &entry.file).await {
+                self.with_index(|indexed| indexed.covered.insert(entry.file.id));
+                continue;
+            }
             let mut batches = KeyReader::new(pin, self).read(&entry, Vec::new())?;
             let file = self.with_index(|indexed| indexed.index.add_file(entry.file.id, entry.file.summary.rows));
             while let Some(batch) = batches.next().await {

@@ -43,7 +43,9 @@ impl Partition {
             if !indexed.is_of(&pin) || !indexed.index.is_exact() {
                 return None;
             }
-            Some(wanted.keys().iter().map(|key| locate(&pin, indexed, key)).collect())
+            let rows: Vec<Option<StoredRow>> = wanted.keys().iter().map(|key| locate(&pin, indexed, key)).collect();
+            let absent = wanted.keys().iter().zip(&rows).filter(|(_, row)| row.is_none()).map(|(key, _)| key);
+            indexed.cold_candidates(&pin, absent).is_empty().then_some(rows)
         });
         Ok(match known {
             Some(rows) => (pin, rows),

@@ -12,13 +12,14 @@ use super::rows::{CollectedKeys, HiddenRows, OrderedDeletes, Repeated};
 use crate::error::Result;
 use crate::file::data_file::DataFile;
 use crate::format::deletion_vector::DeletionVector;
+use crate::keys::cold::stored_hash;
 use crate::keys::encoder::Key;
 use crate::keys::index::Found;
 use crate::keys::position::Position;
 use crate::keys::times::time_at;
 use crate::keys::write_keys::{KeyRule, KeyShare, Outcome, StoredRow, WriteKeys};
 use crate::options::WriteMode;
-use crate::partition::keyed::{CommitGuard, Keyed};
+use crate::partition::keyed::{CommitGuard, Indexed, Keyed};
 use crate::partition::pin::PinnedVersion;
 use crate::scan::by_key::visible;
 use crate::schema::TableSchema;
@@ -278,6 +279,41 @@ pub(crate) async fn find(keyed: &Keyed, pin: &PinnedVersion, keys: &WriteKeys) -
         questions.sort_unstable_by_key(|(at, _)| *at);
         questions
     });
+    search(keyed, pin, keys, questions, &mut stored).await?;
+    let questions = keyed.with_index(|indexed| cold_questions(indexed, pin, keys, &stored));
+    search(keyed, pin, keys, questions, &mut stored).await?;
+    Ok(stored)
+}
+
+/// For each cold file that the index has not read, the keys without a row so far that pass its filter.
+fn cold_questions(
+    indexed: &Indexed,
+    pin: &PinnedVersion,
+    keys: &WriteKeys,
+    stored: &[Option<StoredRow>],
+) -> Vec<(usize, Vec<usize>)> {
+    let files = indexed.unread_cold(pin);
+    if files.is_empty() {
+        return Vec::new();
+    }
+    let absent = (0..keys.len()).filter(|number| stored[*number].is_none());
+    let hashes: Vec<(usize, u64)> = absent.map(|number| (number, stored_hash(keys.keys().get(number)))).collect();
+    let ask = |at: usize| {
+        let may_hold = indexed.cold.of(pin.files()[at].file.id);
+        let asked: Vec<usize> = hashes.iter().filter(|(_, hash)| may_hold(*hash)).map(|(number, _)| *number).collect();
+        (!asked.is_empty()).then_some((at, asked))
+    };
+    files.into_iter().filter_map(ask).collect()
+}
+
+/// Looks for keys in the files that may hold them.
+async fn search(
+    keyed: &Keyed,
+    pin: &PinnedVersion,
+    keys: &WriteKeys,
+    questions: Vec<(usize, Vec<usize>)>,
+    stored: &mut [Option<StoredRow>],
+) -> Result<()> {
     for (at, asked) in questions {
         let reader = KeyReader::new(pin, keyed);
         let wanted: Vec<Key<'_>> = asked.iter().map(|&number| keys.keys().get(number)).collect();
@@ -292,5 +328,5 @@ pub(crate) async fn find(keyed: &Keyed, pin: &PinnedVersion, keys: &WriteKeys) -
             }
         }
     }
-    Ok(stored)
+    Ok(())
 }

@@ -23,8 +23,23 @@ impl BloomFilter {
         Self { words: vec![0; (bits / 64) as usize] }
     }
 
+    /// Its words, little-endian. Cold files store this, so the probes of a hash are part of their format.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        self.words.iter().flat_map(|word| word.to_le_bytes()).collect()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (words, rest) = bytes.as_chunks::<8>();
+        let is_whole = rest.is_empty() && words.len().is_power_of_two();
+        is_whole.then(|| Self { words: words.iter().map(|word| u64::from_le_bytes(*word)).collect() })
+    }
+
     pub(crate) fn add(&mut self, key: Key<'_>) {
-        for bit in self.bits(key.hash()) {
+        self.add_hash(key.hash());
+    }
+
+    pub(crate) fn add_hash(&mut self, hash: u64) {
+        for bit in self.bits(hash) {
             self.words[(bit / 64) as usize] |= 1 << (bit % 64);
         }
     }

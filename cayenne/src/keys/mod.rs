@@ -15,12 +15,14 @@
 //! * [`store`], [`map`], [`position`] and [`times`]: keys with what is known of each, in few bytes;
 //! * [`write_keys`]: repeats inside one write, over any number of batches;
 //! * [`bloom`] and [`index`]: the stored keys within a budget of memory, which [`memory`] keeps account of;
+//! * [`cold`]: the filters of files in the cold tier;
 //! * `history`: where the index had keys in recent generations;
 //! * [`key_set`]: keys as bytes, for the metastore.
 //!
 //! Nothing here does I/O; what must be read from files is asked of the caller.
 
 pub(crate) mod bloom;
+pub(crate) mod cold;
 pub(crate) mod encoder;
 mod history;
 pub(crate) mod index;

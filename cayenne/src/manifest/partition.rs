@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::run::ManifestRun;
 use crate::error::{Error, Result};
+use crate::file::cold::{ColdObject, hold};
 use crate::format::deletion_vector::DeletionVector;
 use crate::format::encoding::{Blob, Checksum};
 use crate::format::ipc::decode_schema;
@@ -17,8 +18,16 @@ use crate::format::layout;
 use crate::format::stats::decode_columns;
 use crate::options::PartitionIdentity;
 
-/// The format that this build writes, and the only one it reads.
+/// The format of a manifest without cold files.
 pub const FORMAT: u32 = 1;
+
+/// The format of one with cold files, which older builds would try to fetch.
+pub(crate) const COLD_FORMAT: u32 = 2;
+
+/// The format of a manifest with these files.
+pub(crate) fn format_of(files: &[ManifestFile]) -> u32 {
+    if files.iter().any(|file| file.cold.is_some()) { COLD_FORMAT } else { FORMAT }
+}
 
 /// A partition at one version: everything but the bytes of its data files.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -142,6 +151,9 @@ pub struct ManifestFile {
     /// Its rows that are deleted in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted: Option<ManifestVector>,
+    /// Where it is in the cold tier. A copy shares such a file instead of fetching it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold: Option<ColdObject>,
 }
 
 /// Deleted rows of a file.
@@ -175,7 +187,7 @@ pub(super) fn check_format(json: &[u8], damaged: impl Fn(String) -> Error) -> Re
         format: u32,
     }
     let head: Head = serde_json::from_slice(json).map_err(|error| damaged(error.to_string()))?;
-    if head.format != FORMAT {
+    if ![FORMAT, COLD_FORMAT].contains(&head.format) {
         return Err(Error::ManifestFormat { found: head.format, supported: FORMAT });
     }
     Ok(())
@@ -227,6 +239,13 @@ impl PartitionManifest {
         }
     }
 
+    /// The same version with all files to be fetched, for a copy that must not depend on the cold tier.
+    #[must_use]
+    pub fn without_cold_files(mut self) -> Self {
+        self.files.iter_mut().for_each(|file| file.cold = None);
+        Self { format: FORMAT, ..self }
+    }
+
     /// The columns of the version.
     ///
     /// # Errors
@@ -242,7 +261,7 @@ impl PartitionManifest {
     /// # Errors
     /// [`Error::ManifestFormat`], and [`Error::ManifestDamaged`], which names the file where there is one.
     pub fn check(&self) -> Result<()> {
-        if self.format != FORMAT {
+        if self.format != format_of(&self.files) {
             return Err(Error::ManifestFormat { found: self.format, supported: FORMAT });
         }
         let mut columns = BTreeMap::new();
@@ -293,6 +312,11 @@ impl PartitionManifest {
             )));
         }
         Ok(())
+    }
+
+    /// Counts its cold files as in use until the result is dropped.
+    pub(crate) fn hold_cold_files(&self) -> Vec<Arc<str>> {
+        self.files.iter().filter_map(|file| Some(hold(&file.cold.as_ref()?.key))).collect()
     }
 
     pub(crate) fn damaged(&self, detail: String) -> Error {

@@ -66,6 +66,13 @@ impl StagedManifest {
         serde_json::to_vec(self).map_err(|error| self.damaged(error.to_string()))
     }
 
+    /// The same write with all files to be fetched, for a copy that must not depend on the cold tier.
+    #[must_use]
+    pub fn without_cold_files(mut self) -> Self {
+        self.files.iter_mut().for_each(|file| file.cold = None);
+        Self { format: super::partition::FORMAT, ..self }
+    }
+
     pub(crate) fn damaged(&self, detail: String) -> Error {
         let what = format!("table '{}', partition '{}', write {}", self.table, self.partition, self.write.id);
         Error::ManifestDamaged { what, detail }

@@ -268,6 +268,9 @@ fn insert_files(tx: &Transaction<'_>, files: &[FileRecord], stats: &[Vec<u8>]) -
         ])?;
         insert_runs(tx, &file.path, &file.runs)?;
         insert_statistics(tx, &file.path, &file.statistics)?;
+        if let Storage::Cold(object) = &file.storage {
+            super::cold::insert_cold(tx, &file.path, object)?;
+        }
         if let Storage::NewInTail(bytes) = &file.storage {
             run(tx, "INSERT INTO tail (path, content) VALUES (?1, ?2)", params![file.path, bytes.as_ref()])?;
         }

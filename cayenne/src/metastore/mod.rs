@@ -8,6 +8,7 @@
 //! Every call blocks; callers run it on a blocking thread.
 
 mod change;
+mod cold;
 mod connection;
 mod format;
 mod pool;
@@ -145,7 +146,7 @@ impl Metastore {
             convert()?;
             format::convert(connection, format).map_err(self.failed("convert an older format"))?;
             tracing::info!(path = %dir.display(), from = format, to = FORMAT, "converted the metastore");
-        } else if format != FORMAT {
+        } else if format != FORMAT && format != cold::COLD_FORMAT {
             return Err(Error::Format { path: dir.clone(), found: format, supported: FORMAT });
         }
         let text = |key: &str| setting::<String>(connection, key).map_err(self.failed("read the identity"));

@@ -53,6 +53,12 @@ impl Metastore {
         while let Some(row) = rows.next().map_err(self.failed("read files"))? {
             files.push(self.file_from_row(row)?);
         }
+        let mut cold = self.cold_files()?;
+        for file in &mut files {
+            if let Some(object) = cold.remove(&file.path) {
+                file.storage = Storage::Cold(Box::new(object));
+            }
+        }
         let staged =
             self.read_writes("SELECT * FROM writes WHERE version IS NULL ORDER BY sealed_ms, write_id", &[])?;
         let vectors = self.vectors(&files)?;

@@ -66,7 +66,7 @@ impl Metastore {
         let files = self.export_files(EXPORT_FILES, &signed(generation))?;
         let deleted = |file: &ManifestFile| file.deleted.as_ref().map_or(0, |vector| vector.rows);
         let exported = PartitionManifest {
-            format: partition::FORMAT,
+            format: partition::format_of(&files),
             table: identity.table.clone(),
             partition: identity.partition.clone(),
             partition_id: identity.partition_id,
@@ -125,8 +125,9 @@ impl Metastore {
                 Ok(StagedVector { file, positions: Blob(positions), sha256: Checksum(sha256) })
             })
             .collect::<Result<_>>()?;
+        let files = self.export_files(EXPORT_STAGED, &id)?;
         Ok(Some(StagedManifest {
-            format: partition::FORMAT,
+            format: partition::format_of(&files),
             table: identity.table.clone(),
             partition: identity.partition.clone(),
             partition_id: identity.partition_id,
@@ -136,7 +137,7 @@ impl Metastore {
             write,
             deleted_keys: record.deleted_keys.map(Blob),
             deletes,
-            files: self.export_files(EXPORT_STAGED, &id)?,
+            files,
         }))
     }
 
@@ -194,6 +195,7 @@ impl Metastore {
                 statement.query_map(params![which], file)?.collect()
             })
             .map_err(self.failed("export files"))?;
+        let mut cold = self.cold_files()?;
         raw.into_iter()
             .map(|(path, bytes, sha256, rows, schema_id, statistics, write_id, added, sequence, vector)| {
                 let checksum = |bytes: Vec<u8>| {
@@ -221,6 +223,7 @@ impl Metastore {
                     added_generation: unsigned(added),
                     sequence: unsigned(sequence),
                     deleted,
+                    cold: cold.remove(&path),
                 })
             })
             .collect()
@@ -370,6 +373,9 @@ fn insert_file(tx: &Transaction<'_>, file: &ManifestFile) -> rusqlite::Result<()
         signed(file.sequence),
         signed(deleted_rows),
     ])?;
+    if let Some(object) = &file.cold {
+        super::cold::insert_cold(tx, &path, object)?;
+    }
     if let Some(vector) = &file.deleted {
         tx.prepare_cached(
             "INSERT INTO deletion_vectors (file, added_generation, rows, positions, sha256) VALUES (?1, ?2, ?3, ?4, ?5)",

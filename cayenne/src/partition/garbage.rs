@@ -8,7 +8,6 @@ use uuid::Uuid;
 use crate::error::Result;
 use crate::failpoint::Step;
 use crate::file::data_file::DataFile;
-use crate::format::layout;
 use crate::metastore::Expired;
 use crate::options::{Retention, to_ms};
 use crate::partition::{Inner, Partition};
@@ -91,7 +90,7 @@ pub(crate) fn collect(inner: &Arc<Inner>, now_ms: u64) -> Result<GarbageReport> 
     };
     for file in &expendable.files {
         inner.step(Step::RemoveFile)?;
-        layout::remove_file(&file.path)?;
+        inner.remove_data_file(file)?;
         report.files += 1;
         report.bytes += file.summary.bytes;
     }

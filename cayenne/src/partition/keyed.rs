@@ -14,7 +14,8 @@ use uuid::Uuid;
 use super::pin::PinnedVersion;
 use crate::error::{Error, Place, Result};
 use crate::file::data_file::DataFile;
-use crate::keys::encoder::KeyEncoder;
+use crate::keys::cold::{ColdFilters, stored_hash};
+use crate::keys::encoder::{Key, KeyEncoder};
 use crate::keys::index::KeyIndex;
 use crate::keys::memory::{KeyMemory, SMALL};
 use crate::keys::position::Position;
@@ -45,6 +46,8 @@ pub(crate) struct Indexed {
     /// Bytes that it was made for.
     budget: usize,
     pub(crate) covered: HashSet<Uuid>,
+    /// Of the cold files that are covered without being in the index.
+    pub(crate) cold: ColdFilters,
     /// The generation whose visible rows are all in it, with no others in their place.
     pub(crate) generation: Option<u64>,
 }
@@ -191,7 +194,25 @@ impl Keyed {
 impl Indexed {
     fn new(timed: bool, encoder: &KeyEncoder, budget: usize, pool: Option<&Arc<dyn MemoryPool>>) -> Self {
         let index = KeyIndex::new(encoder.encoding(), timed, KeyMemory::new(budget, pool));
-        Self { index, budget, covered: HashSet::new(), generation: None }
+        let cold = ColdFilters::new(KeyMemory::new(budget, pool));
+        Self { index, budget, covered: HashSet::new(), cold, generation: None }
+    }
+
+    /// The positions in the pinned version of the cold files whose keys the index does not have. A key that the index does
+    /// not find may be in these.
+    pub(crate) fn unread_cold(&self, pin: &PinnedVersion) -> Vec<usize> {
+        let is_unread = |file: &DataFile| file.cold().is_some() && self.index.number_of(file.id).is_none();
+        (0..pin.files().len()).filter(|at| is_unread(&pin.files()[*at].file)).collect()
+    }
+
+    /// Those of them that may hold one of these keys.
+    pub(crate) fn cold_candidates<'k>(&self, pin: &PinnedVersion, keys: impl Iterator<Item = Key<'k>>) -> Vec<usize> {
+        let mut files = self.unread_cold(pin);
+        if !files.is_empty() {
+            let hashes: Vec<u64> = keys.map(stored_hash).collect();
+            files.retain(|at| hashes.iter().copied().any(self.cold.of(pin.files()[*at].file.id)));
+        }
+        files
     }
 
     /// Whether what is found is true of the pinned version.

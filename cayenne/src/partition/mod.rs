@@ -1,5 +1,6 @@
 //! A partition: one directory, opened by one writer.
 
+pub(crate) mod cold;
 pub(crate) mod garbage;
 pub(crate) mod keyed;
 pub(crate) mod pin;
@@ -69,6 +70,9 @@ pub(crate) struct Inner {
     pub(crate) lookup: Catalog,
     /// What a reader or a verification has found to be damaged.
     pub(crate) damage: Mutex<Option<Arc<DataFile>>>,
+    pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
+    /// Objects that a failed commit may have recorded.
+    pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,
     read_only: bool,
     /// Its directory is given up.
     retired: AtomicBool,
@@ -245,6 +249,8 @@ impl Partition {
                 state: Mutex::new(state),
                 read_only,
                 damage: Mutex::default(),
+                cold_tier: Mutex::default(),
+                maybe_cold: Mutex::default(),
                 retired: AtomicBool::new(false),
                 closed: AtomicBool::new(false),
                 context: Arc::new(FileContext::new(dir, place, options, memory.bytes, lock)),
@@ -254,6 +260,7 @@ impl Partition {
         partition.inner.load_runs(runs);
         if partition.inner.lock.is_some() {
             partition.inner.remove_orphans()?;
+            partition.inner.remove_cold_orphans()?;
         }
         Ok(partition)
     }
@@ -429,9 +436,10 @@ impl Inner {
         Error::FileMissing { place: Arc::clone(&self.place), file: file.to_owned() }
     }
 
-    /// Whether a file on disk is there in full; answers when it was changed last.
+    /// Whether a file on disk is there in full; answers when it was changed last. A cold file passes.
     pub(crate) fn check_length(&self, file: &DataFile) -> Result<Option<SystemTime>> {
         match std::fs::metadata(&file.path) {
+            _ if file.cold().is_some() => Ok(None),
             Ok(metadata) if metadata.len() == file.summary.bytes => Ok(metadata.modified().ok()),
             Ok(metadata) => Err(Error::FileLength {
                 place: Arc::clone(&self.place),

@@ -92,6 +92,13 @@ impl PinnedVersion {
         Uuid::from_u128(self.files().iter().map(|entry| entry.file.id.as_u128()).fold(0, u128::wrapping_add))
     }
 
+    /// As [`files_digest`](Self::files_digest), but it also differs if other files are cold.
+    pub fn placement_digest(&self) -> Uuid {
+        let cold = self.files().iter().filter(|entry| entry.file.cold().is_some());
+        let ids = cold.map(|entry| entry.file.id.as_u128());
+        Uuid::from_u128(ids.fold(self.files_digest().as_u128(), u128::wrapping_add))
+    }
+
     pub(crate) fn view(&self) -> &VersionView {
         &self.guard.view
     }

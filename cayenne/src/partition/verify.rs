@@ -97,7 +97,9 @@ fn still_known(inner: &Inner, file: &Arc<DataFile>) -> bool {
 
 /// Compares a file with its recorded length and SHA-256. Blocks.
 pub(crate) fn verify_file(inner: &Inner, file: &Arc<DataFile>) -> Result<u64> {
-    let checked = check_file(inner, file);
+    // A cold file is not downloaded. One that went cold during the check is not missing.
+    let checked = if file.cold().is_some() { Ok(0) } else { check_file(inner, file) };
+    let checked = checked.or_else(|error| if file.cold().is_some() { Ok(0) } else { Err(error) });
     let mut damage = inner.damage.lock();
     match &checked {
         Err(error) if error.is_damage() => *damage = Some(Arc::clone(file)),

@@ -10,6 +10,7 @@ use roaring::RoaringTreemap;
 use uuid::Uuid;
 
 use crate::error::Result;
+use crate::keys::cold::stored_hash;
 use crate::keys::encoder::Key;
 use crate::keys::index::Found;
 use crate::keys::position::Position;
@@ -72,11 +73,15 @@ pub(crate) fn narrow(
             (None, KeyFacts { unknown: 1, ..KeyFacts::default() })
         } else if indexed.index.is_exact() {
             let rows = all().filter_map(|key| locate(pin, indexed, key));
-            (Some(files_of(pin, rows)), KeyFacts { exact: 1, ..KeyFacts::default() })
+            let mut files = files_of(pin, rows);
+            let cold = indexed.cold_candidates(pin, all().filter(|key| locate(pin, indexed, *key).is_none()));
+            files.extend(cold.into_iter().map(|at| PinnedFile::new(pin, &pin.files()[at])));
+            (Some(files), KeyFacts { exact: 1, ..KeyFacts::default() })
         } else {
-            // A file that it does not know may hold anything.
-            let may_hold = |file: Uuid| {
-                indexed.index.number_of(file).is_none_or(|number| all().any(|key| indexed.index.may_be_in(number, key)))
+            // A file that it does not know may hold anything, unless it is cold and has a filter.
+            let may_hold = |file: Uuid| match indexed.index.number_of(file) {
+                Some(number) => all().any(|key| indexed.index.may_be_in(number, key)),
+                None => all().map(stored_hash).any(indexed.cold.of(file)),
             };
             let files = pin.files().iter().filter(|entry| may_hold(entry.file.id));
             let files = files.map(|entry| PinnedFile::new(pin, entry)).collect();

@@ -20,6 +20,7 @@ pub(crate) mod blocks;
 pub(crate) mod by_index;
 pub(crate) mod by_key;
 mod cached;
+mod cold;
 pub(crate) mod convert;
 pub(crate) mod evolve;
 pub(crate) mod join_keys;

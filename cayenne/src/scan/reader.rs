@@ -1,6 +1,6 @@
 //! Reads data files from the partition directory.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use chrono::DateTime;
 use datafusion::common::{DataFusionError, ScalarValue};
@@ -22,9 +22,11 @@ use vortex_datafusion::VortexAccessPlan;
 use vortex_datafusion::reader::VortexReaderFactory;
 
 use super::cached::CachedReads;
+use super::cold::ColdReads;
 use crate::error::{Error, Result};
 use crate::file::checked::CheckedFile;
 use crate::format::row_id;
+use crate::partition::cold::ColdFailure;
 use crate::partition::pin::PinnedVersion;
 use crate::partition::tail::TailReader;
 use crate::state::VisibleFile;
@@ -36,16 +38,18 @@ pub(crate) struct PinnedFile {
     pub(crate) entry: VisibleFile,
     /// Read these rows only, none of which is deleted.
     only: Option<Arc<RoaringTreemap>>,
+    /// Why this scan could not read the file from the cold tier.
+    pub(super) cold_failure: Arc<OnceLock<ColdFailure>>,
 }
 
 impl PinnedFile {
     pub(crate) fn new(pin: &PinnedVersion, entry: &VisibleFile) -> Self {
-        Self { pin: pin.clone(), entry: entry.clone(), only: None }
+        Self { pin: pin.clone(), entry: entry.clone(), only: None, cold_failure: Arc::default() }
     }
 
     /// Rows of a file by their positions.
     pub(crate) fn rows(pin: &PinnedVersion, entry: &VisibleFile, positions: RoaringTreemap) -> Self {
-        Self { pin: pin.clone(), entry: entry.clone(), only: Some(Arc::new(positions)) }
+        Self { pin: pin.clone(), entry: entry.clone(), only: Some(Arc::new(positions)), cold_failure: Arc::default() }
     }
 
     /// Its bytes, wherever they are.
@@ -56,7 +60,13 @@ impl PinnedFile {
         }
         // A file that was cut short or replaced behind our back must not look like one with fewer rows.
         let modified = inner.check_length(file)?;
-        let reader = Arc::new(CheckedFile::open(file).map_err(|source| Error::io("open", &file.path, source))?);
+        let opened = CheckedFile::open(file);
+        // After opening, since the file may go cold at any time.
+        if file.cold().is_some() {
+            let failure = Arc::clone(&self.cold_failure);
+            return Ok(Arc::new(ColdReads { inner: Arc::clone(inner), file: Arc::clone(file), failure }));
+        }
+        let reader = Arc::new(opened.map_err(|source| Error::io("open", &file.path, source))?);
         Ok(Arc::new(CachedReads {
             reader,
             cache: Arc::clone(inner.options.cache.segments()),
@@ -134,7 +144,7 @@ impl<R: VortexReadAt> VortexReadAt for CountedReads<R> {
     }
 
     fn coalesce_config(&self) -> Option<CoalesceConfig> {
-        Some(TOGETHER)
+        self.reader.coalesce_config().or(Some(TOGETHER))
     }
 
     fn concurrency(&self) -> usize {

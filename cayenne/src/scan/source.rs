@@ -165,6 +165,9 @@ impl FileOpener for DamageFinder {
 
 /// The damage of a file that could not be read, or else what the reader said.
 pub(super) async fn named(error: DataFusionError, pinned: PinnedFile) -> DataFusionError {
+    if let Some(failure) = pinned.cold_failure.get() {
+        return failure.clone().into_error(pinned.pin.inner(), &pinned.entry.file).into();
+    }
     let looking = tokio::task::spawn_blocking(move || verify_file(pinned.pin.inner(), &pinned.entry.file));
     match looking.await {
         Ok(Err(damage)) => damage.into(),

@@ -287,6 +287,7 @@ impl State {
             }
         }
         for file in change.added {
+            file.set_published();
             let (lifetime, mut vectors) = (Lifetime::from(generation), VectorHistory::default());
             if let Some(vector) = newer.remove(&file.id) {
                 vectors.push(vector, lifetime);

@@ -15,9 +15,10 @@ use super::source::FileSource;
 use super::staged::{data_files, own_schema, record_of};
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::file::cold::Cold;
 use crate::file::data_file::DataFile;
 use crate::file::file_set::CreatedFiles;
-use crate::file::record::FileRecord;
+use crate::file::record::{FileRecord, Storage};
 use crate::format::deletion_vector::DeletionVector;
 use crate::manifest::partition::{ManifestFile, PartitionManifest};
 use crate::partition::{Inner, Partition};
@@ -29,6 +30,8 @@ pub struct Alignment {
     partition: Partition,
     here: HashSet<Uuid>,
     created: CreatedFiles,
+    /// The cold files of the manifests so far, which must not be deleted meanwhile.
+    held: Vec<Arc<str>>,
 }
 
 impl Partition {
@@ -39,7 +42,7 @@ impl Partition {
     pub fn begin_alignment(&self) -> Result<Alignment> {
         self.inner.check_writable()?;
         let created = CreatedFiles::of(&self.inner.context, Vec::new());
-        Ok(Alignment { partition: self.clone(), here: HashSet::new(), created })
+        Ok(Alignment { partition: self.clone(), here: HashSet::new(), created, held: Vec::new() })
     }
 
     /// Whether this partition has replaced a file that the primary, whose manifest of the current version this is, still has. Then
@@ -68,7 +71,8 @@ impl Partition {
 }
 
 impl Alignment {
-    /// Brings the files of a version here that are not here yet. The partition may be at a later one.
+    /// Brings the files of a version here that are not here yet, and drops the local copies of those that are cold
+    /// there. The partition may be at a later version.
     ///
     /// # Errors
     /// [`Error::CopyFailed`] and [`Error::CopyDamaged`], which name the file; [`Error::NoRoomForCopy`]; of the disk.
@@ -78,10 +82,13 @@ impl Alignment {
         source: Arc<dyn FileSource>,
         options: &InstallOptions,
     ) -> Result<()> {
+        self.held.extend(manifest.hold_cold_files());
+        let cold = manifest.files.iter().filter_map(|file| Some((file.id, file.cold.clone()?))).collect();
+        self.partition.adopt_cold(cold).await?;
         let inner = &self.partition.inner;
         let known: HashSet<Uuid> = inner.state.lock().all_files().iter().map(|file| file.id).collect();
         let new = manifest.files.iter().filter(|file| !known.contains(&file.id) && !self.here.contains(&file.id));
-        let wanted: Vec<ManifestFile> = new.cloned().collect();
+        let wanted: Vec<ManifestFile> = new.filter(|file| file.cold.is_none()).cloned().collect();
         for file in &wanted {
             self.created.add(file.name());
         }
@@ -100,7 +107,7 @@ impl Alignment {
     /// [`Error::FilesChanged`] when this partition is at another version, when a staged write deletes rows of a file that would
     /// go, or when the rows are not the same after all; [`Error::ManifestDamaged`]; of the disk. Nothing has changed then.
     pub async fn commit(self, manifest: &PartitionManifest) -> Result<()> {
-        let Self { partition, created, here } = self;
+        let Self { partition, created, here, held: _held } = self;
         let keyed = partition.inner.keyed.clone();
         let guard = match &keyed {
             Some(keyed) => Some(keyed.begin_commit().await),
@@ -174,7 +181,11 @@ fn swap(
     }
     let visible = inner.state.lock().current().files.iter().map(|entry| entry.file.id).collect();
     let (records, files) = added(inner, manifest, &visible)?;
-    if let Some(file) = files.iter().find(|file| !fetched.contains(&file.id)) {
+    let is_new = |file: &DataFile| match file.cold() {
+        Some(_) => inner.state.lock().file(file.id).is_none(),
+        None => fetched.contains(&file.id),
+    };
+    if let Some(file) = files.iter().find(|file| !is_new(file)) {
         return Err(changed(inner, format!("data file '{}' was replaced here before", file.name)));
     }
     inner.step(Step::SyncDirectory)?;
@@ -194,10 +205,14 @@ fn swap(
         let unnamed = records.iter().all(|file| matches!(metastore.knows_file(&file.path), Ok(false)));
         if !unnamed {
             created.keep();
+            let objects = change.added.iter().filter_map(|file| Some(Cold::new(file.cold()?.object.clone())));
+            inner.maybe_cold.lock().extend(objects);
         }
         return Err(error);
     }
-    created.keep_only_others(&records.iter().map(|record| record.path.as_str()).collect());
+    // A file that went cold after it was fetched is removed.
+    let local = records.iter().filter(|record| matches!(record.storage, Storage::File));
+    created.keep_only_others(&local.map(|record| record.path.as_str()).collect());
     let gone = change.removed.clone();
     inner.state.lock().replace(change);
     inner.step(Step::Replaced)?;

@@ -56,7 +56,9 @@ struct Piece {
 impl Fetch<'_> {
     /// The files that are not in the directory yet. Those that are were read again, which is cheaper than fetching them.
     pub(super) async fn missing(&self) -> Result<Vec<Arc<ManifestFile>>> {
-        let (files, alone) = (self.files.to_vec(), self.alone);
+        // A cold file is shared, not copied.
+        let files: Vec<ManifestFile> = self.files.iter().filter(|file| file.cold.is_none()).cloned().collect();
+        let alone = self.alone;
         let (dir, older) = (self.dir.to_path_buf(), self.options.older_copy.clone());
         let progress = Arc::clone(&self.options.progress);
         let total = files.iter().map(|file| file.bytes).sum();

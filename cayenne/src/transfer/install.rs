@@ -128,6 +128,7 @@ impl Partition {
             };
             return blocking(manifest, open).await;
         }
+        let _held = manifest.hold_cold_files();
         let lock = {
             let dir = dir.clone();
             blocking(manifest, move || {
@@ -176,7 +177,7 @@ fn step(options: &PartitionOptions, step: Step) -> Result<()> {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     manifest: &PartitionManifest,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {

@@ -21,6 +21,7 @@
 //! older versions are not part of a copy.
 
 mod align;
+mod cold;
 mod export;
 pub(crate) mod fetch;
 mod install;

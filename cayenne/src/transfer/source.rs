@@ -36,6 +36,11 @@ pub trait FileSource: Debug + Send + Sync {
     async fn read_run(&self, _run: &ManifestRun, _range: Range<u64>) -> io::Result<Bytes> {
         Err(io::ErrorKind::NotFound.into())
     }
+
+    /// Whether the source has the file in its cold tier by now, and so not in its directory.
+    fn is_cold(&self, _file: &ManifestFile) -> bool {
+        false
+    }
 }
 
 /// The files of the partition itself, as long as the pin lives.
@@ -53,10 +58,22 @@ impl FileSource for PinnedVersion {
     async fn read_run(&self, run: &ManifestRun, range: Range<u64>) -> io::Result<Bytes> {
         read_range(self.inner().dir.join(run.name()), range).await
     }
+
+    fn is_cold(&self, file: &ManifestFile) -> bool {
+        self.files().iter().any(|known| known.file.id == file.id && known.file.cold().is_some())
+    }
 }
 
 /// Bytes of a data file of a partition.
 pub(super) async fn read_file(partition: Partition, file: Arc<DataFile>, range: Range<u64>) -> io::Result<Bytes> {
+    // It may go cold at any time.
+    let local = read_local(partition.clone(), Arc::clone(&file), range.clone()).await;
+    let Some(cold) = file.cold().filter(|_| local.is_err()) else { return local };
+    let read = crate::partition::cold::read(&partition.inner, &file, cold, range).await;
+    read.map_err(|failure| io::Error::other(failure.into_error(&partition.inner, &file)))
+}
+
+async fn read_local(partition: Partition, file: Arc<DataFile>, range: Range<u64>) -> io::Result<Bytes> {
     if file.in_tail {
         let length = length(&range)?;
         let whole = TailReader { partition, file }.bytes().await?;

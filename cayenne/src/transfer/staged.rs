@@ -56,6 +56,10 @@ impl FileSource for StagedFiles {
         };
         read_file(self.partition.clone(), Arc::clone(known), range).await
     }
+
+    fn is_cold(&self, file: &ManifestFile) -> bool {
+        self.files.get(&file.id).is_some_and(|known| known.cold().is_some())
+    }
 }
 
 impl Partition {
@@ -116,7 +120,18 @@ impl Partition {
         let place = Arc::clone(&inner.place);
         let fetch = Fetch { dir: &inner.dir, files: &manifest.files, place, source, options, alone: false };
         let missing = fetch.missing().await?;
-        fetch.fetch(missing).await?;
+        // A follower leaves uploads to its primary.
+        if inner.cold_tier().is_some() && !inner.tuning().follows {
+            for file in missing {
+                let fetched: Vec<_> = staged.files.iter().filter(|own| own.id == file.id).cloned().collect();
+                fetch.fetch(vec![file]).await?;
+                if let Some(uploads) = self.limit_unpublished(&fetched) {
+                    uploads.await;
+                }
+            }
+        } else {
+            fetch.fetch(missing).await?;
+        }
         let schema = Arc::clone(&staged.schema);
         let files = FinishedFiles { schema, records, summary: staged.summary.data.clone(), created };
         self.blocking("recording a staged write", move |inner| {
@@ -220,7 +235,7 @@ pub(super) fn record_of(
         schema_id: schema.id,
         path: file.name(),
         sha256: file.sha256.0,
-        storage: Storage::File,
+        storage: file.cold.clone().map_or(Storage::File, |object| Storage::Cold(Box::new(object))),
         summary: DataSummary { rows: file.rows, deleted_rows: 0, bytes: file.bytes, files: 1, columns },
         added: None,
         removed: None,

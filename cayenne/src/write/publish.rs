@@ -8,7 +8,6 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
-use crate::format::layout;
 use crate::keyed::resolve::{Effects, KeyedWrite, resolve};
 use crate::keys::position::Position;
 use crate::metastore::Committed;
@@ -325,7 +324,7 @@ fn discard(inner: &Arc<Inner>, write_id: Uuid) -> Result<()> {
     inner.step(Step::DiscardFiles)?;
     for file in &write.files {
         inner.step(Step::RemoveFile)?;
-        layout::remove_file(&file.path)?;
+        inner.remove_data_file(file)?;
     }
     inner.remove_runs(write.files.iter().map(|file| &file.id))?;
     inner.sync_files()

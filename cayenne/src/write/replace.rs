@@ -65,6 +65,9 @@ impl Partition {
             .iter()
             .filter(|entry| out.contains(&entry.file.id))
             .for_each(|entry| files.expect(entry.summary()));
+        if self.inner.cold_tier().is_some() {
+            files.backdate(out.iter().copied().max());
+        }
         Ok(Replacement { partition: self.clone(), read: read.clone(), out, keeps_order: false, files })
     }
 

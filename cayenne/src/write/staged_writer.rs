@@ -12,6 +12,7 @@ use super::publish::key_is_there;
 use super::transaction::{EARLIER_GONE, TransactionPart, TransactionSummary};
 use crate::error::{Error, Result};
 use crate::failpoint::Step;
+use crate::file::data_file::DataFile;
 use crate::file::file_set::{FileSet, FinishedFiles};
 use crate::file::record::Storage;
 use crate::format::deletion_vector::DeletionVector;
@@ -38,6 +39,8 @@ pub struct StagedWriter {
     mode: WriteMode,
     base_version: u64,
     files: FileSet,
+    /// The first of its complete files, once the cold tier knows of them.
+    complete: Vec<Arc<DataFile>>,
     deletes: BTreeMap<Uuid, RoaringTreemap>,
     /// In a table that keeps one row per key.
     keys: Option<KeyedRows>,
@@ -140,6 +143,7 @@ impl Partition {
             mode,
             base_version,
             files: self.inner.file_set(schema, write_id, options),
+            complete: Vec::new(),
             deletes: BTreeMap::new(),
             keys,
             _reserved,
@@ -160,6 +164,25 @@ impl StagedWriter {
     /// encoder and of the disk, which may come late, with a later batch or in [`finish`](Self::finish), and [`Error::DuplicateKey`]
     /// where the rule of the write allows no second row of a key. After any of the latter drop the writer and start again.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<()> {
+        self.write_rows(batch).await?;
+        self.limit_local_files().await;
+        Ok(())
+    }
+
+    /// With a cold tier, a large write uploads its older files as it goes.
+    async fn limit_local_files(&mut self) {
+        if self.partition.inner.cold_tier().is_none() {
+            return;
+        }
+        let new = self.files.finished_after(self.complete.len());
+        let uploads = self.partition.limit_unpublished(&new);
+        self.complete.extend(new);
+        if let Some(uploads) = uploads {
+            uploads.await;
+        }
+    }
+
+    async fn write_rows(&mut self, batch: RecordBatch) -> Result<()> {
         let (Some(keys), Some(keyed)) = (&mut self.keys, &self.partition.inner.keyed) else {
             return self.files.write(batch).await.map(|_| ());
         };
@@ -265,7 +288,9 @@ impl StagedWriter {
     /// # Errors
     /// As [`finish`](Self::finish); drop the writer then.
     pub async fn end_file(&mut self) -> Result<()> {
-        self.files.end_file().await
+        self.files.end_file().await?;
+        self.limit_local_files().await;
+        Ok(())
     }
 
     /// Makes the write durable and checks it: every file is synced, read back and compared, then recorded together with the
@@ -295,12 +320,13 @@ impl StagedWriter {
     }
 
     async fn end(self, within: Option<TransactionPart>) -> Result<TransactionSummary> {
-        let Self { partition, write_id, mode, base_version, files, deletes, keys, _reserved } = self;
+        let Self { partition, write_id, mode, base_version, files, complete, deletes, keys, _reserved } = self;
         let finished = files.finish().await?;
         let deletes: Deletes =
             deletes.into_iter().map(|(file, positions)| (file, DeletionVector::new(positions))).collect();
         let deleted_rows = deletes.values().map(DeletionVector::rows).sum();
-        let files = finished.data_files(&partition.inner.dir);
+        let last = finished.data_files(&partition.inner.dir).split_off(complete.len());
+        let files = [complete, last.clone()].concat();
         let schema = Arc::clone(&finished.schema);
         let summary = WriteSummary { data: finished.summary.clone(), deleted_rows, keys: None };
         let mut staged = Staged { mode, schema, base_version, summary, sealed_ms: 0, files, deletes, by_key: None };
@@ -328,6 +354,9 @@ impl StagedWriter {
                 inner.step(Step::Sealed)
             })
             .await?;
+        if let Some(uploads) = partition.limit_unpublished(&last) {
+            uploads.await;
+        }
         Ok(TransactionSummary { own, whole })
     }
 }
@@ -430,6 +459,7 @@ pub(crate) fn seal(
         metastore.let_keys_repeat()?;
         inner.keys_repeat.store(true, Ordering::SeqCst);
     }
+    files.note_cold(&write.files);
     let sealed = metastore.seal(&NewWrite {
         write_id,
         mode: write.mode,

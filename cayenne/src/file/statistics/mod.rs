@@ -110,6 +110,11 @@ impl StatisticsBuilder {
         self.entries(file_bytes).unwrap_or_default()
     }
 
+    /// As [`finish`](Self::finish), for a file that is not cheap to read however few rows it has.
+    pub(crate) fn finish_at_any_size(&self, file_bytes: u64) -> Vec<Entry> {
+        if self.failed { Vec::new() } else { self.entries(file_bytes).unwrap_or_default() }
+    }
+
     fn entries(&self, file_bytes: u64) -> Result<Vec<Entry>, ArrowError> {
         let arrays = self.sampler.arrays()?;
         let bytes = arrays.iter().map(|array| array.to_data().get_slice_memory_size()).sum::<Result<usize, _>>()?;

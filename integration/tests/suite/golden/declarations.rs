@@ -23,7 +23,10 @@ const FORMATS: &[(&str, &[&str])] = &[
     ("dataset", &["common/core/src/spec", "common/core/src/source", "common/core/src/convert"]),
     ("raft", &["scheduler/control/src/raft"]),
     ("object_store", &["common/core/src/snapshot", "scheduler/src/snapshot", "scheduler/control/src/archive"]),
-    ("cayenne", &["cayenne/src/manifest", "cayenne/src/metastore", "cayenne/src/lookup_index"]),
+    (
+        "cayenne",
+        &["cayenne/src/manifest", "cayenne/src/metastore", "cayenne/src/lookup_index", "cayenne/src/file/cold.rs"],
+    ),
     ("executor_directory", &["executor/src/identity.rs", "executor/src/host/seen.rs"]),
     ("local_cluster", &["cli/src/local"]),
     ("handle", &["scheduler/frontend/src/handle.rs"]),

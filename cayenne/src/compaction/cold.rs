@@ -1,0 +1,136 @@
+//! Compaction around the cold tier. The ordinary policy never picks a cold file, since rewriting one downloads it.
+
+use std::collections::HashSet;
+
+use uuid::Uuid;
+
+use super::pass::CompactionReport;
+use super::policy::{self, CompactionTrigger, FileFacts, Pick, TableFacts};
+use super::resources::CompactionResources;
+use crate::error::{Error, Result};
+use crate::options::compaction::CompactionOptions;
+use crate::partition::Partition;
+use crate::partition::pin::PinnedVersion;
+
+/// A cold file is rewritten once this share of its rows is deleted.
+const DELETED_SHARE: f64 = 0.5;
+
+/// Small cold files are merged once there are this many.
+const SMALL_FILES: usize = 32;
+
+/// A pass before an upload reads about this many target sizes.
+const TARGETS_PER_PASS: u64 = 4;
+
+impl Partition {
+    /// Rewrites those of these local files that should not go cold as they are: small ones, those in the tail, and those
+    /// that are not in the table's row order yet. The new files are as old as their newest input.
+    ///
+    /// # Errors
+    /// As [`compact`](Self::compact).
+    pub async fn compact_for_offload(
+        &self,
+        files: &[Uuid],
+        resources: &CompactionResources,
+    ) -> Result<CompactionReport> {
+        let mut left: HashSet<Uuid> = files.iter().copied().collect();
+        let pick = |pin: &PinnedVersion, facts: &[FileFacts], table: TableFacts| {
+            let is_unsorted = |at: usize| table.ordered && !facts[at].settled;
+            let (mut picked, mut bytes) = (Vec::new(), 0);
+            for (at, entry) in pin.files().iter().enumerate() {
+                if bytes < table.target_bytes.saturating_mul(TARGETS_PER_PASS)
+                    && left.remove(&entry.file.id)
+                    && !facts[at].busy
+                    && entry.file.cold().is_none()
+                    && (is_unsorted(at) || entry.file.in_tail || facts[at].bytes < table.target_bytes / 4)
+                {
+                    picked.push(at);
+                    bytes += facts[at].bytes;
+                }
+            }
+            let gains = picked.len() > 1 || picked.iter().any(|at| is_unsorted(*at));
+            gains.then_some(Pick { files: picked, trigger: CompactionTrigger::Age })
+        };
+        self.rewrite_picks(resources, pick).await
+    }
+
+    /// One pass over cold files, if half of one is deleted or many are small. Its output is local.
+    ///
+    /// # Errors
+    /// As [`compact`](Self::compact), and [`Error::ColdUnavailable`].
+    pub async fn compact_cold(&self, resources: &CompactionResources) -> Result<CompactionReport> {
+        let options = CompactionOptions {
+            trigger_deleted_share: DELETED_SHARE,
+            trigger_files: SMALL_FILES,
+            trigger_commits: usize::MAX,
+            trigger_age: None,
+            ..CompactionOptions::default()
+        };
+        let mut is_first = true;
+        let pick = |pin: &PinnedVersion, facts: &[FileFacts], table: TableFacts| {
+            let only_cold = facts
+                .iter()
+                .zip(pin.files())
+                .map(|(facts, entry)| FileFacts { busy: facts.busy || entry.file.cold().is_none(), ..facts.clone() });
+            let facts: Vec<FileFacts> = only_cold.collect();
+            // Not keyless: that would add small files to every pick.
+            let table = TableFacts { keyless: false, ..table };
+            if std::mem::take(&mut is_first) { policy::pick(&facts, table, &options) } else { None }
+        };
+        self.rewrite_picks(resources, pick).await
+    }
+
+    /// Rewrites each cold file that has deleted rows, and uploads its replacement before the next is downloaded.
+    pub(super) async fn purge_cold(&self, resources: &CompactionResources) -> Result<CompactionReport> {
+        let mut report = CompactionReport::default();
+        let thinned: Vec<Uuid> = {
+            let pin = self.pin(None)?;
+            let thinned = pin.files().iter().filter(|entry| entry.file.cold().is_some() && entry.deleted_rows() > 0);
+            thinned.map(|entry| entry.file.id).collect()
+        };
+        for id in thinned {
+            let before: HashSet<Uuid> = self.tier_files().iter().map(|file| file.id).collect();
+            let mut wanted = Some(id);
+            let pick = |pin: &PinnedVersion, facts: &[FileFacts], _: TableFacts| {
+                let id = wanted.take()?;
+                let at = pin.files().iter().position(|entry| entry.file.id == id).filter(|at| !facts[*at].busy)?;
+                Some(Pick { files: vec![at], trigger: CompactionTrigger::Asked })
+            };
+            report.add(&self.rewrite_picks(resources, pick).await?);
+            let written_ms = crate::format::layout::written_ms(id);
+            for file in self.tier_files() {
+                if file.written_ms == written_ms && !before.contains(&file.id) {
+                    self.offload(file.id).await?;
+                }
+            }
+        }
+        Ok(report)
+    }
+
+    /// Rewrites what `pick` chooses until it chooses nothing. A pass that meets a write is not repeated.
+    async fn rewrite_picks(
+        &self,
+        resources: &CompactionResources,
+        mut pick: impl FnMut(&PinnedVersion, &[FileFacts], TableFacts) -> Option<Pick>,
+    ) -> Result<CompactionReport> {
+        self.inner.check_writable()?;
+        let mut report = CompactionReport::default();
+        while !self.inner.tuning().follows {
+            let pin = self.pin(None)?;
+            let Some(chosen) = pick(&pin, &self.file_facts(&pin), self.table_facts()) else { break };
+            match self.rewrite(&pin, &chosen, resources).await {
+                Ok(done) => report.add(&done),
+                Err(Error::FilesChanged { .. }) => report.conflicts += 1,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(report)
+    }
+}
+
+/// The facts with cold files marked as busy, which keeps the policy from them.
+pub(super) fn without_cold(mut facts: Vec<FileFacts>, pin: &PinnedVersion) -> Vec<FileFacts> {
+    for (facts, entry) in facts.iter_mut().zip(pin.files()) {
+        facts.busy |= entry.file.cold().is_some();
+    }
+    facts
+}
