@@ -25,8 +25,10 @@ use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::{DynamicFilterTracking, PhysicalExpr, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::snapshot_physical_expr;
 use vortex::dtype::Nullability;
-use vortex::expr::{Expression, and_collect, get_item, lit, pack, root};
+use vortex::error::VortexResult;
+use vortex::expr::{Expression, and_collect, cast, get_item, lit, pack, root};
 use vortex::layout::layouts::row_idx::row_idx;
+use vortex::scalar_fn::fns::cast::Cast;
 use vortex::session::VortexSession;
 use vortex_datafusion::convert::{DefaultExpressionConverter, ExpressionConverter, ProcessedProjection};
 
@@ -47,6 +49,11 @@ impl ExactConverter {
         Self { inner: DefaultExpressionConverter::new(session.clone()) }
     }
 
+    /// Every predicate reaches Vortex through here.
+    fn convert(&self, expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> DFResult<Option<Expression>> {
+        Ok(self.inner.try_convert(expr, schema)?.and_then(|converted| with_nullable_casts(&converted).ok()))
+    }
+
     fn convert_hint(&self, hint: &Arc<dyn PhysicalExpr>, schema: &Schema) -> DFResult<Expression> {
         let now = timestamps::for_file(&snapshot_physical_expr(Arc::clone(hint))?, schema)?;
         let mut parts = Vec::new();
@@ -56,7 +63,7 @@ impl ExactConverter {
                 continue;
             }
             // A hint that cannot be converted is no reason to fail.
-            parts.extend(self.inner.try_convert(part, schema).ok().flatten());
+            parts.extend(self.convert(part, schema).ok().flatten());
         }
         Ok(and_collect(parts).unwrap_or_else(|| lit(true)))
     }
@@ -65,7 +72,7 @@ impl ExactConverter {
     fn convert_join_keys(&self, hint: &JoinKeyHint, schema: &Schema) -> Expression {
         let mut parts: Vec<Expression> = hint.membership(schema).into_iter().collect();
         for comparison in hint.comparisons(schema) {
-            parts.extend(self.inner.try_convert(&comparison, schema).ok().flatten());
+            parts.extend(self.convert(&comparison, schema).ok().flatten());
         }
         and_collect(parts).unwrap_or_else(|| lit(true))
     }
@@ -86,7 +93,7 @@ impl ExpressionConverter for ExactConverter {
         if !is_exact(&expr, schema) {
             return Ok(None);
         }
-        self.inner.try_convert(&expr, schema)
+        self.convert(&expr, schema)
     }
 
     fn no_pushdown_projection(&self, projection: ProjectionExprs, schema: &Schema) -> DFResult<ProcessedProjection> {
@@ -105,6 +112,16 @@ impl ExpressionConverter for ExactConverter {
             leftover_projection: with_positions,
         })
     }
+}
+
+/// To prune, Vortex applies a column's cast to its minimum and maximum (`cast_stat`). These are NULL where a file or zone
+/// has none, even if the column is NOT NULL, and a cast of NULL to a non-nullable type fails the scan.
+fn with_nullable_casts(expr: &Expression) -> VortexResult<Expression> {
+    let children = expr.children().iter().map(with_nullable_casts).collect::<VortexResult<Vec<_>>>()?;
+    if let (Some(target), [input]) = (expr.as_opt::<Cast>(), children.as_slice()) {
+        return Ok(cast(input.clone(), target.as_nullable()));
+    }
+    expr.clone().with_children(children)
 }
 
 pub(super) fn is_exact(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> bool {
