@@ -149,15 +149,20 @@ impl Run {
     /// # Errors
     /// The run is missing or damaged. Nothing that was found before counts then.
     pub(crate) fn find(&self, hashes: &[u64], found: impl FnMut(u32)) -> io::Result<()> {
+        self.find_while(hashes, to_the_end(found))
+    }
+
+    /// As [`find`](Self::find), but reads no further block once `found` has returned false.
+    pub(crate) fn find_while(&self, hashes: &[u64], found: impl FnMut(u32) -> bool) -> io::Result<()> {
         self.search(&Reader::open(&self.place)?, hashes, found)
     }
 
     /// As [`find`](Self::find), in a copy of its bytes.
     pub(crate) fn find_in(&self, bytes: &[u8], hashes: &[u64], found: impl FnMut(u32)) -> io::Result<()> {
-        self.search(&Reader::Inline(bytes), hashes, found)
+        self.search(&Reader::Inline(bytes), hashes, to_the_end(found))
     }
 
-    fn search(&self, reader: &Reader<'_>, hashes: &[u64], mut found: impl FnMut(u32)) -> io::Result<()> {
+    fn search(&self, reader: &Reader<'_>, hashes: &[u64], mut found: impl FnMut(u32) -> bool) -> io::Result<()> {
         let directory = match self.directory.get() {
             Some(directory) => Kept::Always(directory),
             None => self.keep(reader.directory(self.rows)?),
@@ -172,8 +177,12 @@ impl Run {
                     if at.as_ref().is_none_or(|(held, _)| *held != number) {
                         at = Some((number, reader.block(block)?));
                     }
+                    let mut wants_more = true;
                     if let Some((_, bytes)) = &at {
-                        block.rows_of(bytes, hash, &mut found);
+                        block.rows_of(bytes, hash, &mut |row| wants_more &= found(row));
+                    }
+                    if !wants_more {
+                        return Ok(());
                     }
                 }
             }
@@ -191,6 +200,13 @@ impl Run {
             reader.block(block)?;
         }
         Ok(())
+    }
+}
+
+fn to_the_end(mut found: impl FnMut(u32)) -> impl FnMut(u32) -> bool {
+    move |row| {
+        found(row);
+        true
     }
 }
 

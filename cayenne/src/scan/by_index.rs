@@ -17,9 +17,9 @@ use crate::scan::reader::PinnedFile;
 use crate::schema::TableSchema;
 
 /// More keys than this are not looked up one by one.
-const MAX_KEYS: usize = 2048;
+pub(super) const MAX_KEYS: usize = 2048;
 /// A look-up of several keys that leaves more rows than this is none.
-const MAX_ROWS: u64 = 1_000_000;
+pub(super) const MAX_ROWS: u64 = 1_000_000;
 
 /// What an index did for a scan, as the plan shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(crate) struct LookupFacts {
     pub(crate) candidate_rows: u64,
     /// Files that are read in full because the index does not have them.
     pub(crate) uncovered_files: usize,
+    /// How many keys were looked up, if they are those of a join.
+    pub(crate) join_keys: Option<usize>,
 }
 
 impl fmt::Display for LookupFacts {
@@ -50,10 +52,10 @@ impl fmt::Display for LookupFacts {
 }
 
 /// The keys that conditions ask an index for.
-struct Asked<'a> {
-    columns: &'a [String],
-    definition: Definition,
-    hashes: Vec<u64>,
+pub(super) struct Asked<'a> {
+    pub(super) columns: &'a [String],
+    pub(super) definition: Definition,
+    pub(super) hashes: Vec<u64>,
 }
 
 /// Leaves of `files` what an index says may satisfy the conditions. `None` in tables without an index.
@@ -71,10 +73,19 @@ pub(crate) fn narrow(
         Ok(asked) => asked,
         Err(reason) => return Ok((files, Some(LookupFacts { reason: Some(reason), ..LookupFacts::default() }))),
     };
+    let budget = if asked.hashes.len() > 1 { MAX_ROWS } else { u64::MAX };
+    Ok(match look_up(&files, &asked, budget) {
+        Some((left, facts)) => (left, Some(facts)),
+        None => (files, Some(LookupFacts { reason: Some("too_many_candidates"), ..LookupFacts::default() })),
+    })
+}
+
+/// The files, or rows of them, that may have the keys. `None` as soon as there are more than `budget` candidate rows.
+pub(super) fn look_up(files: &[PinnedFile], asked: &Asked<'_>, budget: u64) -> Option<(Vec<PinnedFile>, LookupFacts)> {
     let mut facts = LookupFacts { index: Some(name(asked.columns)), ..LookupFacts::default() };
     let mut left = Vec::with_capacity(files.len());
-    for file in &files {
-        match rows_of(file, &asked) {
+    for file in files {
+        match rows_of(file, asked, budget - facts.candidate_rows) {
             None => {
                 facts.uncovered_files += 1;
                 left.push(file.clone());
@@ -83,16 +94,16 @@ pub(crate) fn narrow(
             Some(rows) => {
                 facts.candidate_files += 1;
                 facts.candidate_rows += rows.len();
+                if facts.candidate_rows > budget {
+                    return None;
+                }
                 // Picking most rows one by one costs more than reading them all.
                 let most = rows.len() > file.entry.rows() / 2;
                 left.push(if most { file.clone() } else { PinnedFile::rows(&file.pin, &file.entry, rows) });
             }
         }
     }
-    if asked.hashes.len() > 1 && facts.candidate_rows > MAX_ROWS {
-        return Ok((files, Some(LookupFacts { reason: Some("too_many_candidates"), ..LookupFacts::default() })));
-    }
-    Ok((left, Some(facts)))
+    Some((left, facts))
 }
 
 /// The index with the most columns of those whose columns all have values. Otherwise why there is none.
@@ -153,16 +164,22 @@ fn hashes(definition: &Definition, values: &[Vec<ScalarValue>], table: &TableSch
     Ok(Some(hashes))
 }
 
-/// The rows of a file that may match and are not deleted; `None` if the index does not have the file.
-fn rows_of(file: &PinnedFile, asked: &Asked<'_>) -> Option<RoaringTreemap> {
+/// The rows of a file that may match and are not deleted; `None` if the index does not have the file. The search ends once it
+/// has more than `budget` rows.
+fn rows_of(file: &PinnedFile, asked: &Asked<'_>, budget: u64) -> Option<RoaringTreemap> {
     let inner = file.pin.inner();
     let data = &file.entry.file;
     let run = inner.lookup.find(data.id, &asked.definition.text)?;
+    let deleted = file.entry.deleted.as_deref();
     let mut rows = RoaringTreemap::new();
-    let mut beyond = false;
-    let found = run.find(&asked.hashes, |row| {
-        beyond |= u64::from(row) >= data.summary.rows;
-        rows.insert(u64::from(row));
+    let (mut beyond, mut count) = (false, 0);
+    let found = run.find_while(&asked.hashes, |row| {
+        let row = u64::from(row);
+        beyond |= row >= data.summary.rows;
+        if deleted.is_none_or(|deleted| !deleted.positions().contains(row)) && rows.insert(row) {
+            count += 1;
+        }
+        count <= budget
     });
     let found = found.and_then(|()| match beyond {
         true => Err(io::Error::new(io::ErrorKind::InvalidData, "it names rows that the file does not have")),
@@ -171,9 +188,6 @@ fn rows_of(file: &PinnedFile, asked: &Asked<'_>) -> Option<RoaringTreemap> {
     if let Err(error) = found {
         inner.lookup.give_up(&inner.place, data.id, &run, &error);
         return None;
-    }
-    if let Some(deleted) = &file.entry.deleted {
-        rows -= deleted.positions();
     }
     Some(rows)
 }

@@ -5,6 +5,7 @@
 //!
 //! * [`blocks`]: another plan for the same rows, over cached and decoded columns;
 //! * [`by_key`] and [`by_index`]: the key index and secondary indexes say which rows can match;
+//! * [`by_join`]: secondary indexes say it for the keys of a join;
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
 //! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
@@ -18,6 +19,7 @@
 
 pub(crate) mod blocks;
 pub(crate) mod by_index;
+pub(crate) mod by_join;
 pub(crate) mod by_key;
 mod cached;
 mod cold;
@@ -63,7 +65,7 @@ use datafusion::physical_plan::{ExecutionPlan, Partitioning, SortOrderPushdownRe
 use uuid::Uuid;
 use vortex_datafusion::VortexSource;
 
-use self::by_index::narrow;
+use self::by_join::{IndexKeysHint, narrow};
 use crate::error::{Error, Result};
 use crate::format::row_id::{FILE_COLUMN, ROW_COLUMN};
 use crate::format::session::read_session;
@@ -86,7 +88,7 @@ pub struct ScanRequest {
     /// Conditions, bound to the *whole* table schema (not to the projected one). Exactly the rows are returned that
     /// satisfy all of them. A [`DynamicFilterPhysicalExpr`] at the top of a predicate is different: it is used to skip
     /// what can be skipped cheaply, and rows that it excludes may still be returned. The same holds for a
-    /// [`join_key_hint`](crate::join_key_hint).
+    /// [`join_key_hint`](crate::join_key_hint) and an [`index_keys_hint`](crate::index_keys_hint).
     pub predicates: Vec<Arc<dyn PhysicalExpr>>,
     /// Return at least this many rows (per stream), or all there are. More may come.
     pub limit: Option<usize>,
@@ -163,8 +165,9 @@ fn scan_narrowed(
     total: usize,
     request: &ScanRequest,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let predicates = Predicates::split(&request.predicates);
+    let mut predicates = Predicates::split(&request.predicates);
     let (files, pruning) = pruned_files(table, files, key, total, &predicates, request)?;
+    predicates.drop_needless_hints(&pruning);
     scan_pruned(pin, table, &files, pruning, &predicates, request)
 }
 
@@ -181,7 +184,7 @@ fn pruned_files(
     let stored = stored(&files, &keep);
     let files: Vec<PinnedFile> = files.into_iter().zip(keep).filter_map(|(file, keep)| keep.then_some(file)).collect();
     let by_key: Option<u64> = files.iter().map(PinnedFile::selected_rows).sum();
-    let (files, lookup) = narrow(files, &predicates.exact, table)?;
+    let (files, lookup) = narrow(files, predicates, table)?;
     let rows_by_key = by_key.filter(|rows| *rows > 0);
     let pruning = Pruning {
         total,
@@ -377,13 +380,24 @@ struct Predicates {
     exact: Vec<Arc<dyn PhysicalExpr>>,
     /// These only help to skip.
     hints: Vec<Arc<dyn PhysicalExpr>>,
+    /// These only help to look rows up.
+    index_keys: Vec<IndexKeysHint>,
 }
 
 impl Predicates {
     fn split(predicates: &[Arc<dyn PhysicalExpr>]) -> Self {
-        let parts = predicates.iter().flat_map(split_conjunction).cloned();
+        let parts = || predicates.iter().flat_map(split_conjunction);
+        let index_keys = parts().filter_map(|part| part.downcast_ref::<IndexKeysHint>()).cloned().collect();
+        let parts = parts().filter(|part| !part.is::<IndexKeysHint>()).cloned();
         let (hints, exact) = parts.partition(|part| part.is::<DynamicFilterPhysicalExpr>() || part.is::<JoinKeyHint>());
-        Self { exact, hints }
+        Self { exact, hints, index_keys }
+    }
+
+    /// Once an index has found a join's rows in every file, testing its filters for each zone costs more than it saves.
+    fn drop_needless_hints(&mut self, pruning: &Pruning) {
+        if pruning.is_by_join() && pruning.lookup.as_ref().is_some_and(|facts| facts.uncovered_files == 0) {
+            self.hints.clear();
+        }
     }
 }
 

@@ -80,6 +80,11 @@ impl PinnedFile {
         self.only.as_ref().map(|rows| rows.len())
     }
 
+    /// The positions of the rows that are read, unless that is all of them.
+    pub(super) fn selection(&self) -> Option<&RoaringTreemap> {
+        self.only.as_deref()
+    }
+
     /// The same file in DataFusion's form. Its location is for people and caches: table, partition and the
     /// unique name of the file; the bytes are found through the extension. Deleted rows are left out. `row_ids` asks for the file's
     /// id as the value of a partition column.

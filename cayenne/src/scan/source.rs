@@ -45,6 +45,11 @@ pub(crate) struct Pruning {
 }
 
 impl Pruning {
+    /// Whether an index has found the rows for the keys of a join.
+    pub(super) fn is_by_join(&self) -> bool {
+        self.lookup.as_ref().is_some_and(|facts| facts.join_keys.is_some())
+    }
+
     /// Adds its figures to a plan's metrics.
     pub(super) fn report(&self, metrics: &ExecutionPlanMetricsSet) {
         let Pruning { total, pruned, rows_by_key, key, stored, ref lookup, .. } = *self;
@@ -72,6 +77,9 @@ impl Pruning {
                 (None, reason) => format!("lookup_index_none({})", reason.unwrap_or_default()),
             };
             MetricBuilder::new(metrics).global_counter(name).add(1);
+            if let Some(keys) = facts.join_keys {
+                MetricBuilder::new(metrics).global_counter("lookup_index_join_keys").add(keys);
+            }
             let counts = [
                 ("candidate_files", facts.candidate_files),
                 ("candidate_rows", number(facts.candidate_rows)),
@@ -110,6 +118,7 @@ pub(crate) struct Stored {
 /// | `key_lookup(exact)`, `…(filter)`, `…(none)` | partitions in which the index of the primary key knew the rows, knew files in which they may be, or knew nothing of the version |
 /// | `rows_by_key` | rows that it named |
 /// | `lookup_index(a, b)` | scans that the index over `(a, b)` served; `lookup_index_none(reason)` those that none did |
+/// | `lookup_index_join_keys` | keys of a join that it was searched for |
 /// | `candidate_files`, `candidate_rows` | files in which an index found rows that may match, and these rows |
 /// | `uncovered_files` | files that are read in full because the index does not have them yet |
 /// | `file_pieces_skipped` | pieces of files that dynamic filters excluded |

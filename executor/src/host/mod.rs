@@ -14,7 +14,7 @@
 //! * `report` – what the schedulers are told of the partitions
 //! * `restore` – partitions whose rows are not on this disk
 //! * `publish` – staged writes become versions, strictly one after the other
-//! * `scan` – plans over pinned versions
+//! * `scan` – plans over pinned versions; `deferred_scan`: those that wait for the keys of a join
 //! * `row_names` – names of rows in a scan
 //! * `serve` – the checks before anything is read or written
 //! * `table_params` – what the parameters of a table mean here
@@ -28,6 +28,7 @@ pub mod assigned;
 pub mod assignment;
 mod columns;
 mod damage;
+mod deferred_scan;
 mod follow;
 mod mailbox;
 mod open;

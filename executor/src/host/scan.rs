@@ -5,13 +5,13 @@ use ancho_common::{
     error::{Error, Result},
     plan::{
         host::{LocalScan, ScanHost, StoredScan},
-        join_filters::ScanFilter,
+        join_filters::{IndexLookup, ScanFilter},
         stable_scan::cache::SmallTableCache,
     },
 };
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use cayenne::{PinnedVersion, ScanRequest, join_key_hint};
+use cayenne::{PinnedVersion, ScanRequest, index_keys_hint, join_key_hint};
 use datafusion::{
     error::DataFusionError,
     execution::{SendableRecordBatchStream, TaskContext},
@@ -21,6 +21,7 @@ use datafusion::{
 
 use super::{
     PartitionHost,
+    deferred_scan::DeferredScanExec,
     row_names::{WantedColumns, own_schema},
 };
 use crate::{
@@ -35,13 +36,14 @@ impl ScanHost for PartitionHost {
     }
 
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>> {
-        self.scan_filtered(request, Vec::new(), true).await
+        self.scan_filtered(request, Vec::new(), Vec::new(), true).await
     }
 
     async fn scan_filtered(
         &self,
         request: LocalScan,
         filters: Vec<ScanFilter>,
+        lookups: Vec<IndexLookup>,
         cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         self.lease.check_read(&self.executor_id.0)?;
@@ -68,10 +70,14 @@ impl ScanHost for PartitionHost {
         };
         let versions: Vec<PinnedVersion> = pins.iter().map(|(_, pin)| pin.clone()).collect();
         let scanned = wanted.scanned(&request.schema)?;
-        let plan = |pins: &[PinnedVersion], scan: &ScanRequest| one_plan(&request, pins, scan, &scanned, cached);
+        let plan = |pins: &[PinnedVersion], scan: &ScanRequest, stream: Option<usize>| {
+            let scan = with_filters(&request, scan, &filters, stream);
+            let lookups = lookups.iter().filter(|lookup| lookup.stream.is_none() || lookup.stream == stream);
+            with_lookups(&request.table, pins, scan, lookups.cloned().collect(), &scanned, cached)
+        };
         let rows = match &request.stream_of {
-            None => plan(&versions, &with_filters(&request, &scan, &filters, None)),
-            Some(stream_of) => fixed_streams(&request, &versions, &scan, &filters, stream_of, plan),
+            None => plan(&versions, &scan, None),
+            Some(stream_of) => fixed_streams(&request, &versions, &scan, stream_of, plan),
         }?;
         let schema = projected(&request.schema, request.projection.as_deref())?;
         Ok(wanted.complete(rows, schema, &pins))
@@ -100,9 +106,29 @@ fn with_filters(request: &LocalScan, scan: &ScanRequest, filters: &[ScanFilter],
     ScanRequest { predicates: hints.chain(scan.predicates.iter().cloned()).collect(), ..scan.clone() }
 }
 
+/// As [`one_plan`]. With look-ups it is made when it is first polled, with the keys that are published by then.
+fn with_lookups(
+    table: &str,
+    pins: &[PinnedVersion],
+    mut scan: ScanRequest,
+    lookups: Vec<IndexLookup>,
+    schema: &SchemaRef,
+    cached: bool,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    if lookups.is_empty() || pins.is_empty() {
+        return one_plan(table, pins, &scan, schema, cached);
+    }
+    let (table, pins, scanned, streams) = (table.to_owned(), pins.to_vec(), Arc::clone(schema), scan.streams);
+    Ok(Arc::new(DeferredScanExec::new(Arc::clone(schema), streams, move || {
+        let hint = |lookup: IndexLookup| Some(index_keys_hint(lookup.columns, lookup.keys.get()?.clone()));
+        scan.predicates.extend(lookups.into_iter().filter_map(hint));
+        one_plan(&table, &pins, &scan, &scanned, cached)
+    })))
+}
+
 /// Files spread freely over all streams.
 fn one_plan(
-    request: &LocalScan,
+    table: &str,
     pins: &[PinnedVersion],
     scan: &ScanRequest,
     schema: &SchemaRef,
@@ -112,7 +138,7 @@ fn one_plan(
         return Ok(Arc::new(EmptyExec::new(Arc::clone(schema)).with_partitions(scan.streams)));
     }
     let plan = if cached { cayenne::scan_cached(pins, scan) } else { cayenne::scan(pins, scan) };
-    plan.map_err(|e| from_storage(&format!("reading table {}", request.table), e))
+    plan.map_err(|e| from_storage(&format!("reading table {table}"), e))
 }
 
 /// Every stream reads exactly the partitions that are meant for it.
@@ -120,9 +146,8 @@ fn fixed_streams(
     request: &LocalScan,
     pins: &[PinnedVersion],
     scan: &ScanRequest,
-    filters: &[ScanFilter],
     stream_of: &[usize],
-    plan: impl Fn(&[PinnedVersion], &ScanRequest) -> Result<Arc<dyn ExecutionPlan>>,
+    plan: impl Fn(&[PinnedVersion], &ScanRequest, Option<usize>) -> Result<Arc<dyn ExecutionPlan>>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     if stream_of.len() != pins.len() || stream_of.iter().any(|stream| *stream >= scan.streams) {
         return Err(Error::internal(format!(
@@ -137,7 +162,7 @@ fn fixed_streams(
         .map(|stream| {
             let mine: Vec<PinnedVersion> =
                 pins.iter().zip(stream_of).filter(|(_, of)| **of == stream).map(|(pin, _)| pin.clone()).collect();
-            plan(&mine, &with_filters(request, &single, filters, Some(stream)))
+            plan(&mine, &single, Some(stream))
         })
         .collect::<Result<_>>()?;
     Ok(UnionExec::try_new(streams)?)

@@ -54,12 +54,16 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
     let table = common_schema(pins)?;
     let (files, key) = wanted_files(pins, request)?;
     let total = pins.iter().map(|pin| pin.files().len()).sum();
-    let predicates = Predicates::split(&request.predicates);
+    let mut predicates = Predicates::split(&request.predicates);
     let (files, pruning) = pruned_files(&table, files, key, total, &predicates, request)?;
+    predicates.drop_needless_hints(&pruning);
     let projection = request.projection.clone().unwrap_or_else(|| (0..table.columns()).collect());
     let tested = request.predicates.iter().flat_map(collect_columns).map(|column| column.index());
     let columns: BTreeSet<usize> = tested.chain(projection.iter().copied()).collect();
-    let bytes: Option<u64> = files.iter().map(|file| decoded_bytes(file, &table, &columns)).sum();
+    // A look-up of a few rows is not worth decoding their blocks. A join would have decoded them without the index too.
+    let is_scanned = |file: &PinnedFile| file.selected_rows().is_none() || pruning.is_by_join();
+    let bytes: Option<u64> =
+        files.iter().map(|file| decoded_bytes(file, &table, &columns).filter(|_| is_scanned(file))).sum();
     let room = first.inner().options.cache.segments().limit_bytes() / 2;
     if columns.last().is_some_and(|last| *last >= table.columns()) || bytes.is_none_or(|bytes| bytes >= room) {
         return scan_pruned(first, &table, &files, pruning, &predicates, request);
@@ -72,7 +76,7 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
         }
     }
     let returned = (read.len() > wanted).then(|| (0..wanted).collect());
-    let predicates = Predicates { exact, hints: predicates.hints };
+    let predicates = Predicates { exact, ..predicates };
     let plan = Arc::new(BlockScanExec::try_new(table, &files, &pruning, read, &predicates, request.streams.max(1))?);
     if residual.is_empty() {
         return Ok(plan);
@@ -85,7 +89,7 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
 fn decoded_bytes(file: &PinnedFile, table: &TableSchema, columns: &BTreeSet<usize>) -> Option<u64> {
     let stored = &file.entry.file;
     let is_wide = stored.summary.bytes > MAX_ROW_BYTES * stored.summary.rows.max(MAX_ROW_BYTES);
-    if is_wide || file.selected_rows().is_some() {
+    if is_wide {
         return None;
     }
     let width = |column: &usize| {

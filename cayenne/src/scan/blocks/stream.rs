@@ -160,15 +160,31 @@ impl BlockStream {
             self.counts.pieces_skipped.add(1);
             return Ok(None);
         }
+        let zones = self.zones_to_read(&piece);
         Ok(Some(Cursor {
             scan: Arc::clone(&self.scan),
             file: BlockFile::new(piece.file, Arc::clone(&self.scan.readers)).await?,
-            zones: piece.zones.collect(),
+            zones,
             is_ranked: false,
             block: Block::new(u64::MAX, 0),
             selected: None,
             counts: self.counts.clone(),
         }))
+    }
+
+    /// The zones of a piece, or those in which an index has found rows.
+    fn zones_to_read(&self, piece: &Piece) -> VecDeque<u64> {
+        let Some(found) = piece.file.selection() else { return piece.zones.clone().collect() };
+        let mut zones = VecDeque::new();
+        let mut rows = found.iter();
+        rows.advance_to(piece.zones.start * ZONE_ROWS as u64);
+        for zone in rows.map(|row| row / ZONE_ROWS as u64).take_while(|zone| *zone < piece.zones.end) {
+            if zones.back() != Some(&zone) {
+                zones.push_back(zone);
+            }
+        }
+        self.counts.zones_pruned.add(piece.zones.clone().count().saturating_sub(zones.len()));
+        zones
     }
 }
 
@@ -276,6 +292,13 @@ impl Cursor {
             (Arc::clone(&self.scan), self.file.zone_rows(zone), (zone % BLOCK_ZONES) as usize);
         let range = within * ZONE_ROWS..within * ZONE_ROWS + positions.clone().count();
         self.counts.rows_scanned.add(range.len());
+        if let Some(found) = self.file.pinned.selection() {
+            let mut found = found.iter();
+            found.advance_to(positions.start);
+            let rows = found.take_while(|row| *row < positions.end).map(|row| (row % BLOCK_ROWS as u64) as u16);
+            let rows = Rows::Listed(rows.collect());
+            return self.evaluate(&scan.conditions.iter().collect::<Vec<_>>(), rows).await;
+        }
         let none = |counts: &Counts| {
             counts.zones_pruned.add(1);
             counts.zone_rows_pruned.add(range.len());

@@ -305,9 +305,12 @@ fn decode_barrier(hides: Hides, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc
     Ok(Arc::new(BarrierExec::new(Arc::clone(input), hides)))
 }
 
-fn decode_join_keys(inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
+/// Its indexes follow as JSON, if it has any.
+fn decode_join_keys(bytes: &[u8], inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
     let [input] = inputs else { return Err(Error::internal("JoinKeysExec needs one input").into()) };
-    Ok(Arc::new(JoinKeysExec::new(Arc::clone(input))))
+    let indexes = if bytes.is_empty() { Ok(Vec::new()) } else { serde_json::from_slice(bytes) };
+    let indexes = indexes.map_err(|e| Error::internal(format!("the indexes of a join cannot be decoded: {e}")))?;
+    Ok(Arc::new(JoinKeysExec::new(Arc::clone(input)).with_indexes(indexes)))
 }
 
 fn decode_pace(pace: Pace, inputs: &[Arc<dyn ExecutionPlan>]) -> Result<Arc<dyn ExecutionPlan>> {
@@ -349,7 +352,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
             Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),
             Some((&FULL_BARRIER, _)) => decode_barrier(Hides::OrderAndPartitioning, inputs),
-            Some((&JOIN_KEYS, _)) => decode_join_keys(inputs),
+            Some((&JOIN_KEYS, rest)) => decode_join_keys(rest, inputs),
             Some((&GROUP_TOP_N, rest)) => GroupTopNExec::decode(rest, inputs, context, converter),
             Some((&SALT, rest)) => Ok(Arc::new(SaltExec::decode(rest, inputs)?)),
             Some((&POLLED, _)) => decode_pace(Pace::Polled, inputs),
@@ -396,8 +399,12 @@ impl PhysicalExtensionCodec for AnchoCodec {
         } else if let Some(salt) = node.downcast_ref::<SaltExec>() {
             out.push(SALT);
             out.extend(salt.encode());
-        } else if node.is::<JoinKeysExec>() {
+        } else if let Some(keys) = node.downcast_ref::<JoinKeysExec>() {
             out.push(JOIN_KEYS);
+            if !keys.indexes().is_empty() {
+                let indexes = serde_json::to_vec(keys.indexes());
+                out.extend(indexes.map_err(|e| Error::internal(format!("the indexes of a join: {e}")))?);
+            }
         } else if let Some(top) = node.downcast_ref::<GroupTopNExec>() {
             out.push(GROUP_TOP_N);
             out.extend(top.encode(converter)?);

@@ -14,7 +14,11 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::{join_filters::ScanFilter, snapshot_scan::SnapshotPart, stable_scan::cache::SmallTableCache};
+use super::{
+    join_filters::{IndexLookup, ScanFilter},
+    snapshot_scan::SnapshotPart,
+    stable_scan::cache::SmallTableCache,
+};
 
 /// How long owners keep a version that a newer one has superseded.
 pub const VERSION_RETENTION: Duration = Duration::from_secs(600);
@@ -87,7 +91,7 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `Corrupt` where a file is damaged or missing.
     async fn scan(&self, request: LocalScan) -> Result<Arc<dyn ExecutionPlan>>;
 
-    /// As [`scan`](Self::scan), but rows that a join filter rejects may be left out. With `cached`, it may
+    /// As [`scan`](Self::scan), but rows that a join filter or look-up rejects may be left out. With `cached`, it may
     /// read through the cache of decoded blocks.
     ///
     /// # Errors
@@ -96,6 +100,7 @@ pub trait ScanHost: Debug + Send + Sync {
         &self,
         request: LocalScan,
         _filters: Vec<ScanFilter>,
+        _lookups: Vec<IndexLookup>,
         _cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await

@@ -45,7 +45,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     host::{HostExtension, LocalScan, ScanHost, ScanPartition},
-    join_filters::ScanFilter,
+    join_filters::{IndexLookup, ScanFilter},
     pacing::pace,
 };
 use crate::operators::{BLOCK_SCAN, Switches};
@@ -134,6 +134,7 @@ pub struct CayenneScanExec {
     ended: Arc<AtomicUsize>,
     /// Added by the joins above, where the task runs. They do not travel.
     join_filters: Arc<Mutex<Vec<ScanFilter>>>,
+    index_lookups: Arc<Mutex<Vec<IndexLookup>>>,
 }
 
 /// The fields that travel; see [`CayenneScanExec::encode_parts`].
@@ -213,6 +214,7 @@ impl CayenneScanExec {
             local: Arc::default(),
             ended: Arc::default(),
             join_filters: Arc::default(),
+            index_lookups: Arc::default(),
         })
     }
 
@@ -377,6 +379,7 @@ impl CayenneScanExec {
             local: Arc::default(),
             ended: Arc::default(),
             join_filters: Arc::default(),
+            index_lookups: Arc::default(),
             ..self.clone()
         })
     }
@@ -395,6 +398,11 @@ impl CayenneScanExec {
     /// Has no effect once the scan is executed.
     pub(super) fn add_join_filter(&self, filter: ScanFilter) {
         self.join_filters.lock().push(filter);
+    }
+
+    /// Has no effect once the scan is executed.
+    pub(super) fn add_index_lookup(&self, lookup: IndexLookup) {
+        self.index_lookups.lock().push(lookup);
     }
 
     /// Whether a condition is about the names of rows.
@@ -549,10 +557,11 @@ impl ExecutionPlan for CayenneScanExec {
         let request = self.request(variant, &context);
         let local = Arc::clone(&self.local);
         let filters = self.join_filters.lock().clone();
+        let lookups = self.index_lookups.lock().clone();
         let cached = context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(BLOCK_SCAN));
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
         let opened = async move {
-            let open = || async { pace(opener.scan_filtered(request, filters, cached).await?) };
+            let open = || async { pace(opener.scan_filtered(request, filters, lookups, cached).await?) };
             let plan = local.get_or_try_init(open).await?;
             plan.execute(stream, context)
         };

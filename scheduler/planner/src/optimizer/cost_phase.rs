@@ -24,7 +24,7 @@ pub fn rule_names() -> Vec<&'static str> {
     let reductions = reduce::before_join_order().into_iter().chain(reduce::after_join_order());
     reductions
         .map(|rule| rule.name())
-        .chain([reduce::scan_keys::NAME, super::hot_keys::NAME])
+        .chain([reduce::index_keys::NAME, reduce::scan_keys::NAME, super::hot_keys::NAME])
         .chain([JoinOrder::NAME, super::stages::SIZE_STAGES, join_selection::NAME, shared::NAME])
         .collect()
 }
@@ -58,6 +58,7 @@ impl CostPhase {
         let mut rules = reduce::before_join_order();
         rules.push(Arc::new(JoinOrder { cluster, partitioners }));
         rules.extend(reduce::after_join_order());
+        rules.push(Arc::new(reduce::index_keys::PushKeysToIndexes(exchanges.clone())));
         rules.push(Arc::new(reduce::scan_keys::PushKeysToScans(exchanges)));
         let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
         rules.retain(|rule| !disabled.contains(rule.name()));

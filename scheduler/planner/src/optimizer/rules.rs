@@ -44,6 +44,7 @@ pub fn rules(colocate: bool) -> Vec<Rule> {
     }
     rules.push(Arc::new(StampSlots));
     rules.push(Arc::new(super::join_filters::JoinFilters));
+    rules.push(Arc::new(Switch(super::join_filters::INDEX_JOINS)));
     rules.push(Arc::new(Switch(stages::CACHE_SMALL_TABLES)));
     rules.push(Arc::new(Switch(stages::PRUNE_TASKS)));
     // It never makes a plan be refused, and a hint that names it must stay valid when a statement is planned again.
@@ -67,8 +68,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 11);
-        assert_eq!(names(false).len(), engine + 9);
+        assert_eq!(names(true).len(), engine + 12);
+        assert_eq!(names(false).len(), engine + 10);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

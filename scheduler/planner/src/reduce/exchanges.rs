@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// What decides on exchanges, besides sizes.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Exchanges {
     pub cluster: Cluster,
     pub partitioners: Partitioners,

@@ -5,6 +5,7 @@
 //! * `aggregate_keys` restricts an aggregate to the groups that a join above it can match.
 //! * `eager_aggregation` groups an input of a join before the join.
 //! * `scan_keys` filters a scan by the keys of a join in another stage; `exchanges` tells where stages end.
+//! * `index_keys` does the same for a few keys and a scan with a secondary index.
 //! * `copies` makes the semi joins of `aggregate_keys` and `scan_keys`.
 //! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
 mod aggregate_keys;
@@ -12,6 +13,7 @@ mod copies;
 mod eager_aggregation;
 pub(crate) mod exchanges;
 mod expressions;
+pub(crate) mod index_keys;
 mod lineage;
 mod outer_joins;
 pub(crate) mod scan_keys;

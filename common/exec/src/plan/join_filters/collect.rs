@@ -29,6 +29,7 @@ use datafusion::{
 };
 use futures::{Stream, StreamExt};
 
+use super::index_keys::{DistinctKeys, IndexSubscription, TableIndex};
 use crate::figures::{Figures, counted};
 
 /// A filter that is to get the values of one column in one stream.
@@ -44,6 +45,9 @@ pub(super) struct Subscription {
 pub struct JoinKeysExec {
     input: Arc<dyn ExecutionPlan>,
     subscriptions: OnceLock<Vec<Subscription>>,
+    /// The secondary indexes that scans may look the keys up in.
+    indexes: Vec<TableIndex>,
+    index_subscriptions: OnceLock<Vec<IndexSubscription>>,
     /// The published sets, which live as long as the plan.
     memory: OnceLock<Arc<MemoryReservation>>,
     metrics: ExecutionPlanMetricsSet,
@@ -53,7 +57,31 @@ impl JoinKeysExec {
     /// Over the build side of a join.
     #[must_use]
     pub fn new(input: Arc<dyn ExecutionPlan>) -> Self {
-        Self { input, subscriptions: OnceLock::new(), memory: OnceLock::new(), metrics: ExecutionPlanMetricsSet::new() }
+        Self {
+            input,
+            subscriptions: OnceLock::new(),
+            indexes: Vec::new(),
+            index_subscriptions: OnceLock::new(),
+            memory: OnceLock::new(),
+            metrics: ExecutionPlanMetricsSet::new(),
+        }
+    }
+
+    /// The same, also collecting keys for these indexes.
+    #[must_use]
+    pub fn with_indexes(self, indexes: Vec<TableIndex>) -> Self {
+        Self { indexes, ..self }
+    }
+
+    /// The indexes that it collects keys for.
+    #[must_use]
+    pub fn indexes(&self) -> &[TableIndex] {
+        &self.indexes
+    }
+
+    /// As [`subscribe_once`](Self::subscribe_once).
+    pub(super) fn subscribe_indexes_once(&self, subscribe: impl FnOnce() -> Vec<IndexSubscription>) {
+        self.index_subscriptions.get_or_init(subscribe);
     }
 
     /// Concurrent callers return only when the first has finished.
@@ -64,7 +92,13 @@ impl JoinKeysExec {
 
 impl DisplayAs for JoinKeysExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str("JoinKeysExec")
+        f.write_str("JoinKeysExec")?;
+        if !self.indexes.is_empty() {
+            let names: Vec<String> =
+                self.indexes.iter().map(|index| format!("({})", index.columns.join(", "))).collect();
+            write!(f, ": indexes=[{}]", names.join(", "))?;
+        }
+        Ok(())
     }
 }
 
@@ -94,7 +128,7 @@ impl ExecutionPlan for JoinKeysExec {
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = children.pop().ok_or_else(|| DataFusionError::Internal("JoinKeysExec needs one input".into()))?;
-        Ok(Arc::new(Self::new(input)))
+        Ok(Arc::new(Self::new(input).with_indexes(self.indexes.clone())))
     }
 
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -112,7 +146,9 @@ impl ExecutionPlan for JoinKeysExec {
                 self.memory.get_or_init(|| Arc::new(MemoryConsumer::new("JoinFilters").register(pool))),
             ),
         });
-        let collecting = Collecting { input: self.input.execute(stream, context)?, keys };
+        let lookups = self.index_subscriptions.get().into_iter().flatten().filter(|s| s.stream == stream);
+        let distinct = lookups.cloned().map(DistinctKeys::new).collect();
+        let collecting = Collecting { input: self.input.execute(stream, context)?, keys, distinct };
         Ok(counted(Box::pin(collecting), Figures::of_passage(&self.metrics, stream)))
     }
 
@@ -173,6 +209,8 @@ struct Collecting {
     input: SendableRecordBatchStream,
     /// `None` when the keys are not wanted, or cannot become complete.
     keys: Option<Keys>,
+    /// The keys for indexes, as long as they are few.
+    distinct: Vec<DistinctKeys>,
 }
 
 impl Stream for Collecting {
@@ -184,6 +222,11 @@ impl Stream for Collecting {
             (Some(keys), Some(Ok(batch))) => self.keys = keys.with(batch),
             (Some(keys), None) => keys.publish(),
             _ => {}
+        }
+        match &next {
+            Some(Ok(batch)) => self.distinct.retain_mut(|keys| keys.add(batch)),
+            Some(Err(_)) => self.distinct.clear(),
+            None => self.distinct.drain(..).for_each(DistinctKeys::publish),
         }
         Poll::Ready(next)
     }

@@ -6,7 +6,10 @@
 //! earlier is read in full, and so is every file if the memory pool has no room for the filter.
 //!
 //! A broadcast join has one set of keys for all streams. A co-located join has one for each stream.
+//!
+//! Where the scanned table has a secondary index, a few keys of any type take the same way, and the scan looks them up.
 mod collect;
+mod index_keys;
 mod targets;
 
 use std::sync::Arc;
@@ -20,8 +23,11 @@ use datafusion::{
     },
 };
 
-pub use self::collect::JoinKeysExec;
-use self::collect::Subscription;
+pub use self::{
+    collect::JoinKeysExec,
+    index_keys::{IndexLookup, MAX_INDEX_KEYS, PublishedKeys, TableIndex},
+};
+use self::{collect::Subscription, index_keys::IndexSubscription};
 use super::pace::PacedExec;
 
 /// A join's filter on one column of a scan. Rows that it rejects may be left out.
@@ -37,16 +43,20 @@ pub struct ScanFilter {
     pub keys: Arc<KeyFilter>,
 }
 
-/// The distributed plan, with a [`JoinKeysExec`] wherever a scan can use the keys.
+/// The distributed plan, with a [`JoinKeysExec`] wherever a scan can use the keys, as a filter or with one of `indexes`.
 ///
 /// # Errors
 /// Only what rebuilding a join can raise.
-pub fn insert(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn insert(plan: Arc<dyn ExecutionPlan>, indexes: &[TableIndex]) -> Result<Arc<dyn ExecutionPlan>> {
     plan.transform_up(|node| {
-        let Some(join) = node.downcast_ref::<HashJoinExec>().filter(|join| !targets::of(join).is_empty()) else {
+        let Some(join) = node.downcast_ref::<HashJoinExec>() else { return Ok(Transformed::no(node)) };
+        let usable = index_keys::targets(join, indexes);
+        if usable.is_empty() && targets::of(join).is_empty() {
             return Ok(Transformed::no(node));
-        };
-        let build: Arc<dyn ExecutionPlan> = Arc::new(JoinKeysExec::new(Arc::clone(join.left())));
+        }
+        let used = indexes.iter().filter(|index| usable.iter().any(|target| target.index == *index)).cloned();
+        let build = JoinKeysExec::new(Arc::clone(join.left())).with_indexes(used.collect());
+        let build: Arc<dyn ExecutionPlan> = Arc::new(build);
         let children = vec![build, Arc::clone(join.right())];
         node.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
             .map(Transformed::yes)
@@ -63,6 +73,7 @@ pub(super) fn link(node: &Arc<dyn ExecutionPlan>) {
     }
     if let Some(collector) = build.downcast_ref::<JoinKeysExec>() {
         collector.subscribe_once(|| subscribe(join));
+        collector.subscribe_indexes_once(|| subscribe_indexes(join, collector.indexes()));
     }
 }
 
@@ -73,9 +84,23 @@ fn subscribe(join: &HashJoinExec) -> Vec<Subscription> {
     for target in targets::of(join) {
         for stream in 0..join.left().output_partitioning().partition_count() {
             let keys = Arc::new(KeyFilter::default());
-            subscriptions.push(Subscription { stream, column: target.build_column, keys: Arc::clone(&keys) });
+            subscriptions.push(Subscription { stream, column: target.build, keys: Arc::clone(&keys) });
             let stream = per_stream.then_some(stream);
             target.scan.add_join_filter(ScanFilter { column: target.table_column, stream, bounds, keys });
+        }
+    }
+    subscriptions
+}
+
+fn subscribe_indexes(join: &HashJoinExec, indexes: &[TableIndex]) -> Vec<IndexSubscription> {
+    let per_stream = targets::is_per_stream(join);
+    let mut subscriptions = Vec::new();
+    for target in index_keys::targets(join, indexes) {
+        for stream in 0..join.left().output_partitioning().partition_count() {
+            let keys = Arc::<PublishedKeys>::default();
+            subscriptions.push(IndexSubscription { stream, keys: target.keys.clone(), published: Arc::clone(&keys) });
+            let stream = per_stream.then_some(stream);
+            target.scan.add_index_lookup(IndexLookup { columns: target.columns.clone(), stream, keys });
         }
     }
     subscriptions

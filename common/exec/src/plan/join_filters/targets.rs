@@ -4,7 +4,8 @@
 //! removes only output rows with that value. An operator that is not known here ends the search, as does a stage boundary.
 use std::sync::Arc;
 
-use ancho_core::key_filter::{is_filter_type, keeps_keys};
+use ancho_core::key_filter::keeps_keys;
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         JoinSide, JoinType, NullEquality,
@@ -35,7 +36,7 @@ use datafusion_distributed::DistributedLeafExec;
 use super::JoinKeysExec;
 use crate::{
     plan::{pace::PacedExec, scan::CayenneScanExec},
-    workarounds::barrier::BarrierExec,
+    workarounds::{barrier::BarrierExec, floats},
 };
 
 /// Operators that are visited for one join, so that a long chain of joins is planned in linear time.
@@ -57,10 +58,13 @@ const ONLY_OVERFLOW: [&str; 9] = [
 type Plan = Arc<dyn ExecutionPlan>;
 /// An operator and one of its output columns.
 type Output<'a> = (&'a Plan, usize);
+/// Whether a key may be followed through a cast between two types. Without a cast they are the same.
+type Keeps = fn(&DataType, &DataType) -> bool;
 
-/// A column of a scan, and the column of the build side whose values it must have.
+/// A column of a scan, and the key of the build side whose values it must have.
 pub(super) struct Target<'a> {
-    pub(super) build_column: usize,
+    /// A column of the build side; from [`by_position`], a position among the join's keys.
+    pub(super) build: usize,
     pub(super) scan: &'a CayenneScanExec,
     pub(super) table_column: usize,
 }
@@ -72,25 +76,34 @@ pub(super) fn is_per_stream(join: &HashJoinExec) -> bool {
 
 /// The scans that a join may filter.
 pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
+    follow(join, keeps_keys, |position| Some(key(&join.on()[position].0, join.left(), keeps_keys)?.1))
+}
+
+/// The same for keys of other types, which the build side may compute.
+pub(super) fn by_position(join: &HashJoinExec, keeps: Keeps) -> Vec<Target<'_>> {
+    follow(join, keeps, Some)
+}
+
+fn follow(join: &HashJoinExec, keeps: Keeps, build: impl Fn(usize) -> Option<usize>) -> Vec<Target<'_>> {
     use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};
     let ignores_unmatched = matches!(join.join_type(), Inner | Left | LeftSemi | LeftAnti | LeftMark | RightSemi);
     if !ignores_unmatched || join.null_aware || join.null_equality() != NullEquality::NullEqualsNothing {
         return Vec::new();
     }
     let per_stream = is_per_stream(join);
-    let keys =
-        join.on().iter().filter_map(|(build, probe)| Some((key(build, join.left())?.1, key(probe, join.right())?)));
+    let keys = join.on().iter().enumerate();
+    let keys = keys.filter_map(|(position, (_, probe))| Some((build(position)?, key(probe, join.right(), keeps)?)));
     let fallible = join.on().iter().any(|(_, probe)| is_fallible(probe));
-    let mut open: Vec<_> = keys.map(|(build_column, output)| (build_column, output, fallible)).collect();
+    let mut open: Vec<_> = keys.map(|(build, output)| (build, output, fallible)).collect();
     let mut targets = Vec::new();
     for _ in 0..MAX_VISITS {
-        let Some((build_column, (node, column), fallible)) = open.pop() else { break };
+        let Some((build, (node, column), fallible)) = open.pop() else { break };
         let leaf = node.downcast_ref::<DistributedLeafExec>().map_or(node, DistributedLeafExec::original);
         match leaf.downcast_ref::<CayenneScanExec>() {
             Some(scan) if per_stream && scan.bucketed_columns().is_none() => {}
             Some(scan) => {
                 let table_column = scan.filterable_column(column);
-                targets.extend(table_column.map(|table_column| Target { build_column, scan, table_column }));
+                targets.extend(table_column.map(|table_column| Target { build, scan, table_column }));
             }
             // A filter may remove only some rows of a group. The join drops that group, but `sum(a) / sum(b)` sees it first.
             None if node.downcast_ref::<AggregateExec>().is_some_and(|a| fallible || returns_text(a)) => {}
@@ -98,8 +111,8 @@ pub(super) fn of(join: &HashJoinExec) -> Vec<Target<'_>> {
             None if window_functions(node).is_some_and(|all| fallible || !all.iter().all(returns_primitive)) => {}
             None => {
                 let fallible = fallible || has_fallible(node);
-                let inputs = sources(node, column, per_stream);
-                open.extend(inputs.into_iter().map(|source| (build_column, source, fallible)));
+                let inputs = sources(node, column, per_stream, keeps);
+                open.extend(inputs.into_iter().map(|source| (build, source, fallible)));
             }
         }
     }
@@ -141,23 +154,28 @@ fn has_fallible(node: &Plan) -> bool {
 }
 
 /// The column of `input` whose values an expression has, if it is of a type that can be filtered.
-fn key<'a>(expr: &Arc<dyn PhysicalExpr>, input: &'a Plan) -> Option<Output<'a>> {
+fn key<'a>(expr: &Arc<dyn PhysicalExpr>, input: &'a Plan, keeps: Keeps) -> Option<Output<'a>> {
+    let expr = float_key_argument(expr).unwrap_or(expr);
     let cast = expr.downcast_ref::<CastExpr>();
     let index = cast.map_or(expr, CastExpr::expr).downcast_ref::<Column>()?.index();
     let schema = input.schema();
     let data_type = schema.fields().get(index)?.data_type();
-    let same_values = cast.is_none_or(|cast| keeps_keys(data_type, cast.cast_type()));
-    (same_values && is_filter_type(data_type)).then_some((input, index))
+    keeps(data_type, cast.map_or(data_type, CastExpr::cast_type)).then_some((input, index))
+}
+
+/// Joins compare floats in a canonical form, which is also the one that indexes hash.
+fn float_key_argument(expr: &Arc<dyn PhysicalExpr>) -> Option<&Arc<dyn PhysicalExpr>> {
+    expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| floats::is_key_function(call.name()))?.args().first()
 }
 
 /// The input columns to which a filter on an output column may move. With `per_stream`, rows must stay in their stream.
-fn sources(node: &Plan, column: usize, per_stream: bool) -> Vec<Output<'_>> {
+fn sources(node: &Plan, column: usize, per_stream: bool, keeps: Keeps) -> Vec<Output<'_>> {
     // A limit counts the rows that come before the filter.
     if node.fetch().is_some() {
         return Vec::new();
     }
     if let Some(join) = node.downcast_ref::<HashJoinExec>() {
-        let mut sides = join_sources(join, column).unwrap_or_default();
+        let mut sides = join_sources(join, column, keeps).unwrap_or_default();
         // All streams share the build side of a broadcast join, and a left semi join emits it from any one of them.
         if per_stream && *join.partition_mode() != PartitionMode::Partitioned {
             sides.retain(|(side, _)| *side == JoinSide::Right && *join.join_type() != JoinType::LeftSemi);
@@ -178,10 +196,10 @@ fn sources(node: &Plan, column: usize, per_stream: bool) -> Vec<Output<'_>> {
     if keeps_streams || (mixes_streams && !per_stream) {
         return node.children().into_iter().map(|child| (child, column)).collect();
     }
-    single_source(node, column).into_iter().collect()
+    single_source(node, column, keeps).into_iter().collect()
 }
 
-fn single_source(node: &Plan, column: usize) -> Option<Output<'_>> {
+fn single_source(node: &Plan, column: usize, keeps: Keeps) -> Option<Output<'_>> {
     if let Some(filter) = node.downcast_ref::<FilterExec>() {
         return match filter.projection() {
             Some(projection) => Some((filter.input(), *projection.get(column)?)),
@@ -189,7 +207,7 @@ fn single_source(node: &Plan, column: usize) -> Option<Output<'_>> {
         };
     }
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
-        return key(&projection.expr().get(column)?.expr, projection.input());
+        return key(&projection.expr().get(column)?.expr, projection.input(), keeps);
     }
     if let Some(functions) = window_functions(node) {
         let is_key = |key: &Arc<dyn PhysicalExpr>| key.downcast_ref::<Column>().is_some_and(|c| c.index() == column);
@@ -200,12 +218,12 @@ fn single_source(node: &Plan, column: usize) -> Option<Output<'_>> {
     if !aggregate.group_expr().is_single() || aggregate.limit_options().is_some() {
         return None;
     }
-    key(&aggregate.group_expr().expr().get(column)?.0, aggregate.input())
+    key(&aggregate.group_expr().expr().get(column)?.0, aggregate.input(), keeps)
 }
 
 /// The side that a column comes from, unless that side is padded with NULLs; and the key that it equals on the other
 /// side, if every output row has a match.
-fn join_sources(join: &HashJoinExec, column: usize) -> Option<Vec<(JoinSide, Output<'_>)>> {
+fn join_sources(join: &HashJoinExec, column: usize, keeps: Keeps) -> Option<Vec<(JoinSide, Output<'_>)>> {
     use JoinType::{Full, Inner, Left, LeftAnti, LeftMark, LeftSemi, Right, RightAnti, RightMark, RightSemi};
     if join.null_aware {
         return None;
@@ -230,7 +248,7 @@ fn join_sources(join: &HashJoinExec, column: usize) -> Option<Vec<(JoinSide, Out
     if matches!(join.join_type(), Inner | LeftSemi | RightSemi) {
         let partner = join.on().iter().find_map(|(left, right)| {
             let (own_key, other_key) = if side == JoinSide::Left { (left, right) } else { (right, left) };
-            key(own_key, own).filter(|(_, index)| *index == column).and_then(|_| key(other_key, other))
+            key(own_key, own, keeps).filter(|(_, index)| *index == column).and_then(|_| key(other_key, other, keeps))
         });
         sources.extend(partner.map(|partner| (side.negate(), partner)));
     }

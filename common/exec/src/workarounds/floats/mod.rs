@@ -41,6 +41,12 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     [Form::Key, Form::Value].map(Form::function).into_iter().chain(matching::functions()).collect()
 }
 
+/// Whether a function is the one that gives equal floats equal bits.
+#[must_use]
+pub fn is_key_function(name: &str) -> bool {
+    name == Form::Key.name()
+}
+
 /// Aggregate functions that every session registers.
 #[must_use]
 pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
