@@ -29,6 +29,8 @@ use super::{
 use crate::{
     audit::AuditLog,
     files::{AnnouncedFiles, CallOpener, LocalFiles, Purpose},
+    filter_counts::ClusterFilterCounts,
+    peers::Peers,
     permit::Permit,
     plan_cache::{RecentPlans, queries::QueryCache},
     queries::Queries,
@@ -50,6 +52,7 @@ pub struct QueryEngine {
     publisher: Publisher,
     /// The statements of all schedulers.
     pub(crate) registry: Queries,
+    pub(crate) filter_counts: Arc<ClusterFilterCounts>,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
     pub(crate) temporary: Arc<TemporarySchemas>,
@@ -107,6 +110,7 @@ impl QueryEngine {
         let registry = Queries::new(node.clone(), channels.clone());
         Self {
             registry,
+            filter_counts: Arc::new(ClusterFilterCounts::new(Peers::new(node.clone(), channels.clone()))),
             node,
             sessions,
             channels,
@@ -223,6 +227,7 @@ impl QueryEngine {
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
+        session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
         let (scope, settings) = (self.scope(), self.request.settings.clone());
@@ -233,7 +238,7 @@ impl QueryEngine {
         if self.disabled_rules != DisabledRules::default() || self.request.settings.time_zone.is_some() {
             ancho_planner::session::renew_headers(session.config_mut(), &running)?;
         }
-        Ok(Attempt::new(session, running))
+        Ok(Attempt::new(session, running).counting_filters(self.filter_counts.local()))
     }
 
     /// Runs what takes effect at once. Inside a transaction that is fine as long as this has changed nothing; it reads the newest

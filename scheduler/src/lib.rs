@@ -19,6 +19,7 @@
 //! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
 //! * `health` – what probes and Prometheus see of the cluster
+//! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
 //! * `peers` – calls to the other schedulers
 //! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
@@ -32,6 +33,7 @@ mod compat;
 mod context;
 mod datasets;
 mod files;
+mod filter_counts;
 mod health;
 pub mod node;
 mod peers;

@@ -285,6 +285,7 @@ impl Scheduler {
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
+        engine.filter_counts.serve(&calls);
         let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
         tasks.push(tokio::spawn(async move {
             probing.await;

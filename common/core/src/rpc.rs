@@ -20,6 +20,9 @@ pub const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Error texts travel in trailers.
 pub const MAX_HEADER_LIST: u32 = 256 * 1024;
 
+/// Metadata of a `Compact` call: the columns, joined by commas, that the owner must already be clustering by.
+pub const EXPECTED_CLUSTERING: &str = "ancho-clustering-bin";
+
 /// Flow-control windows: shuffles between two processes must not wait for acknowledgements.
 pub const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 

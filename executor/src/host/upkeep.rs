@@ -3,7 +3,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::PartitionId,
 };
-use cayenne::{CompactionReport, CompactionStats, Partition};
+use cayenne::{CompactionReport, CompactionStats, Partition, RowOrder};
 use futures::future::join_all;
 use tracing::warn;
 
@@ -66,6 +66,15 @@ impl PartitionHost {
         let stopping = || Error::unavailable("the executor is stopping and rewrites no more files; try again");
         let runner = self.compaction.read().clone().ok_or_else(stopping)?;
         runner.compact_all(&stored).await.map_err(|e| from_storage(&format!("compacting {}", slot.place()), e))
+    }
+
+    /// Fails with `StaleRoute` until the assignment has arrived that clusters a partition by `columns`, joined by commas.
+    pub(crate) fn check_clustering(&self, partition: PartitionId, columns: &str) -> Result<()> {
+        let slot = self.slot(partition).ok_or_else(|| self.unknown(partition))?;
+        match &slot.fit_partition()?.tuning().row_order {
+            RowOrder::Clustered(own) if own.join(",") == columns => Ok(()),
+            _ => Err(Error::stale_route(format!("{} is not clustered by {columns} yet", slot.place()))),
+        }
     }
 
     /// What compaction has done since the start.

@@ -35,6 +35,7 @@ use ancho_common::{
     error::{Error, Result},
     ids::{PartitionId, WriteId},
     plan::changes::KeyRule,
+    rpc::EXPECTED_CLUSTERING,
 };
 use ancho_proto::v1::{
     self as proto,
@@ -251,6 +252,11 @@ impl ExecutorService for Ingest {
     }
 
     async fn compact(&self, request: Request<proto::CompactRequest>) -> Result<Response<proto::CompactReply>, Status> {
+        if let Some(columns) = request.metadata().get_bin(EXPECTED_CLUSTERING).and_then(|value| value.to_bytes().ok()) {
+            for part in &request.get_ref().partitions {
+                self.host.check_clustering(PartitionId(part.partition_id), &String::from_utf8_lossy(&columns))?;
+            }
+        }
         Ok(Response::new(self.compact_all(&request.into_inner()).await.map_err(|e| self.host.excuse(e))?))
     }
 

@@ -6,6 +6,7 @@
 //! * [`session`] – the DataFusion session that it runs in
 //! * `shared`, [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
+//! * [`clustering`] – advice on clustering, from the filters of the plans that ran
 //! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
 //! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
 //! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
@@ -15,6 +16,7 @@
 pub mod attempt;
 mod batch_size;
 pub mod catalog;
+pub mod clustering;
 pub mod cost;
 pub mod distribute;
 pub mod explain;

@@ -151,7 +151,7 @@ impl<'a> Load<'a> {
 /// Puts the rows in the order that `sort_columns` or `cayenne_cluster_by` asks for. Queries go on meanwhile.
 pub(super) async fn sort(engine: &QueryEngine, state: &ClusterState, table: &Table) {
     let options = TableOptions::parse(&table.params);
-    if options.sort_columns.is_empty() && options.cluster_by.is_empty() {
+    if (options.sort_columns.is_empty() || options.sort_is_inferred) && options.cluster_by.is_empty() {
         return;
     }
     if let Err(error) = optimize(engine.writer(), state, table).await {

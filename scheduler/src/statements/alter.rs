@@ -1,5 +1,5 @@
 //! `ALTER TABLE`, `CREATE INDEX` and `DROP INDEX`. Each is one entry of the log and rewrites no row, except for a new
-//! constraint and a new column with a default.
+//! constraint, a new column with a default, and `CLUSTER BY`.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -28,6 +28,7 @@ use datafusion::{
 };
 
 use super::{
+    cluster_by::cluster_by,
     constraints::{
         alter::{Edit, column_command},
         declare::{Declarations, Declared, Rule, default_sql, plain_columns},
@@ -67,6 +68,7 @@ enum Operation {
     },
     ChangeType(ColumnDef),
     SetOptions(Vec<SqlOption>),
+    ClusterBy(Vec<ast::Expr>),
     AddIndex(Vec<String>),
     /// A change of defaults, constraints or index names in one step.
     Edit(Edit),
@@ -100,7 +102,7 @@ impl AlterTable {
             Error::unsupported(
                 "of ALTER TABLE these forms are offered: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
                  ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT, ADD CHECK or UNIQUE, DROP CONSTRAINT …, \
-                 SET (option = value)",
+                 CLUSTER BY (…), SET (option = value)",
             )
         })?;
         Ok(Self { name, if_exists, operation })
@@ -235,6 +237,7 @@ impl AlterTable {
                     Box::pin(add_column(engine, &state, table, column.clone(), caller)).await?;
                 }
             }
+            Operation::ClusterBy(columns) => Box::pin(cluster_by(engine, &table.name, columns, caller)).await?,
             _ => return Err(Error::internal("this change of a table has one step")),
         }
         let state = engine.node().linearizable().await?;
@@ -253,6 +256,7 @@ impl AlterTable {
             Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => {
                 return Err(Error::internal("a new constraint takes several steps"));
             }
+            Operation::ClusterBy(_) => return Err(Error::internal("clustering a table takes several steps")),
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
             Operation::SetOptions(options) => return set_options(table, options),
             Operation::AddIndex(columns) => return add_index(table, columns),
@@ -284,7 +288,7 @@ impl AlterTable {
 impl Operation {
     fn has_steps(&self) -> bool {
         match self {
-            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } => true,
+            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } | Self::ClusterBy(_) => true,
             Self::AddColumn { column, .. } => column.options.iter().any(|option| {
                 matches!(option.option, ColumnOption::Default(_) | ColumnOption::Check(_) | ColumnOption::Unique(_))
             }),
@@ -318,6 +322,7 @@ impl Operation {
             AlterTableOperation::DropConstraint { if_exists, name, .. } => {
                 Self::Edit(Edit::DropConstraint { name: folded(&name), if_exists })
             }
+            AlterTableOperation::ClusterBy { exprs } => Self::ClusterBy(exprs),
             AlterTableOperation::SetOptionsParens { options } => Self::SetOptions(options),
             AlterTableOperation::SetTblProperties { table_properties } => Self::SetOptions(table_properties),
             _ => return None,

@@ -153,7 +153,7 @@ pub(super) fn options(list: Vec<SqlOption>) -> Result<BTreeMap<String, String>> 
 }
 
 /// `CLUSTER BY (a, b)` and `CLUSTER BY a, b`, as the option that says the same.
-fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, String>) -> Result<()> {
+pub(super) fn take_cluster_by(list: Vec<SqlExpr>, params: &mut BTreeMap<String, String>) -> Result<()> {
     let mut columns: Vec<String> = Vec::new();
     for expr in list.into_iter().flat_map(members) {
         let SqlExpr::Identifier(name) = &expr else {

@@ -6,6 +6,7 @@ mod analyze;
 mod arrow_types;
 mod caching;
 pub mod catalog;
+mod cluster_by;
 mod constraints;
 pub mod copy;
 pub mod ddl;

@@ -38,6 +38,8 @@ pub const TIME_COLUMN: &str = "time_column";
 pub const INDEXES: &str = "indexes";
 /// The option that lists the columns that compaction sorts by.
 pub const SORT_COLUMNS: &str = "sort_columns";
+/// The option that says whether the user chose the sort columns.
+pub const SORT_COLUMNS_ORIGIN: &str = "cayenne_sort_columns_origin";
 /// The option that `CLUSTER BY` sets.
 pub const CLUSTER_BY: &str = "cayenne_cluster_by";
 /// The option that sets the size of data files.
@@ -134,6 +136,11 @@ table_options! {
     /// compaction sorts rows by these columns
     sort_columns: Vec<String> = Vec::new(), "none";
     SORT_COLUMNS | "cayenne_sort_columns", Storage, Allowed, Columns;
+
+    /// with `inferred`, `sort_columns` is only a guess: a full refresh does not sort by it, and
+    /// [clustering advice](tables.md#clustering-advice) may replace it
+    sort_is_inferred: bool = false, "`user`";
+    SORT_COLUMNS_ORIGIN, Storage, Allowed, Words(&[("user", false), ("inferred", true)]);
 
     /// compaction clusters rows by up to 16 columns, as with `CLUSTER BY`; excludes `sort_columns`
     cluster_by: Vec<String> = Vec::new(), "none";

@@ -41,6 +41,7 @@ use self::{
 };
 use crate::{
     catalog::{files, loads::LoadProgress},
+    clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
     optimizer::{cost_phase::CostPhase, join_filters::JoinFilters, stages},
     recursion,
@@ -65,6 +66,8 @@ pub struct Attempt {
     /// The load that its write belongs to.
     progress: Option<LoadProgress>,
     sources: OpenSources,
+    /// Where the filters of the plans that it runs are counted.
+    filter_counts: Option<Arc<FilterCounts>>,
 }
 
 /// A distributed plan, and what it was made from.
@@ -93,7 +96,21 @@ impl Attempt {
     #[must_use]
     pub fn new(session: SessionState, running: RunningQuery) -> Self {
         let sources = OpenSources::default();
-        Self { session, running, read: Mutex::default(), subqueries: Mutex::default(), progress: None, sources }
+        Self {
+            session,
+            running,
+            read: Mutex::default(),
+            subqueries: Mutex::default(),
+            progress: None,
+            sources,
+            filter_counts: None,
+        }
+    }
+
+    /// The same attempt, counting the filters of the plans that it runs.
+    #[must_use]
+    pub fn counting_filters(self, counts: Arc<FilterCounts>) -> Self {
+        Self { filter_counts: Some(counts), ..self }
     }
 
     /// The same attempt, whose write is that of a load.
@@ -296,6 +313,10 @@ impl Attempt {
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {
         let physical = self.planned_with(plan, memo).await?.physical;
+        if let (Some(counts), Some(topology)) = (&self.filter_counts, self.session.config().get_extension::<Topology>())
+        {
+            clustering::observe(&physical, &topology.state, counts);
+        }
         let mut context = crate::batch_size::task_context(&self.session, &physical);
         let span = Span::child("execute");
         if span.is_recording() {

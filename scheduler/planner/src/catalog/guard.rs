@@ -24,7 +24,8 @@ use futures::future::BoxFuture;
 use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, rows_schema, system};
 
 /// System tables that are computed from the part of the state that the user may see.
-const OF_STATE: [&str; 11] = [
+const OF_STATE: [&str; 12] = [
+    "clustering_advice",
     "comments",
     "executors",
     "grants",

@@ -16,6 +16,7 @@ use datafusion::{
 };
 
 use super::{
+    clustering::{self, AdviceTable},
     loads::{LoadStatus, RunningLoads},
     queries::{self, QueriesTable},
 };
@@ -23,8 +24,9 @@ use super::{
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 15] = [
+pub const NAMES: [&str; 16] = [
     "api_keys",
+    clustering::NAME,
     "comments",
     "executors",
     "grants",
@@ -57,6 +59,9 @@ pub(super) fn table_with_loads(
     if name == queries::NAME {
         return Ok(Some(Arc::new(QueriesTable)));
     }
+    if name == clustering::NAME {
+        return Ok(Some(Arc::new(AdviceTable::new(state))));
+    }
     let Some(batch) = rows(name, state, running)? else { return Ok(None) };
     Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
 }
@@ -72,6 +77,7 @@ pub fn schema(name: &str, state: &ClusterState) -> Result<SchemaRef> {
 fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Option<RecordBatch>> {
     Ok(Some(match name {
         "api_keys" => batch(super::users::api_keys(state))?,
+        clustering::NAME => RecordBatch::new_empty(clustering::schema()),
         "comments" => batch(super::comments::columns(state))?,
         "executors" => executors(state)?,
         "grants" => batch(super::grants::columns(state))?,
