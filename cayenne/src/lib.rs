@@ -92,6 +92,7 @@ pub use keys::write_keys::KeyRule;
 pub use metastore::{MetastoreUsage, metastore_usage};
 pub use options::compaction::CompactionOptions;
 pub use options::disk_space::{DiskLimit, DiskSpace};
+pub use options::maintenance::{DeltaEncoding, Vacuum};
 pub use options::metastore::MetastoreTuning;
 pub use partition::garbage::GarbageReport;
 

@@ -11,6 +11,7 @@ use crate::error::{Error, Place, Result};
 use crate::failpoint::{Outcome, Step};
 use crate::format::layout;
 use crate::options::PartitionOptions;
+use crate::options::maintenance::{DeltaEncoding, Vacuum};
 use crate::options::tuning::Tuning;
 
 /// The directory of a partition and the options that govern its files. It knows nothing of versions or the metastore.
@@ -20,6 +21,8 @@ pub(crate) struct FileContext {
     pub(crate) options: PartitionOptions,
     /// What of the options may be exchanged, as it is now.
     pub(crate) tuning: RwLock<Arc<Tuning>>,
+    pub(crate) delta_encoding: RwLock<DeltaEncoding>,
+    pub(crate) vacuum: RwLock<Vacuum>,
     /// Of all data files in memory.
     pub(crate) resident_bytes: Arc<AtomicU64>,
     crashed: AtomicBool,
@@ -36,7 +39,17 @@ impl FileContext {
         lock: Option<PartitionLock>,
     ) -> Self {
         let tuning = RwLock::new(Arc::new(Tuning::of(&options)));
-        Self { dir, place, options, tuning, resident_bytes, crashed: AtomicBool::new(false), lock }
+        Self {
+            dir,
+            place,
+            options,
+            tuning,
+            delta_encoding: RwLock::default(),
+            vacuum: RwLock::default(),
+            resident_bytes,
+            crashed: AtomicBool::new(false),
+            lock,
+        }
     }
 
     pub(crate) fn tuning(&self) -> Arc<Tuning> {

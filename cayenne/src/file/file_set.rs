@@ -23,6 +23,7 @@ use crate::format::layout;
 use crate::format::null_values::zeros_under_nulls;
 use crate::format::value_range::out_of_range;
 use crate::options::WriteOptions;
+use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
 use crate::stats::DataSummary;
 
@@ -43,6 +44,7 @@ pub(crate) struct FileSet {
     rewrites: bool,
     /// The files get the time of this one in their IDs.
     as_old_as: Option<Uuid>,
+    encoding: DeltaEncoding,
     /// All rows so far, while they are few enough for the tail.
     few: Vec<RecordBatch>,
     open: Option<DataFileWriter>,
@@ -109,6 +111,7 @@ impl FileSet {
             options: if context.in_memory() { WriteOptions { tail_bytes: 0, ..options } } else { options },
             rewrites: false,
             as_old_as: None,
+            encoding: DeltaEncoding::Auto,
             pool: context.options.memory_pool.clone(),
             few: Vec::new(),
             open: None,
@@ -123,6 +126,11 @@ impl FileSet {
     pub(crate) fn for_compaction(&mut self) {
         self.pool = None;
         self.rewrites = true;
+    }
+
+    /// The files add rows to those that are stored.
+    pub(crate) fn for_delta(&mut self) {
+        self.encoding = *self.context.delta_encoding.read();
     }
 
     /// Rows like these will come. Told before the first one, it need not end a file early for a late timestamp.
@@ -249,7 +257,7 @@ impl FileSet {
                     file,
                     self.options,
                     (self.pool.as_ref(), &self.reclaim),
-                    self.rewrites,
+                    (self.rewrites, self.encoding),
                     self.integers.clone(),
                 )?;
                 self.created.names.extend_from_slice(writer.run_names());

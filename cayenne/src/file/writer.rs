@@ -33,9 +33,12 @@ use crate::failpoint::Step;
 use crate::file::context::FileContext;
 use crate::file::sizes::slice_bytes;
 use crate::format::layout;
-use crate::format::session::{BeginColumn, bounded_write_session, read_session, write_session, write_strategy};
+use crate::format::session::{
+    BeginColumn, bounded_write_session, plain_strategy, read_session, write_session, write_strategy,
+};
 use crate::format::sink::{FileDigest, HashingSink, Medium};
 use crate::options::WriteOptions;
+use crate::options::maintenance::DeltaEncoding;
 use crate::schema::TableSchema;
 use crate::stats::SummaryBuilder;
 
@@ -83,7 +86,7 @@ impl DataFileWriter {
         file: Uuid,
         options: WriteOptions,
         (pool, reclaim): (Option<&Arc<dyn MemoryPool>>, &Reclaim),
-        rewrites: bool,
+        (rewrites, encoding): (bool, DeltaEncoding),
         integers: IntegerColumns,
     ) -> Result<Self> {
         let name = layout::file_name(file);
@@ -111,7 +114,8 @@ impl DataFileWriter {
         // One batch waits while one is being taken in: what is in memory is bounded by the encoder's own buffers.
         let (sender, mut receiver) = mpsc::channel::<Rows>(1);
         // A write that may not use the tail is meant to stay as it is, and in memory every byte counts.
-        let may_be_light = (rewrites || options.tail_bytes > 0) && !context.in_memory();
+        let may_be_light =
+            (rewrites || options.tail_bytes > 0) && !context.in_memory() && encoding == DeltaEncoding::Auto;
         let begin = context.options.failpoints.is_some().then(|| {
             let hook = Arc::clone(context);
             Box::new(move || hook.step(Step::EncodeColumn).map_err(std::io::Error::other)) as BeginColumn
@@ -129,9 +133,13 @@ impl DataFileWriter {
                 receiver.recv().await.map(|(array, _)| (VortexResult::Ok(array), receiver))
             });
             let batches = stream::iter(first).chain(rest).boxed();
+            let strategy = match encoding {
+                DeltaEncoding::Plain => plain_strategy(),
+                _ => write_strategy(options.compression, light || encoding == DeltaEncoding::Light, begin),
+            };
             let summary = session
                 .write_options()
-                .with_strategy(write_strategy(options.compression, light, begin))
+                .with_strategy(strategy)
                 .write(&mut sink, ArrayStreamAdapter::new(dtype, batches))
                 .await?;
             let synced = tokio::task::spawn_blocking(move || {

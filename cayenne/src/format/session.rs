@@ -116,6 +116,13 @@ pub(crate) fn write_strategy(
     builder.with_probe_compressor(hooked).build()
 }
 
+/// The same blocks and zone statistics, without compression.
+pub(crate) fn plain_strategy() -> Arc<dyn LayoutStrategy> {
+    WriteStrategyBuilder::from_session(write_session())
+        .with_btrblocks_builder(BtrBlocksCompressorBuilder::empty())
+        .build()
+}
+
 /// Compressing one block takes milliseconds, too long for a worker that also answers queries and
 /// heartbeats; so that work goes to blocking threads, of this runtime or of the current one. Several blocks of several columns are
 /// compressed at once, as many as Vortex hands out.

@@ -15,6 +15,7 @@ use crate::format::deletion_vector::DeletionVector;
 use crate::format::session::cores;
 use crate::keys::encoder::Key;
 use crate::keys::memory::KeyMemory;
+use crate::keys::spec::DeletionMode;
 use crate::keys::write_keys::{KeyRule, WriteKeys};
 use crate::partition::Partition;
 use crate::partition::keyed::Keyed;
@@ -27,6 +28,20 @@ impl Partition {
         let inner = &self.inner;
         let (bytes, target) = (self.summary().bytes, inner.tuning().target_file_bytes);
         inner.settings.deletion_mode.goes_by_key(inner.unique_key().is_some(), bytes, target, cores())
+    }
+
+    /// What the deletion mode comes to now, [`DeletionMode::Key`] or [`DeletionMode::Position`], and why.
+    pub fn resolved_deletion_mode(&self) -> (DeletionMode, &'static str) {
+        let (mode, by_key) = (self.inner.settings.deletion_mode, self.carries_deletes());
+        let reason = match mode {
+            _ if self.inner.unique_key().is_none() => "no unique key",
+            DeletionMode::Key => "set, or the default of partitioned, in-memory and CDC tables",
+            DeletionMode::Position => "set",
+            DeletionMode::Auto if mode.goes_by_key(true, 0, u64::MAX, cores()) => "fewer than 8 physical cores",
+            DeletionMode::Auto if by_key => "the partition is large",
+            DeletionMode::Auto => "the partition is small",
+        };
+        (if by_key { DeletionMode::Key } else { DeletionMode::Position }, reason)
     }
 }
 

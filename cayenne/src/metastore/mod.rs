@@ -66,6 +66,7 @@ pub(crate) struct Metastore {
     /// It had an older one when it was opened again.
     lacks_commits: Cell<bool>,
     tuning: Cell<MetastoreTuning>,
+    warned_of_vacuum: Cell<bool>,
     read_only: bool,
     commit_failed: bool,
     closed: bool,
@@ -129,6 +130,7 @@ impl Metastore {
                 closed_at: None,
                 lacks_commits: Cell::new(false),
                 tuning: Cell::default(),
+                warned_of_vacuum: Cell::new(false),
                 read_only,
                 commit_failed: false,
                 closed: false,

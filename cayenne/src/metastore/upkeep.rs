@@ -1,4 +1,4 @@
-//! Applies the settings of SQLite, and checkpoints its log.
+//! Applies the settings of SQLite, checkpoints its log and reclaims its free pages.
 
 use std::time::Duration;
 
@@ -7,7 +7,16 @@ use super::pool::cache_share;
 use super::{Metastore, signed};
 use crate::error::Result;
 use crate::format::layout;
+use crate::options::maintenance::Vacuum;
 use crate::options::metastore::MetastoreTuning;
+
+/// Values of `PRAGMA auto_vacuum`.
+const NONE: i64 = 0;
+const FULL: i64 = 1;
+const INCREMENTAL: i64 = 2;
+
+/// Fewer free pages than these, 1 MiB, are not worth a warning.
+const NOTABLE_PAGES: i64 = 256;
 
 impl Metastore {
     /// Puts settings in force, for an idle metastore when it is opened again.
@@ -35,6 +44,37 @@ impl Metastore {
         ];
         let set = |(name, value)| open.connection.pragma_update(None, name, value);
         settings.into_iter().try_for_each(set).map_err(self.failed("change settings"))
+    }
+
+    /// Gives free pages back as `vacuum` says. The file shrinks with the next checkpoint. An idle metastore is left alone.
+    pub(crate) fn vacuum(&self, vacuum: Vacuum) -> Result<()> {
+        let Some(Open { connection, .. }) = self.open.get().filter(|_| !self.commit_failed) else { return Ok(()) };
+        let read = |name: &str| connection.pragma_query_value(None, name, |row| row.get::<_, i64>(0));
+        let reclaim = || -> rusqlite::Result<()> {
+            let (mode, free) = (read("auto_vacuum")?, read("freelist_count")?);
+            if mode == NONE {
+                // SQLite fixes this mode when the file is created, and release 0.1.0 chose it.
+                if vacuum != Vacuum::Off && free >= NOTABLE_PAGES && !self.warned_of_vacuum.replace(true) {
+                    tracing::warn!(
+                        partition = %self.place, path = %self.dir.join(layout::METASTORE).display(), free_pages = free,
+                        "the metastore cannot shrink; stop the executor and run `PRAGMA auto_vacuum = INCREMENTAL; VACUUM;` on it"
+                    );
+                }
+                return Ok(());
+            }
+            let wanted = if vacuum == Vacuum::Full { FULL } else { INCREMENTAL };
+            if mode != wanted {
+                connection.pragma_update(None, "auto_vacuum", wanted)?;
+            }
+            if let Vacuum::Incremental(pages @ 1..) = vacuum
+                && free > 0
+            {
+                // Each step of the statement frees one page.
+                connection.pragma(None, "incremental_vacuum", signed(pages).min(free), |_| Ok(()))?;
+            }
+            Ok(())
+        };
+        reclaim().map_err(self.failed("reclaim free pages"))
     }
 
     /// Writes the log into the database if commits do not, and cuts it if it is too long. An idle metastore's is short.

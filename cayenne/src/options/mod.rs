@@ -2,6 +2,7 @@
 
 pub(crate) mod compaction;
 pub(crate) mod disk_space;
+pub(crate) mod maintenance;
 pub(crate) mod metastore;
 pub(crate) mod tuning;
 

@@ -43,6 +43,11 @@ impl Partition {
         self.blocking("collecting garbage", move |inner| {
             let report = collect(inner, now_ms)?;
             let tuning = inner.tuning().metastore;
+            let vacuum = *inner.vacuum.read();
+            // It needs room in the log, which a full disk may lack.
+            if let Err(error) = inner.metastore.lock().vacuum(vacuum) {
+                tracing::warn!(partition = %inner.place, %error, "the metastore keeps its free pages for now");
+            }
             inner.metastore.lock().drain_log(&tuning)?;
             Ok(report)
         })

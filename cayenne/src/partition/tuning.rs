@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::lookup_index::definition;
+use crate::options::maintenance::{DeltaEncoding, Vacuum};
 use crate::options::tuning::Tuning;
 use crate::partition::{Inner, Partition};
 use crate::schema::TableSchema;
@@ -32,6 +33,16 @@ impl Partition {
         }
         *self.inner.tuning.write() = Arc::new(tuning);
         Ok(())
+    }
+
+    /// Sets how appending writes that begin from now on are encoded. Stored files stay as they are.
+    pub fn set_delta_encoding(&self, encoding: DeltaEncoding) {
+        *self.inner.delta_encoding.write() = encoding;
+    }
+
+    /// Sets when the metastore shrinks, from the next garbage collection on.
+    pub fn set_vacuum(&self, vacuum: Vacuum) {
+        *self.inner.vacuum.write() = vacuum;
     }
 }
 

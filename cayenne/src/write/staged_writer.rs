@@ -137,13 +137,17 @@ impl Partition {
         let _reserved = ReservedId { partition: self.clone(), write_id };
         let keyed = self.inner.unique_key().filter(|_| !options.keep_repeats);
         let keys = keyed.map(|keyed| KeyedRows::new(keyed, keyed.rule(options.key_rule), &schema)).transpose()?;
+        let mut files = self.inner.file_set(schema, write_id, options);
+        if mode == WriteMode::Append {
+            files.for_delta();
+        }
         Ok(StagedWriter {
             partition: self.clone(),
             write_id,
             mode,
             base_version,
-            files: self.inner.file_set(schema, write_id, options),
             complete: Vec::new(),
+            files,
             deletes: BTreeMap::new(),
             keys,
             _reserved,

@@ -18,6 +18,7 @@
 //! * `row_names` – names of rows in a scan
 //! * `serve` – the checks before anything is read or written
 //! * `table_params` – what the parameters of a table mean here
+//! * `table_settings` – the options of each table, and the log of what they come to
 //! * `upkeep` – they are put in force; compaction
 //! * `upload` – snapshots and journal entries go to the object store
 //! * `verify` – what is stored is read again
@@ -45,6 +46,7 @@ mod shares;
 mod slot;
 mod sweep;
 mod table_params;
+mod table_settings;
 pub mod tenure;
 mod upkeep;
 mod upload;
@@ -171,6 +173,7 @@ pub struct PartitionHost {
     /// Where directories go before they are removed or kept aside; on the same file system.
     aside: PathBuf,
     options: HostOptions,
+    settings: table_settings::KnownSettings,
     lease: Arc<Lease>,
     cluster: Arc<crate::cluster::KnownCluster>,
     copies: Copies,

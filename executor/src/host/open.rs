@@ -75,6 +75,7 @@ impl PartitionHost {
             dir,
             aside,
             options,
+            settings: Default::default(),
             lease,
             cluster: Arc::default(),
             copies,

@@ -66,6 +66,9 @@ impl PartitionHost {
             }
         };
         guard.count(&partitions, &gone);
+        if !gone.is_empty() {
+            self.settings.retain(|table| guard.shares.holds(table));
+        }
         let (copies, keep) = self.copies_for(partitions.iter().chain(&guard.unsettled));
         self.copies.follow(copies, keep).await;
 

@@ -46,6 +46,7 @@ impl PartitionHost {
             }
         }
         self.seen.note(&told).await;
+        self.settings.note(told.update.partitions.iter().map(Arc::as_ref));
         self.take_in(assignments, told.update.removed).await;
     }
 

@@ -45,6 +45,11 @@ impl Shares {
         self.of_table.get(&table).copied().unwrap_or(1)
     }
 
+    /// Whether it owns a partition of a table.
+    pub(super) fn holds(&self, table: TableId) -> bool {
+        self.of_table.contains_key(&table)
+    }
+
     /// Partitions that keep an index of keys and have no memory of their own for it.
     pub(super) fn keyed(&self) -> usize {
         self.keyed

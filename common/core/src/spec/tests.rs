@@ -176,21 +176,15 @@ fn values_of_engine_parameters_are_checked() {
         problem(key, wrong);
         assert_eq!(problems(&with("description: x", &format!("params: {{{key}: {right}}}"))), [""; 0], "{key}");
     }
-    // Understood, and not in effect yet: a wrong value is named first.
-    for (key, wrong, right) in [("cayenne_delta_encoding", "11", "10"), ("cayenne_force_view_types", "yes", "true")] {
-        assert!(!problem(key, wrong).contains("not offered"));
-        assert!(problem(key, right).contains("not offered by this version"));
-    }
     let both = problems(&with("description: x", "params: {sort_columns: a, cayenne_sort_columns: b}"));
     assert!(both.iter().any(|text| text.contains("contradicts")), "{both:?}");
 
     let both = only_problem(&with("description: x", "params: {sort_columns: a, cayenne_cluster_by: b}"));
     assert!(both.starts_with("datasets[0].acceleration.params.cayenne_cluster_by: "), "{both}");
     // Known, and not of one dataset: the way out is named.
-    for (key, value, part) in [
-        ("cayenne_datalake_clustering_columns", "a", "`cayenne_cluster_by`"),
-        ("time_column", "at", "beside `name`"),
-    ] {
+    for (key, value, part) in
+        [("cayenne_datalake_clustering_columns", "a", "`cayenne_cluster_by`"), ("time_column", "at", "beside `name`")]
+    {
         assert!(problem(key, value).contains(part));
     }
 }
@@ -297,7 +291,7 @@ fn documents_that_are_no_spec_are_refused() {
 #[test]
 fn parameters_are_checked_one_by_one_for_sql() {
     assert_eq!(settings::check_param("cayenne_target_file_size_mb", "64"), Ok(()));
-    assert!(settings::check_param("cayenne_delta_encoding", "3").is_err());
+    assert!(settings::check_param("cayenne_delta_encoding", "11").is_err());
     assert_eq!(settings::check_table_option("time_column", "at"), Ok(()));
     assert!(settings::check_table_option("time_column", " ").is_err());
     assert!(settings::check_table_option("sort_columns", ",").is_err());

@@ -1,9 +1,9 @@
 //! Validation of one option that a user gives.
 use super::{
-    AUTO, Group, INDEXES, OPTIONS, OptionSpec, TIME_COLUMN,
+    Group, INDEXES, OPTIONS, OptionSpec, TIME_COLUMN,
     durability::{DURABILITY, REPLICAS},
     moot,
-    values::{Number::AtMost, Refused, Values, Words},
+    values::{Refused, Values},
 };
 use crate::fields::nearest;
 
@@ -11,11 +11,7 @@ const NOT_OFFERED: &str = "this parameter is known but not offered by this versi
 const RENAMED_CLUSTERING: &str = "this parameter is withdrawn: write `cayenne_cluster_by`";
 
 /// Parameters that the format knows. They are refused rather than ignored; a wrong value is reported first.
-const UNSUPPORTED: &[(&str, &dyn Values)] = &[
-    ("cayenne_datalake_clustering_columns", &Refused(RENAMED_CLUSTERING)),
-    ("cayenne_delta_encoding", &AtMost(10, AUTO)),
-    ("cayenne_force_view_types", &Words(&[("true", true), ("false", false)])),
-];
+const UNSUPPORTED: &[(&str, &dyn Values)] = &[("cayenne_datalake_clustering_columns", &Refused(RENAMED_CLUSTERING))];
 
 /// Families of parameters that the format knows and Ancho does not offer yet.
 const NOT_YET: [&str; 2] = ["cayenne_s3_", "cayenne_datalake_"];

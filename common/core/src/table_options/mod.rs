@@ -59,6 +59,10 @@ pub const SNAPSHOTS_LOCATION: &str = "snapshots_location";
 /// How that place is reached: a JSON object of texts, by the names that datasets have for them.
 pub const SNAPSHOTS_PARAMS: &str = "snapshots_params";
 
+const DELTA_ENCODING: &str = "cayenne_delta_encoding";
+const AUTO_VACUUM: &str = "cayenne_metastore_auto_vacuum";
+const VACUUM_PAGES: &str = "cayenne_metastore_incremental_vacuum_pages";
+
 const AUTO: &[&str] = &["auto"];
 
 /// Declares the fields of [`TableOptions`] and the rows of `OPTIONS`. An entry is its description, then
@@ -151,6 +155,10 @@ table_options! {
     "cayenne_compression_strategy", Storage, Allowed,
     Words(&[("btrblocks", Compression::Btrblocks), ("zstd", Compression::Zstd)]);
 
+    /// how appended rows are compressed: 0 not at all, 1 to 6 without symbol tables for text, 7 to 10 fully
+    delta_encoding: Option<u64> = None, "`auto`: 1 for files up to 512 KiB, else 7";
+    DELTA_ENCODING, Storage, Allowed, AtMost(10, AUTO);
+
     /// size of data files
     target_file_size_mb: Option<u64> = None, "256";
     TARGET_FILE_SIZE, Storage, Allowed, AtLeast(1, AUTO);
@@ -242,6 +250,15 @@ table_options! {
     /// garbage collection truncates a longer WAL
     metastore_truncate_mb: u64 = 160;
     "cayenne_metastore_wal_truncate_threshold_mb", Storage, Allowed, AtMost(1 << 20, AUTO);
+
+    /// when the metastore's free pages are given back: never, during garbage collection, or with each commit
+    metastore_auto_vacuum: AutoVacuum = AutoVacuum::Incremental, "`incremental`";
+    AUTO_VACUUM, Storage, Allowed,
+    Words(&[("none", AutoVacuum::None), ("incremental", AutoVacuum::Incremental), ("full", AutoVacuum::Full)]);
+
+    /// pages that one garbage collection gives back; 0 is none
+    metastore_vacuum_pages: u64 = 256;
+    VACUUM_PAGES, Storage, Allowed, AtMost(1 << 20, AUTO);
 
     /// where snapshots and journals go
     snapshots_location: Option<String> = None, "the cluster's";
@@ -411,6 +428,17 @@ pub enum Metastore {
     Sqlite,
 }
 
+/// When the metastore gives free pages back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AutoVacuum {
+    /// Never.
+    None,
+    /// During garbage collection.
+    Incremental,
+    /// With each commit.
+    Full,
+}
+
 /// What becomes of columns whose type cannot be stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnsupportedTypeAction {
@@ -436,6 +464,12 @@ impl UnsupportedTypeAction {
 #[must_use]
 pub fn is_of_snapshots(name: &str) -> bool {
     name.starts_with("snapshots")
+}
+
+/// Whether an option of encoding or vacuuming is set that release 0.1.0 does not know.
+#[must_use]
+pub fn has_new_tuning(params: &BTreeMap<String, String>) -> bool {
+    [DELTA_ENCODING, AUTO_VACUUM, VACUUM_PAGES].iter().any(|name| params.contains_key(*name))
 }
 
 fn parse_column(text: &str) -> Result<String, String> {

@@ -41,6 +41,11 @@ pub(super) const OF_DATASET: &[Moot] = &[
         "there is no in-memory tier; changes are applied to the partitions of `partition_by` in parallel",
     ),
     ("cayenne_file_path", &LOCAL_PATH, "each executor keeps its partitions in its own data directory (--data-dir)"),
+    (
+        "cayenne_force_view_types",
+        &Custom("`true`, `false`", check_boolean),
+        "each column is decoded directly into its type in the table, which `arrow_typeof` shows",
+    ),
     ("cayenne_metadata_dir", &LOCAL_PATH, "each partition has its own metastore, next to its data files"),
     (
         "cayenne_shard_key_columns",
@@ -87,6 +92,11 @@ pub(crate) fn notice(name: &str, value: &str) -> Option<Result<String, String>> 
 /// The names that belong in `runtime.params`.
 pub(crate) fn runtime_names() -> impl Iterator<Item = &'static str> {
     OF_RUNTIME.iter().map(|(name, ..)| *name)
+}
+
+fn check_boolean(text: &str) -> Result<(), String> {
+    let valid = ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(text));
+    if valid { Ok(()) } else { Err(format!("`{text}` is not possible here: write `true` or `false`")) }
 }
 
 fn check_fraction(text: &str) -> Result<(), String> {

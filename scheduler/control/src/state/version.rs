@@ -14,6 +14,7 @@ use ancho_core::{
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
+    table_options::has_new_tuning,
 };
 
 use super::{
@@ -29,6 +30,8 @@ impl Command {
         // No wildcard: the author of a new command has to decide.
         match self {
             Self::Named { command, .. } => command.since(),
+            Self::CreateTable(table) if has_new_tuning(&table.params) => ClusterVersion::V2,
+            Self::SetParams { params, .. } if has_new_tuning(params) => ClusterVersion::V2,
             Self::CreateTable(table) => {
                 let named = definition_since(table.dataset.as_ref().map(|dataset| &dataset.definition));
                 named.max(table.name.since()).max(super::constraints::since(&table.params))
