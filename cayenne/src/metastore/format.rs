@@ -113,7 +113,9 @@ ALTER TABLE schemas ADD COLUMN defaults_ipc BLOB;
 
 /// Creates the tables of the current format.
 pub(super) fn create_tables(connection: &Connection) -> rusqlite::Result<()> {
-    connection.execute_batch(&["BEGIN;", TABLES, DELETE_TABLES, TAIL, RUNS, "COMMIT;"].concat())
+    connection.execute_batch(
+        &["PRAGMA auto_vacuum = INCREMENTAL; BEGIN;", TABLES, DELETE_TABLES, TAIL, RUNS, "COMMIT;"].concat(),
+    )
 }
 
 /// Whether a metastore of this format can be made a current one.
