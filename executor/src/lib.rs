@@ -62,6 +62,7 @@ mod server;
 mod snapshots;
 mod statistics;
 mod storage;
+mod storage_class;
 #[cfg(test)]
 mod tests;
 

@@ -174,6 +174,7 @@ pub struct PartitionHost {
     aside: PathBuf,
     options: HostOptions,
     settings: table_settings::KnownSettings,
+    storage: crate::storage_class::StorageClass,
     lease: Arc<Lease>,
     cluster: Arc<crate::cluster::KnownCluster>,
     copies: Copies,

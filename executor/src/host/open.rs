@@ -26,6 +26,7 @@ use crate::{
     lease::Lease,
     snapshots::Snapshots,
     storage::from_storage,
+    storage_class::StorageClass,
 };
 
 /// Partitions opened at the same time: each waits for the disk most of the time.
@@ -35,9 +36,6 @@ const OPEN_AT_ONCE: usize = 16;
 const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
 const RELEASE_PAUSE: Duration = Duration::from_millis(20);
 
-/// Size of data files where none is asked for and the directory is in memory: they are rewritten at no cost of a disk.
-const MEMORY_FILE_BYTES: u64 = 64 << 20;
-
 impl PartitionHost {
     /// Opens every partition of the directory. Damage in one makes that one unserved, not the others.
     ///
@@ -46,8 +44,9 @@ impl PartitionHost {
     pub async fn open(data_dir: &DataDir, lease: Arc<Lease>, options: HostOptions) -> Result<Arc<Self>> {
         let dir = data_dir.partitions();
         let mut options = options;
-        if in_memory(&dir) {
-            options.partitions.target_file_bytes = options.partitions.target_file_bytes.min(MEMORY_FILE_BYTES);
+        let storage = StorageClass::of(&dir);
+        if let Some(bytes) = storage.target_file_bytes() {
+            options.partitions.target_file_bytes = options.partitions.target_file_bytes.min(bytes);
         }
         let aside = data_dir.path().join("aside");
         fs::create_dir_all(&aside).map_err(Error::io("creating", &aside))?;
@@ -66,7 +65,7 @@ impl PartitionHost {
             .buffer_unordered(OPEN_AT_ONCE)
             .collect()
             .await;
-        info!(partitions = slots.len(), dir = %dir.display(), "partitions on disk");
+        info!(partitions = slots.len(), dir = %dir.display(), ?storage, "partitions on disk");
         let copies =
             Copies::new(data_dir.path().join("copies"), dir.clone(), options.partitions.clone(), options.copy_rate);
         let snapshots = Arc::new(Snapshots::new(data_dir.path().join("snapshots"), options.restore, copies.throttle()));
@@ -76,6 +75,7 @@ impl PartitionHost {
             aside,
             options,
             settings: Default::default(),
+            storage,
             lease,
             cluster: Arc::default(),
             copies,
@@ -97,13 +97,6 @@ impl PartitionHost {
             small_tables: Default::default(),
         }))
     }
-}
-
-/// Whether the directory is on a file system in memory.
-fn in_memory(dir: &Path) -> bool {
-    use nix::sys::statfs::{TMPFS_MAGIC, statfs};
-    // Unknown counts as a disk.
-    statfs(dir).is_ok_and(|stat| stat.filesystem_type() == TMPFS_MAGIC)
 }
 
 fn list(dir: &Path) -> Result<Vec<(PartitionId, PathBuf)>> {

@@ -205,6 +205,7 @@ impl PartitionHost {
     }
 
     async fn bring_in_line(self: &Arc<Self>, slot: &Arc<Slot>, assignment: Assignment, shares: &Shares) -> Result<()> {
+        let assignment = self.settings.adapted(assignment, self.storage);
         let _work = slot.work.lock().await;
         slot.assign(assignment.clone());
         if assignment.duty == Duty::Leave {

@@ -13,6 +13,7 @@ use cayenne::{DeltaEncoding, Partition, Vacuum};
 use parking_lot::Mutex;
 
 use super::Assignment;
+use crate::storage_class::StorageClass;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -50,6 +51,22 @@ impl KnownSettings {
     /// The defaults for an unknown table.
     pub(super) fn options(&self, table: TableId) -> Arc<TableOptions> {
         self.0.lock().get(&table).map(|known| Arc::clone(&known.options)).unwrap_or_default()
+    }
+
+    /// The assignment with the defaults of this kind of storage, where its table states no value.
+    pub(super) fn adapted(&self, mut assignment: Assignment, storage: StorageClass) -> Assignment {
+        let tables = self.0.lock();
+        let Some(known) = tables.get(&assignment.table_id) else { return assignment };
+        let is_unset = |name: &str| known.params.get(name).is_none_or(|value| value == "auto");
+        if let Some(files) = storage.write_concurrency().filter(|_| is_unset("cayenne_write_concurrency")) {
+            assignment.tuning.write_concurrency = files;
+        }
+        if let Some(pages) =
+            storage.checkpoint_pages().filter(|_| is_unset("cayenne_metastore_wal_autocheckpoint_pages"))
+        {
+            assignment.tuning.metastore.checkpoint_pages = pages;
+        }
+        assignment
     }
 
     /// Applies the options that are no part of [`cayenne::Tuning`].
@@ -106,5 +123,53 @@ fn vacuum(options: &TableOptions) -> Vacuum {
         AutoVacuum::None => Vacuum::Off,
         AutoVacuum::Incremental => Vacuum::Incremental(options.metastore_vacuum_pages),
         AutoVacuum::Full => Vacuum::Full,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ancho_common::{ids::PartitionId, schema::to_ipc};
+    use arrow::datatypes::{DataType, Field, Schema};
+
+    use super::*;
+    use crate::host::Assignments;
+
+    fn assigned(settings: &KnownSettings, params: &str) -> Assignment {
+        let schema = to_ipc(&Schema::new(vec![Field::new("k", DataType::Int64, false)])).into();
+        let message = proto::Assignment { table_id: 1, epoch: 1, schema, params: params.into(), ..Default::default() };
+        settings.note([&message].into_iter());
+        Assignments::checked(1, [&message].into_iter()).partitions[&PartitionId(0)].assignment.clone().unwrap()
+    }
+
+    #[test]
+    fn network_storage_changes_defaults_and_no_stated_value() {
+        let settings = KnownSettings::default();
+        let stated = r#"{"cayenne_write_concurrency": "4", "cayenne_metastore_wal_autocheckpoint_pages": "1000"}"#;
+        for (params, storage, expected) in [
+            ("{}", StorageClass::NetworkBlock, (2, 4000)),
+            (r#"{"cayenne_write_concurrency": "auto"}"#, StorageClass::NetworkBlock, (2, 4000)),
+            (stated, StorageClass::NetworkBlock, (4, 1000)),
+            ("{}", StorageClass::Unknown, (4, 1000)),
+        ] {
+            let tuning = settings.adapted(assigned(&settings, params), storage).tuning;
+            assert_eq!((tuning.write_concurrency, tuning.metastore.checkpoint_pages), expected, "{params} {storage:?}");
+        }
+    }
+
+    #[test]
+    fn levels_and_modes_follow_the_parameters_until_the_table_goes() {
+        use DeltaEncoding::{Auto, Full, Light, Plain};
+        let settings = KnownSettings::default();
+        let options = |name: &str, value: &str| {
+            assigned(&settings, &format!(r#"{{"cayenne_{name}": "{value}"}}"#));
+            settings.options(TableId(1))
+        };
+        let levels = ["auto", "0", "1", "6", "7", "10"].map(|level| delta_encoding(&options("delta_encoding", level)));
+        assert_eq!(levels, [Auto, Plain, Light, Light, Full, Full]);
+        let modes = ["none", "incremental", "full"].map(|mode| vacuum(&options("metastore_auto_vacuum", mode)));
+        assert_eq!(modes, [Vacuum::Off, Vacuum::default(), Vacuum::Full]);
+        assert_eq!(vacuum(&options("metastore_incremental_vacuum_pages", "0")), Vacuum::Incremental(0));
+        settings.retain(|_| false);
+        assert_eq!(*settings.options(TableId(1)), TableOptions::default());
     }
 }
