@@ -142,6 +142,26 @@ async fn conditions_of_every_kind_keep_exactly_their_rows() {
 }
 
 #[tokio::test]
+async fn row_ids_are_those_of_the_file_scan() {
+    let dir = TempDir::new().unwrap();
+    let (partition, rows) = stored(&dir, 256 << 20).await;
+    delete(&partition, |id| (65_000..66_000).contains(&id) && id % 3 == 0).await;
+    let tail = stage_with(&partition, WriteMode::Append, &[rows.slice(65_001, 1)], 1 << 20).await.unwrap();
+    partition.publish(tail, partition.version() + 1).await.unwrap();
+    let pins = [partition.pin(None).unwrap()];
+    // The last one needs a filter above the scan, over a column that is not returned.
+    for (sql, streams) in [("id >= 0", 3), ("id % 40 < 4", 2), ("upper(name) LIKE '%0650_1'", 1)] {
+        let (projection, predicates) = (Some(vec![0]), vec![predicate(&rows, sql)]);
+        let request = ScanRequest { projection, predicates, streams, row_ids: true, ..ScanRequest::default() };
+        let plan = scan_cached(&pins, &request).unwrap();
+        assert_eq!(plan.children().first().map_or(plan.name(), |child| child.name()), "BlockScanExec", "{sql}");
+        let (found, expected) = (by_id(plan).await, by_id(cayenne::scan(&pins, &request).unwrap()).await);
+        assert_eq!(found.schema().fields(), expected.schema().fields(), "{sql}");
+        assert!(found.num_rows() > 0 && found.columns() == expected.columns(), "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn blocks_are_decoded_once_and_only_where_rows_pass() {
     let dir = TempDir::new().unwrap();
     let (partition, rows) = stored(&dir, 256 << 20).await;

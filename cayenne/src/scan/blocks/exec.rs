@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ancho_types::key_filter::KeyFilter;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, Field, SchemaBuilder, SchemaRef};
 use datafusion::common::internal_err;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::Result;
@@ -19,11 +19,13 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Par
 use super::condition::Condition;
 use super::stream::BlockStream;
 use crate::cache::column_block::ZONE_ROWS;
-use crate::scan::Predicates;
+use crate::format::row_id::FILE_COLUMN;
 use crate::scan::join_keys::JoinKeyHint;
 use crate::scan::reader::{LocalReaderFactory, PinnedFile};
+use crate::scan::row_ids::row_field;
 use crate::scan::source::Pruning;
 use crate::scan::split::{self, FileSize};
+use crate::scan::{Predicates, ScanRequest};
 use crate::schema::TableSchema;
 
 /// Some zones of a file.
@@ -38,6 +40,8 @@ pub(super) struct Piece {
 pub(super) struct BlockScan {
     pub(super) table: Arc<TableSchema>,
     pub(super) projection: Vec<usize>,
+    /// The file and the position of each row follow the projection.
+    pub(super) row_ids: bool,
     pub(super) output: SchemaRef,
     pub(super) conditions: Vec<Condition>,
     /// Filters of joins, each with its column.
@@ -63,8 +67,9 @@ impl BlockScanExec {
         pruning: &Pruning,
         projection: Vec<usize>,
         predicates: &Predicates,
-        streams: usize,
+        request: &ScanRequest,
     ) -> Result<Self> {
+        let (streams, row_ids) = (request.streams.max(1), request.row_ids);
         let metrics = ExecutionPlanMetricsSet::new();
         pruning.report(&metrics);
         let counter = |name: &'static str| MetricBuilder::new(&metrics).global_counter(name);
@@ -76,7 +81,12 @@ impl BlockScanExec {
                 None => dynamic_filters.push(Arc::clone(hint)),
             }
         }
-        let output = Arc::new(table.logical.project(&projection)?);
+        let mut output = SchemaBuilder::from(table.logical.project(&projection)?);
+        if row_ids {
+            output.push(Field::new(FILE_COLUMN, DataType::Utf8View, false));
+            output.push(row_field());
+        }
+        let output = Arc::new(output.finish());
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&output)),
             Partitioning::UnknownPartitioning(streams),
@@ -84,7 +94,8 @@ impl BlockScanExec {
             Boundedness::Bounded,
         );
         let conditions = Condition::exact(&predicates.exact, &table.logical)?;
-        let scan = BlockScan { table, projection, output, conditions, join_keys, dynamic_filters, readers, metrics };
+        let scan =
+            BlockScan { table, projection, row_ids, output, conditions, join_keys, dynamic_filters, readers, metrics };
         Ok(Self {
             scan: Arc::new(scan),
             streams: pieces(files, streams),

@@ -47,7 +47,7 @@ const MAX_ROW_BYTES: u64 = 1024;
 /// # Errors
 /// Those of [`scan`].
 pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<dyn ExecutionPlan>> {
-    let is_plain = !request.row_ids && !request.in_order && request.limit.is_none();
+    let is_plain = !request.in_order && request.limit.is_none();
     let Some(first) = pins.first().filter(|_| is_plain && mixed::by_stored_names(pins).len() == 1) else {
         return scan(pins, request);
     };
@@ -75,9 +75,10 @@ pub fn scan_cached(pins: &[PinnedVersion], request: &ScanRequest) -> Result<Arc<
             read.push(column);
         }
     }
-    let returned = (read.len() > wanted).then(|| (0..wanted).collect());
+    let row_ids = if request.row_ids { read.len()..read.len() + 2 } else { 0..0 };
+    let returned = (read.len() > wanted).then(|| (0..wanted).chain(row_ids).collect());
     let predicates = Predicates { exact, ..predicates };
-    let plan = Arc::new(BlockScanExec::try_new(table, &files, &pruning, read, &predicates, request.streams.max(1))?);
+    let plan = Arc::new(BlockScanExec::try_new(table, &files, &pruning, read, &predicates, request)?);
     if residual.is_empty() {
         return Ok(plan);
     }

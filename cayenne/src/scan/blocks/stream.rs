@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt64Array};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::physical_expr::split_conjunction;
 use datafusion::physical_expr_common::physical_expr::{snapshot_generation, snapshot_physical_expr};
@@ -18,6 +19,7 @@ use super::exec::{BlockScan, Piece};
 use super::file::{BlockFile, file_bounds};
 use super::select::{Block, ZoneSummary, count_bits, full_words, rows_of_words, rows_that_pass, words_of_mask};
 use crate::cache::column_block::{BLOCK_ROWS, Rows, ZONE_ROWS};
+use crate::format::row_id::file_text;
 
 const BLOCK_ZONES: u64 = (BLOCK_ROWS / ZONE_ROWS) as u64;
 /// Rows of the first batch while a dynamic filter may still tighten. Each batch that is cut short doubles it.
@@ -219,9 +221,22 @@ impl Cursor {
     async fn batch(&mut self, rows: &Rows) -> Result<RecordBatch> {
         let scan = Arc::clone(&self.scan);
         self.fetch(&scan.projection).await?;
-        let columns = self.block.gather(&scan.projection, rows)?;
+        let mut columns = self.block.gather(&scan.projection, rows)?;
+        if scan.row_ids {
+            columns.extend(self.row_ids(rows)?);
+        }
         let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
         Ok(RecordBatch::try_new_with_options(Arc::clone(&scan.output), columns, &options)?)
+    }
+
+    fn row_ids(&self, rows: &Rows) -> Result<[ArrayRef; 2]> {
+        let file = ScalarValue::Utf8View(Some(file_text(self.file.pinned.entry.file.id)));
+        let first = self.block.number * BLOCK_ROWS as u64;
+        let positions: Vec<u64> = match rows {
+            Rows::Range(range) => (first + range.start as u64..first + range.end as u64).collect(),
+            Rows::Listed(rows) => rows.iter().map(|row| first + u64::from(*row)).collect(),
+        };
+        Ok([file.to_array_of_size(rows.len())?, Arc::new(UInt64Array::from(positions))])
     }
 
     async fn rank_zones(&mut self, ranking: Option<Ranking>) -> Result<()> {
