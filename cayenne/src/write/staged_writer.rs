@@ -257,7 +257,7 @@ impl StagedWriter {
             let detail = format!("data file '{}' has been replaced", layout::file_name(file));
             return Err(inner.conflict(self.write_id, self.base_version, detail));
         };
-        let more: RoaringTreemap = positions.into_iter().collect();
+        let more = row_id::position_set(&Vec::from_iter(positions));
         if let Some(last) = more.max().filter(|last| *last >= known.summary.rows) {
             let (name, rows) = (&known.name, known.summary.rows);
             return Err(invalid(format!("data file '{name}' has {rows} rows and no position {last}")));

@@ -11,7 +11,7 @@ use ancho_common::{
     plan::{host::LocalScan, row_ids},
 };
 use arrow::{
-    array::{Array, ArrayRef, AsArray, RecordBatch, StringViewArray, UInt64Builder},
+    array::{Array, ArrayRef, AsArray, RecordBatch, StringViewArray, UInt64Array},
     datatypes::{FieldRef, Schema, SchemaRef},
 };
 use cayenne::PinnedVersion;
@@ -161,22 +161,17 @@ impl Naming {
             .column(self.file)
             .as_string_view_opt()
             .ok_or_else(|| Error::internal("a scan does not name the files of its rows"))?;
-        let mut partitions = UInt64Builder::with_capacity(files.len());
-        // Rows of one file mostly stand together.
-        let mut last: Option<(&str, u64)> = None;
-        for row in 0..files.len() {
-            let file = files.value(row);
-            let partition = match last {
-                Some((known, partition)) if known == file => partition,
-                _ => *self
-                    .partitions
-                    .get(file)
-                    .ok_or_else(|| Error::internal(format!("data file {file} is of none of the scanned partitions")))?,
-            };
-            last = Some((file, partition));
-            partitions.append_value(partition);
+        let mut partitions = Vec::with_capacity(files.len());
+        // Rows of one file mostly stand together, with the very same view.
+        for run in files.views().chunk_by(|a, b| a == b) {
+            let file = files.value(partitions.len());
+            let partition = self
+                .partitions
+                .get(file)
+                .ok_or_else(|| Error::internal(format!("data file {file} is of none of the scanned partitions")))?;
+            partitions.resize(partitions.len() + run.len(), *partition);
         }
-        Ok(Arc::new(partitions.finish()))
+        Ok(Arc::new(UInt64Array::from(partitions)))
     }
 }
 

@@ -39,6 +39,7 @@ mod keep_alive;
 pub mod memory_settings;
 pub mod pace;
 pub mod pacing;
+mod packed_row_ids;
 pub mod profile;
 pub mod reports;
 pub mod router;

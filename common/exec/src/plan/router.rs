@@ -32,7 +32,7 @@ use tokio::{sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, metadata::MetadataMap};
 
-use super::{channels::Channels, write::WriteTarget};
+use super::{channels::Channels, packed_row_ids::packed, write::WriteTarget};
 
 pub use ancho_core::partition::route::Route;
 
@@ -272,7 +272,7 @@ impl RowRouter {
             if !replaced {
                 sent.removed += names.num_rows() as u64;
             }
-            self.hold(route, Content::Deletes, own_texts(row_ids::in_partition(&names)?)?).await?;
+            self.hold(route, Content::Deletes, packed(&names)?).await?;
         }
         self.relieve().await
     }
@@ -461,8 +461,11 @@ fn by_partition(names: &RecordBatch) -> Result<Vec<(PartitionId, RecordBatch)>> 
     let column = names.column_by_name(row_ids::PARTITION_COLUMN).ok_or_else(malformed)?;
     let partitions = column.as_primitive_opt::<UInt64Type>().ok_or_else(malformed)?;
     let mut rows: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
-    for (row, partition) in (0..).zip(partitions.values()) {
-        rows.entry(*partition).or_default().push(row);
+    let mut start = 0;
+    for run in partitions.values().chunk_by(|a, b| a == b) {
+        let end = start + run.len() as u32;
+        rows.entry(run[0]).or_default().extend(start..end);
+        start = end;
     }
     let part = |(partition, rows): (u64, Vec<u32>)| {
         let part = if rows.len() == names.num_rows() {
