@@ -135,7 +135,7 @@ impl DataFileWriter {
             let batches = stream::iter(first).chain(rest).boxed();
             let strategy = match encoding {
                 DeltaEncoding::Plain => plain_strategy(),
-                _ => write_strategy(options.compression, light || encoding == DeltaEncoding::Light, begin),
+                _ => write_strategy(&dtype, options.compression, light || encoding == DeltaEncoding::Light, begin),
             };
             let summary = session
                 .write_options()

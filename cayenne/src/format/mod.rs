@@ -1,5 +1,6 @@
 //! What is stored, and how: the names in a partition directory, checksums, encodings and the setup of Vortex.
 
+mod columns;
 pub(crate) mod deletion_vector;
 pub(crate) mod encoding;
 pub(crate) mod ipc;

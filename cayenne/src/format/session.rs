@@ -9,15 +9,19 @@ use tokio::runtime::{Builder, Runtime};
 use vortex::VortexSessionDefault;
 use vortex::array::{ArrayRef, ExecutionCtx};
 use vortex::compressor::BtrBlocksCompressorBuilder;
+use vortex::dtype::{DType, FieldPath};
 use vortex::editions::{CORE_2026_08_3, EditionId, EditionSessionExt};
 use vortex::error::VortexExpect;
 use vortex::file::WriteStrategyBuilder;
 use vortex::io::runtime::{AbortHandleRef, Executor, Handle};
 use vortex::io::session::RuntimeSessionExt;
 use vortex::layout::LayoutStrategy;
+use vortex::layout::layouts::compressed::CompressorPlugin;
 use vortex::session::VortexSession;
 use vortex_btrblocks::SchemeExt;
 use vortex_btrblocks::schemes::string::{FSSTScheme, OnPairScheme};
+
+use super::columns;
 
 /// The encodings and layouts that files may use. Vortex defaults to its newest edition, so an upgrade of the library would
 /// silently write files that earlier releases cannot read. Changing this changes the stored format.
@@ -92,6 +96,7 @@ pub(crate) type BeginColumn = Box<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// What turns rows into a file. A `light` one trains no symbol tables for text.
 pub(crate) fn write_strategy(
+    rows: &DType,
     compression: Compression,
     light: bool,
     begin: Option<BeginColumn>,
@@ -105,15 +110,24 @@ pub(crate) fn write_strategy(
         Compression::Btrblocks => default,
         Compression::Zstd => default.with_compact(),
     };
-    let builder = WriteStrategyBuilder::from_session(session).with_btrblocks_builder(compressor.clone());
-    let Some(begin) = begin else { return builder.build() };
-    // The first block of each column goes through this, to see whether a dictionary is worth while; as it would otherwise.
-    let probe = compressor.build();
-    let hooked = move |chunk: &ArrayRef, context: &mut ExecutionCtx| {
-        begin()?;
+    // The first block of each column goes through this, to see whether a dictionary is worth while.
+    let probe = compressor.clone().build();
+    let probe: Arc<dyn CompressorPlugin> = Arc::new(move |chunk: &ArrayRef, context: &mut ExecutionCtx| {
+        if let Some(begin) = &begin {
+            begin()?;
+        }
         probe.compress(chunk, context)
-    };
-    builder.with_probe_compressor(hooked).build()
+    });
+    let mut builder = WriteStrategyBuilder::from_session(session).with_btrblocks_builder(compressor.clone());
+    if let Some(fields) = rows.as_struct_fields_opt().filter(|_| !light && compression == Compression::Btrblocks) {
+        for (name, column) in fields.names().iter().zip(fields.fields()) {
+            if let Some(own) = columns::strategy(session, &compressor, &column) {
+                let own = own.with_probe_compressor(Arc::clone(&probe)).build();
+                builder = builder.with_field_writer(FieldPath::from_name(name.clone()), own);
+            }
+        }
+    }
+    builder.with_probe_compressor(probe).build()
 }
 
 /// The same blocks and zone statistics, without compression.

@@ -7,6 +7,7 @@ mod columns;
 mod compaction;
 mod crash;
 mod deletes;
+mod encodings;
 mod failing_step;
 mod file_order;
 mod format;

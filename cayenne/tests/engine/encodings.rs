@@ -1,0 +1,87 @@
+//! Columns with encodings of Cayenne's choice are small, and every kind of read gives their values back.
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, StringViewArray};
+use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
+use cayenne::{ScanRequest, WriteMode, scan, scan_cached};
+use datafusion::common::DFSchema;
+use datafusion::logical_expr::simplify::SimplifyContext;
+use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use datafusion::prelude::SessionContext;
+use tempfile::TempDir;
+
+use crate::harness::*;
+
+/// More than a block of text.
+const ROWS: i64 = 50_000;
+
+fn random(id: i64, salt: u64) -> u64 {
+    ancho_types::sketch::mix(id as u64 * 16 + salt)
+}
+
+/// Five of 200 words; some rows are NULL, empty or not ASCII.
+fn sentence(id: i64) -> Option<String> {
+    let word = |salt| format!("{:010x}", random((random(id, salt) % 200) as i64, 9) >> 24);
+    match id % 1000 {
+        1 => None,
+        2 => Some(String::new()),
+        3 => Some("größer 𝄞 \0".to_owned()),
+        _ => Some((0..5).map(word).collect::<Vec<_>>().join(" ")),
+    }
+}
+
+/// Stores the column `v` beside an ID, compares the answers to conditions, and gives the bytes per row.
+async fn check(values: ArrayRef, conditions: &[&str]) -> f64 {
+    let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(0..ROWS));
+    let rows = RecordBatch::try_from_iter([("id", ids), ("v", values)]).unwrap();
+    let dir = TempDir::new().unwrap();
+    let partition = create(dir.path(), rows.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&rows)).await;
+    let bytes = partition.summary().bytes;
+
+    delete(&partition, |id| id % 17 == 16).await;
+    let rows = filter_record_batch(&rows, &(0..ROWS).map(|id| Some(id % 17 != 16)).collect::<BooleanArray>()).unwrap();
+    let (session, schema) = (SessionContext::new(), DFSchema::try_from(rows.schema()).unwrap());
+    let simplifier = ExprSimplifier::new(SimplifyContext::builder().with_schema(schema.clone().into()).build());
+    let pins = [partition.pin(None).unwrap()];
+    for sql in ["id >= 0", "id IN (3, 8192, 49999)"].iter().chain(conditions) {
+        let coerced = simplifier.coerce(session.parse_sql_expr(sql, &schema).unwrap(), &schema).unwrap();
+        let predicate = session.create_physical_expr(simplifier.simplify(coerced).unwrap(), &schema).unwrap();
+        let passing = predicate.evaluate(&rows).unwrap().into_array(rows.num_rows()).unwrap();
+        let expected = filter_record_batch(&rows, passing.as_boolean()).unwrap();
+        assert!(expected.num_rows() > 0, "{sql}");
+        let request = ScanRequest { predicates: vec![predicate], streams: 2, ..ScanRequest::default() };
+        for plan in [scan(&pins, &request).unwrap(), scan_cached(&pins, &request).unwrap()] {
+            let name = plan.name().to_owned();
+            let found = concat_batches(&plan.schema(), &run(plan).await).unwrap();
+            let found = take_record_batch(&found, &sort_to_indices(found.column(0), None, None).unwrap()).unwrap();
+            assert!(found.columns() == expected.columns(), "{sql} in {name}: {} rows", found.num_rows());
+        }
+    }
+    bytes as f64 / ROWS as f64
+}
+
+#[tokio::test]
+async fn text_of_repeated_words_takes_about_a_code_per_word() {
+    let one = sentence(41_234).unwrap();
+    let conditions = [
+        format!("v = '{one}'"),
+        format!("v <> '{one}'"),
+        format!("v >= '{one}'"),
+        format!("v LIKE '{}%'", &one[..12]),
+        format!("v NOT LIKE '%{}%{}%'", &one[..10], &one[11..21]),
+        "v = ''".to_owned(),
+        "v IS NULL".to_owned(),
+    ];
+    let conditions: Vec<&str> = conditions.iter().map(String::as_str).collect();
+    let bytes = check(Arc::new((0..ROWS).map(sentence).collect::<StringViewArray>()), &conditions).await;
+    assert!(bytes < 18.0, "{bytes} bytes for 54 characters");
+}
+
+#[tokio::test]
+async fn text_without_words_is_still_compressed() {
+    let hex = |id| Some(format!("{:016x}{:016x}", random(id, 0), random(id, 1)));
+    let bytes = check(Arc::new((0..ROWS).map(hex).collect::<StringViewArray>()), &["v LIKE 'ab%'"]).await;
+    assert!(bytes < 24.0, "{bytes} bytes for 32 digits");
+}
