@@ -35,6 +35,8 @@ pub(super) fn strategy(
             let text = TextCompressor::new(schemes);
             Some(builder().with_compressor(text).with_data_block_target_bytes(Some(TEXT_BLOCK_BYTES)))
         }
+        // Vortex leaves dictionaries of integers to a layout, which does not take decimals.
+        DType::Decimal(..) => Some(builder().with_compressor(schemes.clone().build())),
         _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, StringViewArray};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray};
 use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
 use cayenne::{ScanRequest, WriteMode, scan, scan_cached};
 use datafusion::common::DFSchema;
@@ -84,4 +84,19 @@ async fn text_without_words_is_still_compressed() {
     let hex = |id| Some(format!("{:016x}{:016x}", random(id, 0), random(id, 1)));
     let bytes = check(Arc::new((0..ROWS).map(hex).collect::<StringViewArray>()), &["v LIKE 'ab%'"]).await;
     assert!(bytes < 24.0, "{bytes} bytes for 32 digits");
+}
+
+#[tokio::test]
+async fn decimals_with_few_values_take_the_bits_of_a_code() {
+    let value = |id: i64| (id % 1000 != 1).then(|| (i128::from(random(id, 0) % 50) - 10) * 100_000);
+    let values = (0..ROWS).map(value).collect::<Decimal128Array>().with_precision_and_scale(15, 2).unwrap();
+    let conditions = [
+        "v = CAST('7000' AS DECIMAL(15, 2))",
+        "v < CAST('-0.01' AS DECIMAL(15, 2))",
+        "v < CAST('9999999999999' AS DECIMAL(15, 2))",
+        "v BETWEEN CAST('500' AS DECIMAL(15, 2)) AND CAST('24000' AS DECIMAL(15, 2))",
+        "v IS NULL",
+    ];
+    let bytes = check(Arc::new(values), &conditions).await;
+    assert!(bytes < 1.5, "{bytes} bytes for one of 50 values");
 }
