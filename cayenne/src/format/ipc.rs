@@ -17,6 +17,11 @@ const CONTINUATION: [u8; 4] = [0xff; 4];
 /// The schema and the batches of an uncompressed stream; the message says what is wrong with it.
 pub(crate) fn read(bytes: &[u8]) -> Result<(SchemaRef, Vec<RecordBatch>), String> {
     check_lengths(bytes)?;
+    read_verified(bytes)
+}
+
+/// As [`read`], of bytes whose checksum is right. Their lengths are trusted, so they may be compressed.
+pub(crate) fn read_verified(bytes: &[u8]) -> Result<(SchemaRef, Vec<RecordBatch>), String> {
     let read = catch_unwind(|| {
         let reader = StreamReader::try_new(bytes, None)?;
         Ok::<_, ArrowError>((reader.schema(), reader.collect::<Result<_, _>>()?))

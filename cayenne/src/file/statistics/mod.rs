@@ -11,7 +11,8 @@ use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::filter;
 use arrow::datatypes::{Field, SchemaRef};
 use arrow::error::ArrowError;
-use arrow::ipc::writer::StreamWriter;
+use arrow::ipc::CompressionType;
+use arrow::ipc::writer::{IpcWriteOptions, StreamWriter};
 use uuid::Uuid;
 
 use self::sample::{SampledRows, Sampler};
@@ -27,7 +28,7 @@ const MAX_RATE: f64 = 1.0 / 16.0;
 const MAX_ROWS: usize = 10_240;
 /// … or, if they are wide, as many as fit into these bytes.
 const MAX_BYTES: usize = 2 << 20;
-/// The stored sample is thinned to this fraction of the file's size, but not below these bytes.
+/// Before it is compressed, the stored sample is thinned to this fraction of the file's size, but not below these bytes.
 const FILE_SHARE: u64 = 32;
 const MIN_BYTES: u64 = 128 << 10;
 
@@ -133,7 +134,8 @@ impl StatisticsBuilder {
 
 fn encode_array(array: ArrayRef) -> Result<Vec<u8>, ArrowError> {
     let batch = RecordBatch::try_from_iter([("values", array)])?;
-    let mut writer = StreamWriter::try_new(Vec::new(), batch.schema_ref())?;
+    let options = IpcWriteOptions::default().try_with_compression(Some(CompressionType::ZSTD))?;
+    let mut writer = StreamWriter::try_new_with_options(Vec::new(), batch.schema_ref(), options)?;
     writer.write(&batch)?;
     writer.into_inner()
 }
@@ -151,7 +153,7 @@ pub(crate) fn decode_sample(
     let keep = |position: &u64| Some(sample::is_sampled(file, *position, rate) && !is_deleted(*position));
     let kept: BooleanArray = rows.positions.iter().map(keep).collect();
     let decode = |content: &Vec<u8>| {
-        let (_, batches) = ipc::read(content).ok()?;
+        let (_, batches) = ipc::read_verified(content).ok()?;
         let array = batches.first()?.columns().first().filter(|array| array.len() == kept.len())?;
         filter(array, &kept).ok()
     };
