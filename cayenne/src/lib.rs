@@ -108,6 +108,7 @@ pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};
 pub use scan::blocks::scan_cached;
 pub use scan::by_join::index_keys_hint;
+pub use scan::compare::same_rows;
 pub use scan::join_keys::join_key_hint;
 pub use scan::table::CayenneTable;
 pub use scan::{ScanRequest, scan};

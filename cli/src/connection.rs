@@ -10,7 +10,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     sql_text::{Kind, Scanner, Token},
 };
-use ancho_scheduler::frontend::request::QUERY_ID_HEADER;
+use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use arrow_flight::{
     Action, FlightInfo,
@@ -120,6 +120,13 @@ impl Connection {
     pub(crate) async fn run_as(&mut self, sql: &str, id: Option<&str>) -> Result<Outcome> {
         if let Some(word) = TransactionWord::of(sql) {
             self.transaction(word).await?;
+            if let Some(modes) = modes_of_begin(sql)
+                && let Err(error) = Box::pin(self.set_modes(&modes)).await
+            {
+                // The refusal of the modes says more than a failed rollback would.
+                let _ = self.transaction(TransactionWord::RollBack).await;
+                return Err(error);
+            }
             return Ok(Outcome::Changed(0));
         }
         let prepared = Box::pin(self.prepare(sql, id)).await?;
@@ -132,12 +139,19 @@ impl Connection {
                 Box::pin(start(prepared)).await?
             }
         };
-        self.session.record(sql);
+        if !(self.in_transaction() && session::sets_transaction(sql)) {
+            self.session.record(sql);
+        }
         self.link.pin(!self.session.is_empty());
         match started {
             Started::Rows(info) => Ok(Outcome::Rows(Box::pin(self.fetch_as(*info, id)).await?)),
             Started::Changed(rows) => Ok(Outcome::Changed(rows)),
         }
+    }
+
+    async fn set_modes(&mut self, sql: &str) -> Result<()> {
+        let prepared = self.prepare(sql, None).await?;
+        start(prepared).await.map(drop)
     }
 
     pub(crate) async fn prepare(&mut self, sql: &str, id: Option<&str>) -> Result<PreparedStatement<Channel>> {
@@ -288,7 +302,7 @@ impl TransactionWord {
             ["BEGIN"] | ["BEGIN" | "START", "TRANSACTION"] | ["BEGIN", "WORK"] => Some(Self::Begin),
             ["COMMIT" | "END"] | ["COMMIT" | "END", "TRANSACTION" | "WORK"] => Some(Self::Commit),
             ["ROLLBACK"] | ["ROLLBACK", "TRANSACTION" | "WORK"] => Some(Self::RollBack),
-            _ => None,
+            _ => modes_of_begin(sql).map(|_| Self::Begin),
         }
     }
 }
@@ -336,6 +350,7 @@ mod tests {
         for (sql, word) in [
             ("begin", Some(TransactionWord::Begin)),
             (" Start  Transaction ; ", Some(TransactionWord::Begin)),
+            ("begin isolation level snapshot;", Some(TransactionWord::Begin)),
             ("END", Some(TransactionWord::Commit)),
             ("-- a\n /* b */ begin", Some(TransactionWord::Begin)),
             ("-- begin", None),

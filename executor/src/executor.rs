@@ -31,6 +31,7 @@ use crate::{
     lookup::LookupService,
     measure, metrics_server,
     options::ExecutorOptions,
+    reads::ReadsService,
     recovery::RecoveryService,
     resources::Resources,
     server,
@@ -212,12 +213,14 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let statistics = StatisticsService::server(Arc::clone(&running.host), Arc::clone(&runtime));
     let statistics = OnCompute::new(statistics, compute.clone());
     let lookups = LookupService::server(Arc::clone(&running.host), compute.clone());
+    let reads = OnCompute::new(ReadsService::server(Arc::clone(&running.host)), compute.clone());
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
     let routes = Routes::new(Traced(ingest)).add_service(statistics).add_service(calls).add_service(Traced(lookups));
+    let routes = routes.add_service(Traced(reads));
     Ok(routes.add_service(running.transfer.clone().into_server()).add_service(tasks).add_service(scans))
 }
 

@@ -23,6 +23,7 @@
 //! | | [`copy`] | serves partitions to other executors |
 //! | | [`worker`] | runs tasks of distributed plans |
 //! | | `lookup` | serves rows by key, without a plan |
+//! | | `reads` | validates the reads of serializable transactions |
 //! | | `statistics` | serves the sketches and samples of partitions |
 //! | | `resources` | divides memory and disk between queries and partitions |
 //! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
@@ -56,6 +57,7 @@ mod lookup;
 mod measure;
 mod metric;
 mod metrics_server;
+mod reads;
 mod recovery;
 mod resources;
 mod server;

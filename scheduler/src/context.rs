@@ -4,12 +4,17 @@ use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
 use ancho_common::{
     error::{Error, ErrorKind, Result, is_join_out_of_memory},
     plan::channels::Channels,
+    release::ClusterVersion,
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, NewTable, Table},
 };
-use ancho_frontend::{caller::Caller, request::RequestContext};
+use ancho_frontend::{
+    caller::Caller,
+    request::RequestContext,
+    session::{Isolation, Settings},
+};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{files::FileTables, loads::RunningLoads, scope::Scope, session_functions::SessionValues},
@@ -38,6 +43,7 @@ use crate::{
     temporary::TemporarySchemas,
     write::{
         load::{Begun, TableLoad},
+        serializable::Reads,
         transaction::{Transaction, Transactions},
     },
 };
@@ -155,6 +161,27 @@ impl QueryEngine {
         }
     }
 
+    /// The isolation level of statements outside a transaction, and of transactions that choose none.
+    pub(crate) fn default_isolation(&self) -> Isolation {
+        self.request.settings.isolation.unwrap_or_else(|| {
+            let is_supported = self.node.state().cluster_version() >= ClusterVersion::V2;
+            if is_supported { Isolation::Serializable } else { Isolation::Snapshot }
+        })
+    }
+
+    /// The request's settings, with the isolation levels that are in force.
+    pub(crate) fn settings(&self) -> Settings {
+        let (mut settings, default) = (self.request.settings.clone(), self.default_isolation());
+        settings.isolation = Some(default);
+        settings.transaction_isolation = self.within.as_ref().map(|transaction| transaction.isolation(default));
+        settings
+    }
+
+    /// Longest time that a statement is tried again.
+    pub(crate) fn partition_wait(&self) -> Duration {
+        self.patience.partition_wait
+    }
+
     /// The same, inside a transaction.
     pub(crate) fn inside(&self, transaction: &Arc<Transaction>) -> Self {
         Self { within: Some(Arc::clone(transaction)), recent: RecentPlans::default(), ..self.clone() }
@@ -226,11 +253,15 @@ impl QueryEngine {
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
+        if let Some(transaction) = &self.within {
+            session.config_mut().set_extension(Arc::clone(transaction.reads()));
+        }
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
         session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
-        let (scope, settings) = (self.scope(), self.request.settings.clone());
+        // This also fixes the level of a transaction, before the statement reads.
+        let (scope, settings) = (self.scope(), self.settings());
         let (user, schema) = (scope.user.clone(), scope.current_schema(state).map(str::to_owned));
         SessionValues { user, schema, setting: Box::new(move |name| settings.get(name)) }.register(&mut session)?;
         scope.apply(&mut session, state)?;
@@ -250,8 +281,15 @@ impl QueryEngine {
     {
         let Some(transaction) = &self.within else { return work(self.clone()).await };
         transaction.check_unchanged(what)?;
+        let before = self.node.state();
         let outcome = work(Self { within: None, ..self.clone() }).await;
         transaction.renew();
+        // Without a state the reads stay, which at worst causes a conflict.
+        if !transaction.reads().is_empty()
+            && let Ok(after) = self.node.linearizable().await
+        {
+            transaction.reads().forget_redefined(&before, &after);
+        }
         outcome
     }
 
@@ -270,7 +308,8 @@ impl QueryEngine {
             let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await;
             write.map(|write| write.map_or(0, |write| transaction.staged_more(write)))
         } else {
-            self.writer.write(attempt, state, table, input, kind, caller).await
+            let writer = self.writer.with_reads(attempt.session().config().get_extension::<Reads>());
+            writer.write(attempt, state, table, input, kind, caller).await
         };
         if let Err(failure) = &mut written {
             self.hide_values(&mut failure.error, &table.name, matches!(kind, WriteKind::Change(_)));

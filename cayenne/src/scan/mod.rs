@@ -8,6 +8,7 @@
 //! * [`by_join`]: secondary indexes say it for the keys of a join;
 //! * [`prune`]: files whose statistics exclude every row are dropped before anything is opened;
 //! * [`split`]: the rest is cut into streams of about equal row counts;
+//! * [`compare`]: whether two versions give the same rows;
 //! * [`convert`]: decides which predicates run inside the file scan, and keeps the others out;
 //! * [`join_keys`]: leaves out rows that have no partner in a join;
 //! * [`evolve`]: reads files of older schemas as if they had today's columns, [`mixed`] partitions that store them differently;
@@ -23,6 +24,7 @@ pub(crate) mod by_join;
 pub(crate) mod by_key;
 mod cached;
 mod cold;
+pub(crate) mod compare;
 pub(crate) mod convert;
 pub(crate) mod evolve;
 pub(crate) mod join_keys;

@@ -35,6 +35,12 @@ impl Session {
     }
 }
 
+/// Whether a statement sets a mode of the open transaction, which ends with that.
+pub(super) fn sets_transaction(sql: &str) -> bool {
+    let name = Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word).nth(1);
+    name.is_some_and(|name| ["transaction", "transaction_isolation"].iter().any(|n| name.text.eq_ignore_ascii_case(n)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

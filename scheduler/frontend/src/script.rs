@@ -36,12 +36,41 @@ impl Script {
                 ));
             }
         };
-        let statements: Vec<String> = statements[1..].iter().map(|s| (*s).to_owned()).collect();
+        let modes = modes_of_begin(statements[0]);
+        let statements: Vec<String> =
+            modes.into_iter().chain(statements[1..].iter().map(|s| (*s).to_owned())).collect();
         if statements.iter().any(|statement| Word::of(statement).is_some()) {
             return Err(Error::invalid("inside of a transaction no other one can begin or end"));
         }
         Ok(Some(Self { statements, commits }))
     }
+
+    /// As [`Script::of`], for Flight SQL. There a `BEGIN` alone is an ordinary statement, whose error says what to do.
+    pub(crate) fn of_several(text: &str) -> Result<Option<Self>> {
+        if begins(text) && split(text).len() > 1 { Self::of(text) } else { Ok(None) }
+    }
+}
+
+/// The `SET TRANSACTION` statement for the modes of a `BEGIN` or `START TRANSACTION`; `None` for any other statement.
+#[must_use]
+pub fn modes_of_begin(statement: &str) -> Option<String> {
+    if !begins(statement) {
+        return None;
+    }
+    let [statement] = <[&str; 1]>::try_from(split(statement)).ok()?;
+    let text = without_comments(statement).to_uppercase();
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let modes = match words.as_slice() {
+        ["BEGIN" | "START", "TRANSACTION", modes @ ..] | ["BEGIN", "WORK", modes @ ..] | ["BEGIN", modes @ ..] => modes,
+        _ => return None,
+    };
+    matches!(modes.first(), Some(&("ISOLATION" | "READ"))).then(|| format!("SET TRANSACTION {}", modes.join(" ")))
+}
+
+/// Looks at the first word only, so other statements cost next to nothing.
+fn begins(text: &str) -> bool {
+    let first = SCANNER.tokens(text).find(|token| token.kind == Kind::Word);
+    first.is_some_and(|word| word.text.eq_ignore_ascii_case("begin") || word.text.eq_ignore_ascii_case("start"))
 }
 
 /// A statement that begins or ends a transaction.
@@ -60,7 +89,7 @@ impl Word {
             ["BEGIN"] | ["BEGIN" | "START", "TRANSACTION"] | ["BEGIN", "WORK"] => Some(Self::Begin),
             ["COMMIT" | "END"] | ["COMMIT" | "END", "TRANSACTION" | "WORK"] => Some(Self::Commit),
             ["ROLLBACK"] | ["ROLLBACK", "TRANSACTION" | "WORK"] => Some(Self::RollBack),
-            _ => None,
+            _ => modes_of_begin(statement).map(|_| Self::Begin),
         }
     }
 }
@@ -102,6 +131,17 @@ mod tests {
             ("begin work; select 1; rollback transaction;", false),
         ] {
             assert_eq!(Script::of(text).unwrap().map(|s| s.commits), Some(commits), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_modes_of_begin_become_the_first_statement() {
+        for begin in ["begin", "BEGIN WORK", "start /* a */ transaction", "Begin Transaction"] {
+            let script = Script::of(&format!("{begin} isolation level snapshot, read write; SELECT 1; COMMIT"));
+            assert_eq!(script.unwrap().unwrap().statements[0], "SET TRANSACTION ISOLATION LEVEL SNAPSHOT, READ WRITE");
+        }
+        for text in ["begin", "start isolation level snapshot", "begin read write; select 1", "select 'begin read'"] {
+            assert_eq!(modes_of_begin(text), None, "{text}");
         }
     }
 

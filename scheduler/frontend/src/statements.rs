@@ -8,6 +8,7 @@ use arrow::{
 };
 use futures::{
     StreamExt, TryStreamExt,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 use tokio_util::sync::DropGuard;
@@ -92,6 +93,13 @@ impl Statements {
     /// As [`SqlService::prepare`](super::service::SqlService::prepare).
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
         let sql = number_placeholders(sql)?.into_owned();
+        if transaction.is_none()
+            && let Some(script) = Script::of_several(&sql)?
+        {
+            let (handle, none) = (StatementHandle::plain(sql, StatementKind::Update), Arc::new(Schema::empty()));
+            let schema = self.script_schema(&script).await.unwrap_or_else(|| Arc::clone(&none));
+            return Ok(Prepared { handle, schema, parameters: none });
+        }
         let prepared = self.service_in(transaction.as_deref())?.prepare_with(&self.context, &sql, None).await?;
         let schema = match prepared.kind {
             StatementKind::Query => announced_schema(&prepared.schema, !prepared.parameters.fields().is_empty()),
@@ -161,12 +169,23 @@ impl Statements {
         if handle.changed.is_some() {
             return Ok(handle.parameters.as_ref().map(RecordBatch::schema));
         }
+        if let Some(script) = script_of(handle)? {
+            return Ok(self.script_schema(&script).await);
+        }
         if !may_return(&handle.sql) {
             return Ok(None);
         }
         let service = self.service_in(handle.transaction.as_deref())?;
         let schema = service.prepare_with(&self.context, &handle.sql, None).await?.schema;
         Ok((!schema.fields().is_empty()).then(|| announced_schema(&schema, true)))
+    }
+
+    /// The columns of a script's last statement, if it gives rows and can be planned before the others have run.
+    async fn script_schema(&self, script: &Script) -> Option<SchemaRef> {
+        let last = script.statements.last()?;
+        let prepared = self.service.prepare_with(&self.context, last, None).await.ok()?;
+        let gives_rows = prepared.kind == StatementKind::Query || may_return(last);
+        (gives_rows && !prepared.schema.fields().is_empty()).then(|| announced_schema(&prepared.schema, true))
     }
 
     /// Runs a statement and yields its rows.
@@ -234,6 +253,11 @@ impl Statements {
         if handle.changed.is_some() {
             return Ok(handle);
         }
+        if let Some(script) = script_of(&handle)? {
+            let (changed, parameters) = self.apply_script(&script, request, Some(limit)).await?;
+            let done = StatementHandle::plain(String::new(), StatementKind::Update);
+            return Ok(StatementHandle { changed: Some(changed), parameters, ..done });
+        }
         let schema = self.returned_schema(&handle).await?;
         let returned = schema.is_some().then(|| Arc::new(ReturnedRows::new(limit)));
         let changed = Some(self.update_returning(handle, request, returned.clone()).await?);
@@ -249,6 +273,9 @@ impl Statements {
     ) -> Result<i64> {
         if let Some(changed) = handle.changed {
             return Ok(changed);
+        }
+        if let Some(script) = script_of(&handle)? {
+            return Ok(self.apply_script(&script, request, None).await?.0);
         }
         let service = self.service_in(handle.transaction.as_deref())?;
         let request = request.asking(&handle.sql, handle.parameters.as_ref())?;
@@ -317,8 +344,39 @@ impl Statements {
     /// That of the first statement that fails; as [`commit`](Self::commit). Nothing was applied then, unless nobody
     /// knows.
     pub async fn run_script(&self, script: &Script, request: RequestId) -> Result<ScriptResult> {
+        let (open, result) = self.run_statements(script).await?;
+        self.end_script(script, open, request).await?;
+        Ok(result)
+    }
+
+    /// Runs a script like an update: the count of its last statement, and the rows of that for a client that takes messages
+    /// of `limit` bytes. Rows beyond the limit fail it before its commit.
+    // Boxed: its statements are updates themselves.
+    fn apply_script<'a>(
+        &'a self,
+        script: &'a Script,
+        request: RequestId,
+        limit: Option<usize>,
+    ) -> BoxFuture<'a, Result<(i64, Option<RecordBatch>)>> {
+        Box::pin(async move {
+            let (open, result) = self.run_statements(script).await?;
+            let outcome = match (result, limit) {
+                (ScriptResult::Changed(changed), _) => (changed, None),
+                (ScriptResult::Rows(_), None) => (0, None),
+                (ScriptResult::Rows(EdgeRows { schema, rows }), Some(limit)) => {
+                    let rows: Vec<RecordBatch> = rows.try_collect().await?;
+                    (0, Some(ReturnedRows::new(limit).admit(&schema, &rows)?))
+                }
+            };
+            self.end_script(script, open, request).await?;
+            Ok(outcome)
+        })
+    }
+
+    /// Begins the transaction of a script and runs its statements.
+    async fn run_statements(&self, script: &Script) -> Result<(OpenScript, ScriptResult)> {
         let id = self.service.begin_with(&self.context).await?;
-        let _open = OpenScript { statements: self.clone(), transaction: id.clone() };
+        let open = OpenScript { statements: self.clone(), transaction: id.clone() };
         let mut result = ScriptResult::Changed(0);
         for sql in &script.statements {
             // A statement sees the settings that an earlier one made.
@@ -334,12 +392,12 @@ impl Statements {
                 StatementKind::Update | StatementKind::Query => collected(this.run(prepared.handle).await?).await?,
             };
         }
-        if script.commits {
-            self.commit(id, request).await?;
-        } else {
-            self.roll_back(id).await?;
-        }
-        Ok(result)
+        Ok((open, result))
+    }
+
+    async fn end_script(&self, script: &Script, open: OpenScript, request: RequestId) -> Result<()> {
+        let id = open.transaction.clone();
+        if script.commits { self.commit(id, request).await } else { self.roll_back(id).await }
     }
 
     async fn run_update(&self, handle: StatementHandle) -> Result<EdgeRows> {
@@ -386,6 +444,11 @@ impl Drop for OpenScript {
             runtime.spawn(async move { statements.roll_back(transaction).await });
         }
     }
+}
+
+/// The whole transaction that a handle stands for, if it does.
+fn script_of(handle: &StatementHandle) -> Result<Option<Script>> {
+    if handle.transaction.is_some() { Ok(None) } else { Script::of_several(&handle.sql) }
 }
 
 /// All rows, if they are not too many.

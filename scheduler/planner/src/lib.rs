@@ -7,6 +7,7 @@
 //! * `shared`, [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
 //! * [`clustering`] – advice on clustering, from the filters of the plans that ran
+//! * [`reads`] – what a serializable transaction has read
 //! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
 //! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
 //! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
@@ -24,6 +25,7 @@ mod internal_queries;
 pub mod lookup;
 pub mod optimizer;
 pub mod options;
+pub mod reads;
 pub mod recursion;
 pub mod reduce;
 pub mod refusal;

@@ -50,6 +50,7 @@ use crate::{
     },
     optimizer::rules::rules,
     options::PlanOptions,
+    reads::ReadSet,
     statistics::Cache,
 };
 
@@ -332,6 +333,8 @@ pub(crate) fn detached(session: &SessionState) -> Result<(SessionState, RunningQ
     config.options_mut().execution.target_partitions = topology.streams;
     config.options_mut().explain.show_statistics = false;
     config.set_extension(Arc::new(Topology { gather: false, staged: Arc::default(), ..Topology::clone(&topology) }));
+    // Estimates are no reads of the transaction.
+    config.set_extension(Arc::new(ReadSet::default()));
     config.set_extension(Arc::new(EndOfTask(running.end())));
     renew_headers(config, &running)?;
     Ok((session, running))

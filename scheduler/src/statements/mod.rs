@@ -18,6 +18,7 @@ mod kill;
 mod names;
 pub(crate) mod prepare;
 mod query;
+mod serializable;
 pub mod settings;
 mod show_create;
 pub mod snapshot_sql;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ancho_common::error::{Error, Result};
 use ancho_frontend::{
     service::StatementKind,
-    session::{Session, Settings, quoted},
+    session::{Isolation, Session, Settings, quoted},
 };
 use ancho_planner::catalog::{CATALOG, INFORMATION_SCHEMA, SYSTEM_SCHEMA};
 use arrow::{
@@ -67,7 +67,7 @@ impl SettingStatement {
 impl QueryEngine {
     /// Runs `SHOW`.
     pub(super) fn show_settings(&self, statement: &SettingStatement) -> Result<RecordBatch> {
-        let settings = &self.request.settings;
+        let settings = self.settings();
         let columns: Vec<ArrayRef> = match statement {
             SettingStatement::Show(name) => vec![Arc::new(StringArray::from(vec![settings.get(name)?]))],
             SettingStatement::ShowAll => {
@@ -83,6 +83,20 @@ impl QueryEngine {
 
     /// Runs `SET`, `RESET` and `USE`.
     pub(super) async fn change_settings(&self, statement: SettingStatement) -> Result<u64> {
+        if let SettingStatement::Set {
+            name: name @ ("transaction_isolation" | "default_transaction_isolation"),
+            value,
+        } = &statement
+        {
+            let mut wanted = Settings::default();
+            wanted.set(name, value.as_deref())?;
+            if wanted.isolation == Some(Isolation::Serializable) {
+                self.require_serializable().await?;
+            }
+            if let Some(transaction) = self.transaction().filter(|_| *name == "transaction_isolation") {
+                return transaction.choose_isolation(wanted.isolation).map(|()| 0);
+            }
+        }
         let session = self.request.session.as_ref().ok_or_else(|| Error::invalid("this caller has no session"))?;
         match statement {
             SettingStatement::Set { name: "search_path", value: Some(path) } => {

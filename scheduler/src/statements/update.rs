@@ -125,7 +125,7 @@ impl QueryEngine {
     }
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        self.write_attempts(|state, attempt| async move {
+        self.statement_attempts(|state, attempt| async move {
             let write = Box::pin(dml::insert::plan(&attempt, &state, statement, parameters, true)).await?;
             self.run_write(&attempt, &state, write, parameters, caller).await
         })
@@ -138,7 +138,7 @@ impl QueryEngine {
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> Result<u64> {
-        self.write_attempts(|state, attempt| async move {
+        self.statement_attempts(|state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
                 // Others may add rows meanwhile, and those stay.

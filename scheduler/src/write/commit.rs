@@ -21,12 +21,16 @@ use tokio::time::Instant;
 use super::{
     Commit, Staged, WriteKind, Writer,
     calls::{Calls, finish_all},
+    serializable::{Validation, behind},
     transaction::{OwnWrite, OwnWrites},
     unique::WrittenKeys,
 };
 
 /// How often a commit is tried on a newer version before the statement starts again.
 const MOST_REBASES: usize = 16;
+
+/// The same for a transaction, which only its client can run again.
+const MOST_ROUNDS: usize = 32;
 
 /// Longest time to wait in one go for a partition to change hands.
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(10);
@@ -44,7 +48,15 @@ impl Writer {
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
         self.protect(&Calls::default(), target, &mut parts).await?;
+        let of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
+        let mut validation = Box::pin(Validation::begin(self, &of_table, false)).await;
         for _ in 0..MOST_REBASES {
+            if validation.is_needed() {
+                let state = Box::pin(validation.next_state()).await?;
+                let outdated = behind(&state, target, &parts);
+                let rebasing = self.rebase_write((target, sent), &mut parts, &outdated, keys);
+                Box::pin(validation.run(&state, rebasing)).await?;
+            }
             let is_shared = commit.group.len() > 1;
             let mut command = Command::CommitWrite {
                 table: target.table_id,
@@ -68,8 +80,9 @@ impl Writer {
             }
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
-            let outdated = match propose(&self.node, self.positioned(command)).await {
+            let outdated = match propose(&self.node, self.positioned(validation.guard(command))).await {
                 Ok(Outcome::Committed { parts }) => {
+                    drop(validation);
                     if commit.group.is_empty() {
                         self.publish(target, sent, &parts).await;
                     } else {
@@ -108,18 +121,31 @@ impl Writer {
                 }
             };
             staged.reopen();
-            if commit.kind.overwrites() {
-                break;
-            }
-            self.rebase(target, sent, &mut parts, &outdated).await?;
-            if let Some(keys) = keys {
-                Box::pin(self.verify_rebased(target, sent, keys)).await?;
+            if !validation.is_needed() {
+                self.rebase_write((target, sent), &mut parts, &outdated, keys).await?;
             }
         }
-        Err(Error::conflict(format!(
-            "table {}: other writes came between; nothing was changed, run the statement again",
-            target.table
-        )))
+        Err(came_between(target))
+    }
+
+    async fn rebase_write(
+        &self,
+        (target, sent): (&WriteTarget, &BTreeMap<PartitionId, SentRows>),
+        parts: &mut [StagedPart],
+        outdated: &[CommittedPart],
+        keys: Option<&WrittenKeys>,
+    ) -> Result<()> {
+        if outdated.is_empty() {
+            return Ok(());
+        }
+        if target.overwrite {
+            return Err(came_between(target));
+        }
+        self.rebase(target, sent, parts, outdated).await?;
+        match keys {
+            Some(keys) => Box::pin(self.verify_rebased(target, sent, keys)).await,
+            None => Ok(()),
+        }
     }
 
     /// Commits all that a transaction has staged. The `request` of a client is remembered.
@@ -134,10 +160,19 @@ impl Writer {
             self.discard_transaction(own).await;
             return Err(super::transaction::given_up(error));
         }
-        for _ in 0..MOST_REBASES {
+        let parts = own.parts();
+        let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
+        let mut validation = Box::pin(Validation::begin(self, &of_tables, true)).await;
+        for _ in 0..MOST_ROUNDS {
+            if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
+                drop(validation);
+                self.discard_transaction(own).await;
+                return Err(super::transaction::given_up(error));
+            }
             let command = Command::CommitTransaction { parts: own.parts(), request: request.clone() };
-            let outdated = match propose(&self.node, self.positioned(command)).await {
+            match propose(&self.node, self.positioned(validation.guard(command))).await {
                 Ok(Outcome::Committed { parts }) => {
+                    drop(validation);
                     join_all(own.iter().map(|write| self.publish(&write.target, &write.sent, &parts))).await;
                     return Ok(());
                 }
@@ -145,11 +180,8 @@ impl Writer {
                     self.discard_transaction(own).await;
                     return Ok(());
                 }
-                Ok(Outcome::Outdated { parts }) => parts,
-                Ok(Outcome::Closing { partitions }) => {
-                    self.wait_for_hand_over(&partitions).await;
-                    continue;
-                }
+                Ok(Outcome::Outdated { .. }) => {}
+                Ok(Outcome::Closing { partitions }) => self.wait_for_hand_over(&partitions).await,
                 Ok(other) => {
                     return Err(Error::internal(format!("the answer to a commit is of another kind: {other:?}")));
                 }
@@ -163,10 +195,6 @@ impl Writer {
                     self.discard_transaction(own).await;
                     return Err(super::transaction::given_up(error));
                 }
-            };
-            if let Err(error) = self.rebase_transaction(own, &outdated).await {
-                self.discard_transaction(own).await;
-                return Err(super::transaction::given_up(error));
             }
         }
         self.discard_transaction(own).await;
@@ -178,6 +206,14 @@ impl Writer {
             return commit;
         }
         Command::WithPositions { command: Box::new(commit), positions: self.positions.clone() }
+    }
+
+    /// Checks the writes and the reads of a transaction against the commits since its last round.
+    async fn catch_up(&self, own: &mut OwnWrites, validation: &mut Validation<'_>) -> Result<()> {
+        let state = validation.next_state().await?;
+        let outdated: Vec<CommittedPart> =
+            own.iter().flat_map(|write| behind(&state, &write.target, &write.parts)).collect();
+        validation.run(&state, self.rebase_transaction(own, &outdated)).await
     }
 
     async fn rebase_transaction(&self, own: &mut OwnWrites, outdated: &[CommittedPart]) -> Result<()> {
@@ -220,6 +256,13 @@ impl Writer {
         // Whatever comes of it, the log has the last word.
         let _ = wait_until(self.node.watch(), open, Instant::now() + HAND_OVER_PATIENCE).await;
     }
+}
+
+fn came_between(target: &WriteTarget) -> Error {
+    Error::conflict(format!(
+        "table {}: other writes came between; nothing was changed, run the statement again",
+        target.table
+    ))
 }
 
 /// What a client is told who is to find out by itself.

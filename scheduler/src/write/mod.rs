@@ -19,6 +19,7 @@ mod owners;
 pub(crate) mod progress;
 mod protect;
 mod send;
+pub(crate) mod serializable;
 mod small;
 mod staged;
 mod target;
@@ -56,6 +57,7 @@ use self::{
     progress::StreamProgress,
     protect::check_followers,
     send::{Delivery, Sent},
+    serializable::{CommitQueue, Reads},
     staged::Staged,
     target::{based_on, target, target_with},
     transaction::OwnWrite,
@@ -146,6 +148,9 @@ pub struct Writer {
     channels: Channels,
     /// Source positions that commit with the rows.
     positions: Vec<PositionUpdate>,
+    /// What the rows were made from, if the write is serializable.
+    reads: Option<Arc<Reads>>,
+    commit_queue: Arc<CommitQueue>,
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,
@@ -164,6 +169,8 @@ impl Writer {
             node,
             channels,
             positions: Vec::new(),
+            reads: None,
+            commit_queue: Arc::default(),
             streams: Arc::default(),
             sessions: None,
             partitioners: Partitioners::default(),

@@ -21,6 +21,7 @@ pub mod marker;
 pub mod ordered;
 pub mod parse_time;
 mod regexp_extract;
+pub mod row_filter;
 mod scalar;
 mod session;
 #[cfg(test)]

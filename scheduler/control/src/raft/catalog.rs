@@ -81,6 +81,7 @@ impl Need {
         match command {
             Command::Named { command, .. }
             | Command::WithPositions { command, .. }
+            | Command::WithReads { command, .. }
             | Command::Owned { command, .. }
             | Command::CommitGroup { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),

@@ -38,6 +38,7 @@ fn fenced(command: Command) -> Command {
             | Command::SetParams { .. }
             | Command::CommitWrite { .. }
             | Command::WithPositions { .. }
+            | Command::WithReads { .. }
     );
     match REFRESH.try_with(Clone::clone) {
         Ok((dataset, id)) if changes_table => Command::InRefresh { dataset, id, command: Box::new(command) },

@@ -67,6 +67,9 @@ pub struct ClusterState {
     pub(crate) grants: super::grants::Grants,
     #[serde(default, skip_serializing_if = "super::commit_log::CommitLog::is_empty")]
     pub(crate) commit_log: super::commit_log::CommitLog,
+    /// Tables whose other writers are asked to wait.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,
 }
 
 // Not for all maps: a second `PartialEq` keeps `map == iterator.collect()` from being inferred.

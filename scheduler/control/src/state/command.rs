@@ -323,6 +323,22 @@ pub enum Command {
         /// `Conflict` unless each expects the stored position.
         positions: Vec<PositionUpdate>,
     },
+    /// Applies a commit if what it read is current. Otherwise the outcome is [`Outcome::Outdated`] without parts.
+    WithReads {
+        /// A `CommitWrite` or a `CommitTransaction`.
+        command: Box<Command>,
+        /// The versions on which its reads were validated.
+        reads: Vec<super::reads::ReadVersions>,
+    },
+    /// Asks other writers of tables to wait. `Conflict` if another holder has one of them.
+    Reserve {
+        /// Its earlier reservations end.
+        holder: Uuid,
+        /// None, to release them.
+        tables: Vec<TableId>,
+        /// For how long, milliseconds.
+        length_ms: u64,
+    },
     /// Moves source positions past changes that concern no row.
     SetPositions {
         /// `Conflict` unless each expects the stored position.

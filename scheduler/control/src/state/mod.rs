@@ -27,6 +27,7 @@ pub mod locations;
 pub mod lookup;
 mod moves;
 mod positions;
+mod reads;
 mod recovery;
 mod refreshes;
 mod replicas;
@@ -74,6 +75,7 @@ pub use layout::check_layout;
 pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
 pub use partitions::Partitions;
 pub use positions::{PositionUpdate, Subscription};
+pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation};
 pub use recovery::Waiting;
 pub use refreshes::{
     KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,

@@ -76,7 +76,7 @@ impl ClusterState {
         Ok(outcome)
     }
 
-    fn is_repeated_commit(&self, command: &Command) -> Result<bool> {
+    pub(super) fn is_repeated_commit(&self, command: &Command) -> Result<bool> {
         let committed = |table: &TableId, write: WriteId, parts: &[StagedPart]| {
             self.tables.get(table).is_some_and(|table| self.committed_before(table, write, parts).is_some())
         };
@@ -88,7 +88,8 @@ impl ClusterState {
             }
             Command::CommitTransaction { parts, request } => Ok(known(request.as_ref())
                 || parts.iter().any(|part| committed(&part.table, part.write_id, std::slice::from_ref(&part.staged)))),
-            _ => Err(Error::internal("positions can only be committed with a write or a transaction")),
+            Command::WithReads { command, .. } => self.is_repeated_commit(command),
+            _ => Err(Error::internal("positions and reads can only be committed with a write or a transaction")),
         }
     }
 

@@ -48,10 +48,12 @@ impl Command {
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
             Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
             Self::WithPositions { command, .. }
+            | Self::WithReads { command, .. }
             | Self::InRefresh { command, .. }
             | Self::Owned { command, .. }
             | Self::CommitGroup { command, .. } => command.since().max(ClusterVersion::V2),
             Self::SetPositions { .. }
+            | Self::Reserve { .. }
             | Self::Subscribe { .. }
             | Self::Unsubscribe { .. }
             | Self::Refresh { .. }

@@ -12,8 +12,9 @@ use arrow_flight::sql::{
 
 use super::metadata::metadata_error;
 
+const ISOLATION: SqlTransactionIsolationLevel = SqlTransactionIsolationLevel::SqlTransactionSerializable;
 /// Snapshot isolation is more than this level of the standard, and less than the next one.
-const ISOLATION: SqlTransactionIsolationLevel = SqlTransactionIsolationLevel::SqlTransactionRepeatableRead;
+const SNAPSHOT: SqlTransactionIsolationLevel = SqlTransactionIsolationLevel::SqlTransactionRepeatableRead;
 
 /// The most columns that a select list may have, by the limits on statements.
 const MAX_COLUMNS_IN_SELECT: i64 = 10_000;
@@ -186,7 +187,7 @@ fn transactions_and_results(info: &mut SqlInfoDataBuilder) {
     // The specification says int32, but the JDBC driver fails unless it is an int64.
     info.append(SqlInfo::SqlDefaultTransactionIsolation, ISOLATION as i64);
     info.append(SqlInfo::SqlTransactionsSupported, true);
-    info.append(SqlInfo::SqlSupportedTransactionsIsolationLevels, bits(&[ISOLATION as i32]));
+    info.append(SqlInfo::SqlSupportedTransactionsIsolationLevels, bits(&[SNAPSHOT as i32, ISOLATION as i32]));
     info.append(SqlInfo::SqlDataDefinitionCausesTransactionCommit, true);
     info.append(SqlInfo::SqlDataDefinitionsInTransactionsIgnored, false);
     info.append(

@@ -5,6 +5,7 @@
 //! because their connection may carry other clients' requests. The cookie holds the settings too, so they survive a
 //! change of scheduler.
 mod cookie;
+mod isolation;
 mod registry;
 mod settings;
 mod state;
@@ -14,6 +15,7 @@ pub use ancho_core::sql_text::quoted_identifier as quoted;
 
 pub use self::{
     cookie::COOKIE_NAME,
+    isolation::Isolation,
     registry::{Lease, Sessions},
     settings::Settings,
     state::Session,

@@ -3,30 +3,36 @@ use std::{collections::BTreeMap, time::Duration};
 
 use ancho_core::error::{Error, Result};
 
-use super::values;
+use super::{isolation::Isolation, values};
 
 /// Longest value. All settings together must fit a cookie of 4 KiB.
 const MAX_VALUE_BYTES: usize = 512;
 /// Most schemas in a search path.
 const MAX_SCHEMAS: usize = 32;
 
-/// The settings that a client can change. `schema` is another view of `search_path`.
-const VARIABLE: [&str; 6] =
-    ["application_name", "planning_timeout", "search_path", "short_paths", "statement_timeout", "timezone"];
+/// The settings that a client can change. `schema` is another view of `search_path`, and outside a transaction
+/// `transaction_isolation` is one of `default_transaction_isolation`.
+const VARIABLE: [&str; 7] = [
+    "application_name",
+    "default_transaction_isolation",
+    "planning_timeout",
+    "search_path",
+    "short_paths",
+    "statement_timeout",
+    "timezone",
+];
 
 /// Settings that drivers set or read and that cannot change: name, value, and other spellings that mean the same here.
-const FIXED: [(&str, &str, &[&str]); 11] = [
+const FIXED: [(&str, &str, &[&str]); 9] = [
     ("catalog", "ancho", &[]),
     ("client_encoding", "UTF8", &["utf-8", "unicode", "utf8mb4"]),
     ("datestyle", "ISO, YMD", &["iso", "iso,ymd"]),
-    ("default_transaction_isolation", "repeatable read", &[]),
     ("default_transaction_read_only", "off", &["false", "0"]),
     // Every positive value asks for the shortest text that reads back exactly.
     ("extra_float_digits", "1", &["2", "3"]),
     ("server_encoding", "UTF8", &[]),
     ("server_version", env!("CARGO_PKG_VERSION"), &[]),
     ("standard_conforming_strings", "on", &["true", "1"]),
-    ("transaction_isolation", "repeatable read", &[]),
     ("transaction_read_only", "off", &["false", "0"]),
 ];
 
@@ -44,6 +50,10 @@ pub struct Settings {
     pub time_zone: Option<String>,
     /// What the client calls itself.
     pub application_name: Option<String>,
+    /// The session's isolation level. Without it the cluster's default applies.
+    pub isolation: Option<Isolation>,
+    /// The level of the transaction that a statement runs in. The scheduler fills it in; no session stores it.
+    pub transaction_isolation: Option<Isolation>,
     /// `short_paths` is off.
     plans_every_statement: bool,
 }
@@ -57,7 +67,7 @@ impl Settings {
 
     /// The names of all settings.
     pub fn names() -> impl Iterator<Item = &'static str> {
-        VARIABLE.into_iter().chain(["schema"]).chain(FIXED.into_iter().map(|(name, ..)| name))
+        VARIABLE.into_iter().chain(["schema", "transaction_isolation"]).chain(FIXED.into_iter().map(|(name, ..)| name))
     }
 
     /// The name of a setting as [`Self::names`] spells it.
@@ -81,6 +91,10 @@ impl Settings {
     pub fn get(&self, name: &str) -> Result<String> {
         Ok(match Self::canonical(name)? {
             "application_name" => self.application_name.clone().unwrap_or_default(),
+            name @ ("default_transaction_isolation" | "transaction_isolation") => {
+                let own = self.transaction_isolation.filter(|_| name == "transaction_isolation");
+                own.or(self.isolation).unwrap_or(Isolation::Serializable).to_string()
+            }
             "planning_timeout" => values::duration_text(self.planning_timeout.unwrap_or_default()),
             "statement_timeout" => values::duration_text(self.statement_timeout.unwrap_or_default()),
             "schema" => self.search_path.first().map_or("public", String::as_str).to_owned(),
@@ -111,6 +125,10 @@ impl Settings {
         };
         match name {
             "application_name" => self.application_name = value.filter(|v| !v.is_empty()).map(str::to_owned),
+            "default_transaction_isolation" | "transaction_isolation" => {
+                let level = |value: &str| Isolation::named(value).ok_or_else(|| bad(Isolation::EXPECTED));
+                self.isolation = value.map(level).transpose()?;
+            }
             "planning_timeout" => self.planning_timeout = timeout()?.filter(|limit| !limit.is_zero()),
             "statement_timeout" => self.statement_timeout = timeout()?,
             "schema" => self.search_path = value.filter(|v| !v.is_empty()).map(str::to_owned).into_iter().collect(),
@@ -140,6 +158,7 @@ impl Settings {
     pub(crate) fn changed(&self) -> BTreeMap<String, String> {
         let is_set = [
             self.application_name.is_some(),
+            self.isolation.is_some(),
             self.planning_timeout.is_some(),
             !self.search_path.is_empty(),
             self.plans_every_statement,
@@ -189,6 +208,8 @@ mod tests {
             ("search_path", r#" a,B , "c,""d" "#, r#"a, "B", "c,""d""#),
             ("search_path", "", "public"),
             ("short_paths", "FALSE", "off"),
+            ("default_transaction_isolation", "SNAPSHOT", "repeatable read"),
+            ("transaction_isolation", "Serializable", "serializable"),
             ("schema", "a, b", "a, b"),
             ("application_name", "é; \"x\"", "é; \"x\""),
             ("client_encoding", "utf-8", "UTF8"),
@@ -219,7 +240,7 @@ mod tests {
             ("application_name", "a\nb"),
             ("application_name", long.as_str()),
             ("client_encoding", "LATIN1"),
-            ("transaction_isolation", "serializable"),
+            ("transaction_isolation", "strict"),
         ] {
             let mut settings = Settings::default();
             let error = settings.set(name, Some(value)).unwrap_err();

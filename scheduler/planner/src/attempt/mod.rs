@@ -119,6 +119,13 @@ impl Attempt {
         Self { progress: Some(progress.clone()), ..self }
     }
 
+    /// The same attempt, whose session has this extension.
+    #[must_use]
+    pub fn with_extension<T: Send + Sync + 'static>(mut self, extension: Arc<T>) -> Self {
+        self.session.config_mut().set_extension(extension);
+        self
+    }
+
     /// Where its write reports how far it has come.
     #[must_use]
     pub fn progress(&self) -> Option<&LoadProgress> {

@@ -21,9 +21,13 @@ use datafusion::{
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
-use crate::distribute::{
-    gather::GatherExec,
-    topology::{FEW_PARTITIONS, Topology},
+use super::scope::Scope;
+use crate::{
+    distribute::{
+        gather::GatherExec,
+        topology::{FEW_PARTITIONS, Topology},
+    },
+    reads::{ReadSet, Scan},
 };
 
 /// Schema and statistics come from the state; scans go to the owners of the partitions that a filter leaves.
@@ -63,10 +67,21 @@ impl AnchoTable {
         &self.table
     }
 
-    /// The source of a scan of the partitions that may hold rows for `filters`.
-    fn source(&self, topology: &Topology, filters: &[Expr]) -> ancho_common::error::Result<ScanSource> {
+    /// The source of a scan of the partitions that may hold rows for `filters`. The scan joins the session's reads.
+    fn source(
+        &self,
+        (session, topology): (&dyn Session, &Topology),
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+    ) -> ancho_common::error::Result<ScanSource> {
         let partitioner = topology.partitioners.of(&self.table)?;
         let kept = matching_partitions(&self.table, &partitioner, filters)?;
+        // A former version never changes.
+        let is_former = topology.state.tables.get(&self.table.id).is_some_and(|now| now.version > self.table.version);
+        if let Some(reads) = session.config().get_extension::<ReadSet>().filter(|_| !is_former) {
+            let is_in_utc = session.config().get_extension::<Scope>().is_none_or(|scope| scope.time_zone.is_none());
+            reads.record(&self.table, &Scan { partitions: &kept, projection, filters, is_in_utc });
+        }
         let named = self.schema.fields().len() > self.table.schema.0.fields().len();
         let partitions = topology.place(&self.table, &kept, named)?;
         let layout = partitioner.single_bucket().map(|(buckets, column)| BucketLayout {
@@ -225,7 +240,7 @@ impl AnchoTable {
         if self.table.load.is_some() {
             return Err(still_loading(&self.table).into());
         }
-        let mut source = self.source(&topology, filters)?;
+        let mut source = self.source((state, topology.as_ref()), projection, filters)?;
         // A limit counts rows after the filter, which only holds for a scan without one.
         let limit = limit.filter(|_| filters.is_empty());
         let mut scans: Vec<Arc<dyn ExecutionPlan>> = Vec::new();

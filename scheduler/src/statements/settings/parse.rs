@@ -3,7 +3,7 @@ use ancho_common::{
     error::{Error, Result},
     sql_text::{Kind, Scanner, Token},
 };
-use ancho_frontend::session::{Settings, quoted};
+use ancho_frontend::session::{Isolation, Settings, quoted};
 
 use super::SettingStatement;
 
@@ -84,11 +84,14 @@ fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
             )));
         }
     }
+    if let Some(modes) = after(tokens, &["transaction"]) {
+        return transaction_modes("transaction_isolation", modes);
+    }
     let tokens = after(tokens, &["session"]).unwrap_or(tokens);
     if let Some(modes) =
         after(tokens, &["transaction"]).or_else(|| after(tokens, &["characteristics", "as", "transaction"]))
     {
-        return transaction_modes(modes);
+        return transaction_modes("default_transaction_isolation", modes);
     }
     let operator = tokens.iter().position(|token| token.text == "=" || token.text.eq_ignore_ascii_case("to"));
     let (name, values) = if let Some(values) = after(tokens, &["time", "zone"]) {
@@ -140,18 +143,31 @@ fn item_text(name: &str, item: &[Token<'_>]) -> Option<String> {
     }
 }
 
-/// Accepts only the modes that every transaction has.
-fn transaction_modes(mut modes: &[Token<'_>]) -> Result<SettingStatement> {
-    let actual: [&[&str]; 2] = [&["isolation", "level", "repeatable", "read"], &["read", "write"]];
-    while let Some(rest) = actual.iter().find_map(|mode| after(modes, mode)) {
+/// The modes of a transaction; a level among them is the value of the setting `name`.
+fn transaction_modes(name: &'static str, mut modes: &[Token<'_>]) -> Result<SettingStatement> {
+    const LEVELS: [&[&str]; 5] =
+        [&["serializable"], &["snapshot"], &["repeatable", "read"], &["read", "committed"], &["read", "uncommitted"]];
+    // Every transaction is READ WRITE.
+    let mut statement = SettingStatement::Set { name: "transaction_read_only", value: None };
+    loop {
+        let rest = if let Some(named) = after(modes, &["isolation", "level"]) {
+            let level = LEVELS.into_iter().find_map(|level| Some((level.join(" "), after(named, level)?)));
+            let (level, rest) = level
+                .ok_or_else(|| Error::invalid(format!("unknown isolation level; expected {}", Isolation::EXPECTED)))?;
+            statement = SettingStatement::Set { name, value: Some(level) };
+            rest
+        } else {
+            after(modes, &["read", "write"]).ok_or_else(|| {
+                Error::unsupported(
+                    "this transaction mode is not supported; the modes are ISOLATION LEVEL and READ WRITE",
+                )
+            })?
+        };
         if rest.is_empty() {
-            return Ok(SettingStatement::Set { name: "transaction_isolation", value: None });
+            return Ok(statement);
         }
         modes = after(rest, &[","]).unwrap_or(rest);
     }
-    Err(Error::unsupported(
-        "this transaction mode is not supported; transactions are always ISOLATION LEVEL REPEATABLE READ, READ WRITE",
-    ))
 }
 
 fn parse_use(tokens: &[Token<'_>]) -> Result<SettingStatement> {
@@ -192,7 +208,15 @@ mod tests {
             ("SET application_name='it''s; to'", set("application_name", "it's; to")),
             ("SET statement_timeout TO DEFAULT", reset("statement_timeout")),
             ("SET NAMES 'UTF8'", set("client_encoding", "UTF8")),
-            ("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE", reset("transaction_isolation")),
+            (
+                "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE",
+                set("transaction_isolation", "repeatable read"),
+            ),
+            (
+                "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SNAPSHOT",
+                set("default_transaction_isolation", "snapshot"),
+            ),
+            ("SET TRANSACTION READ WRITE", reset("transaction_read_only")),
             ("SET SCHEMA 'a'", using("a", false)),
             ("RESET TIME ZONE", reset("timezone")),
             ("reset all", SettingStatement::ResetAll),
@@ -222,6 +246,7 @@ mod tests {
             ("SET timezone = 'UTC'; SELECT 1", ErrorKind::Invalid),
             ("SET LOCAL timezone = 'UTC'", ErrorKind::Unsupported),
             ("SET TRANSACTION READ ONLY", ErrorKind::Unsupported),
+            ("SET TRANSACTION ISOLATION LEVEL STRICT", ErrorKind::Invalid),
             ("USE other.public", ErrorKind::Unsupported),
         ] {
             assert_eq!(SettingStatement::parse(sql).unwrap().unwrap_err().kind, kind, "{sql}");

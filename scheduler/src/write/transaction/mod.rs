@@ -8,7 +8,9 @@
 //! ```
 //!
 //! That is snapshot isolation: of two transactions that change one row the first to be committed wins, and the other one
-//! gets a conflict, with nothing of it applied. A transaction lives in the scheduler that began it: if that dies, or nobody
+//! gets a conflict, with nothing of it applied. A serializable one also [validates its reads](super::serializable).
+//!
+//! A transaction lives in the scheduler that began it: if that dies, or nobody
 //! goes on with the transaction for a while, nothing of it is applied. The first statement that fails ends it.
 //!
 //! * [`own`] – what a transaction has staged

@@ -5,16 +5,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_common::{
+    error::{Error, ErrorKind, Result},
+    release::ClusterVersion,
+};
 use ancho_control::state::ClusterState;
-use ancho_frontend::caller::Caller;
-use ancho_planner::distribute::topology::StagedWrites;
+use ancho_frontend::{caller::Caller, session::Isolation};
+use ancho_planner::{distribute::topology::StagedWrites, reads::ReadSet};
 use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 use uuid::Uuid;
 
 use super::own::{OwnWrite, OwnWrites};
-use crate::write::{Writer, asked_by};
+use crate::write::{Writer, asked_by, serializable::Reads};
 
 /// Transactions that may be open at a time.
 const MAX_OPEN: usize = 10_000;
@@ -36,6 +39,7 @@ pub struct Transaction {
     owner: String,
     /// Held by the statement that runs: they come one after the other.
     turn: tokio::sync::Mutex<()>,
+    reads: Arc<ReadSet>,
     inner: Mutex<Inner>,
 }
 
@@ -49,13 +53,56 @@ struct Inner {
     rows: u64,
     /// Why nothing of it will be applied.
     failed: Option<Error>,
+    /// The level that `SET TRANSACTION` chose.
+    chosen: Option<Isolation>,
+    /// The session's level when it first read or wrote.
+    inherited: Isolation,
 }
 
 impl Transaction {
     pub(super) fn new() -> Self {
-        let inner = Inner { touched: Instant::now(), snapshot: None, own: OwnWrites::default(), rows: 0, failed: None };
+        let inner = Inner {
+            touched: Instant::now(),
+            snapshot: None,
+            own: OwnWrites::default(),
+            rows: 0,
+            failed: None,
+            chosen: None,
+            inherited: Isolation::Snapshot,
+        };
         let id = Uuid::now_v7().to_string();
-        Self { id, owner: String::new(), turn: tokio::sync::Mutex::default(), inner: Mutex::new(inner) }
+        Self {
+            id,
+            owner: String::new(),
+            turn: tokio::sync::Mutex::default(),
+            reads: Arc::default(),
+            inner: Mutex::new(inner),
+        }
+    }
+
+    /// What its statements have read.
+    pub(crate) fn reads(&self) -> &Arc<ReadSet> {
+        &self.reads
+    }
+
+    /// Its level. Drivers begin a transaction early, so it follows the session's `default` until it reads or writes.
+    pub(crate) fn isolation(&self, default: Isolation) -> Isolation {
+        let mut inner = self.inner.lock();
+        if inner.own.is_empty() && self.reads.is_empty() {
+            inner.inherited = default;
+        }
+        inner.chosen.unwrap_or(inner.inherited)
+    }
+
+    /// Runs `SET TRANSACTION`; without a level, the session's applies.
+    pub(crate) fn choose_isolation(&self, level: Option<Isolation>) -> Result<()> {
+        let mut inner = self.inner.lock();
+        let changes = level.unwrap_or(inner.inherited) != inner.chosen.unwrap_or(inner.inherited);
+        if changes && !(inner.own.is_empty() && self.reads.is_empty()) {
+            return Err(Error::invalid("the isolation level must be set before the transaction reads or writes"));
+        }
+        inner.chosen = level;
+        Ok(())
     }
 
     /// Refuses all but the user who began it.
@@ -298,9 +345,9 @@ impl Transactions {
     }
 
     async fn apply(&self, transaction: &Transaction, caller: &Caller) -> Result<()> {
-        let (mut own, rows, failed) = {
+        let (mut own, rows, failed, isolation) = {
             let mut inner = transaction.inner.lock();
-            (std::mem::take(&mut inner.own), inner.rows, inner.failed.clone())
+            (std::mem::take(&mut inner.own), inner.rows, inner.failed.clone(), inner.chosen.unwrap_or(inner.inherited))
         };
         if let Some(failed) = failed {
             self.writer.discard_transaction(&mut own).await;
@@ -310,7 +357,15 @@ impl Transactions {
         if own.is_empty() {
             return Ok(());
         }
-        self.writer.commit_transaction(&mut own, Some(asked_by(caller, rows))).await
+        let is_serializable = isolation == Isolation::Serializable;
+        if is_serializable
+            && let Err(error) = self.writer.node.state().require(ClusterVersion::V2, "serializable isolation")
+        {
+            self.writer.discard_transaction(&mut own).await;
+            return Err(error);
+        }
+        let reads = is_serializable.then(|| Arc::new(Reads::new(Arc::clone(&transaction.reads), false)));
+        self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
     /// Waits until the transactions that are open now have ended. Drivers keep unused ones open, which do not count.

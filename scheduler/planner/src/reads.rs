@@ -1,0 +1,224 @@
+//! What a transaction has read, and which commits since may have changed it.
+//!
+//! A scan is recorded where its table provider plans it. Every way of reading stored rows begins there, in each run of a
+//! statement; cached tables, the stable scan protocol and other physical rewrites come later.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use ancho_common::{
+    error::{Error, Result},
+    functions::row_filter,
+    ids::{PartitionId, TableId},
+    partition::{PartitionKey, Partitioner},
+};
+use ancho_control::state::{ClusterState, CommittedPart, Partition, ReadVersions, Table};
+use datafusion::logical_expr::Expr;
+use parking_lot::Mutex;
+
+/// With more different filters on a table, all rows of the partitions that were read count as read.
+const MAX_FILTERS: usize = 1024;
+
+/// The reads of a transaction or of one statement. Scans record themselves in the one that their session has.
+#[derive(Debug, Default)]
+pub struct ReadSet {
+    /// By table and its version: DDL gives a transaction a new snapshot.
+    tables: Mutex<BTreeMap<(TableId, u64), TableReads>>,
+}
+
+/// A scan as it is planned.
+pub(crate) struct Scan<'a> {
+    /// After pruning, the empty ones included.
+    pub(crate) partitions: &'a [&'a Partition],
+    pub(crate) projection: Option<&'a Vec<usize>>,
+    pub(crate) filters: &'a [Expr],
+    pub(crate) is_in_utc: bool,
+}
+
+/// All scans of one table.
+#[derive(Debug, Clone)]
+pub struct TableReads {
+    /// The newest state of the table in which the reads are known to hold.
+    table: Arc<Table>,
+    partitions: BTreeSet<PartitionId>,
+    columns: BTreeSet<usize>,
+    /// The conjuncts of each scan; `None` for all rows.
+    filters: Option<Vec<Vec<Expr>>>,
+}
+
+/// A partition that was read and has a newer version.
+#[derive(Debug)]
+pub struct Changed<'a> {
+    /// As it is now.
+    pub partition: &'a Partition,
+    /// The version in which the reads are known to hold.
+    pub read_version: u64,
+}
+
+impl ReadSet {
+    /// Whether nothing was read.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.tables.lock().is_empty()
+    }
+
+    /// A copy of the reads so far.
+    #[must_use]
+    pub fn tables(&self) -> Vec<TableReads> {
+        self.tables.lock().values().cloned().collect()
+    }
+
+    /// The tables that were read.
+    #[must_use]
+    pub fn table_ids(&self) -> BTreeSet<TableId> {
+        self.tables.lock().keys().map(|(table, _)| *table).collect()
+    }
+
+    /// Forgets the tables that the transaction's own DDL has dropped or altered between two states.
+    pub fn forget_redefined(&self, before: &ClusterState, after: &ClusterState) {
+        self.tables.lock().retain(|_, reads| reads.table_in(before).is_err() || reads.table_in(after).is_ok());
+    }
+
+    pub(crate) fn record(&self, table: &Arc<Table>, scan: &Scan<'_>) {
+        let mut tables = self.tables.lock();
+        let reads = tables.entry((table.id, table.version)).or_insert_with(|| TableReads {
+            table: Arc::clone(table),
+            partitions: BTreeSet::new(),
+            columns: BTreeSet::new(),
+            filters: Some(Vec::new()),
+        });
+        reads.add(scan);
+    }
+}
+
+impl TableReads {
+    fn add(&mut self, scan: &Scan<'_>) {
+        let schema = &self.table.schema.0;
+        let count = schema.fields().len();
+        self.partitions.extend(scan.partitions.iter().map(|partition| partition.id));
+        match scan.projection {
+            // Row IDs are left out: a row that the transaction deletes is checked by its ID anyway.
+            Some(projection) => self.columns.extend(projection.iter().copied().filter(|index| *index < count)),
+            None => self.columns.extend(0..count),
+        }
+        // With them, rows that are the same for all scans together are the same for each.
+        let filtered = scan.filters.iter().flat_map(Expr::column_refs);
+        self.columns.extend(filtered.filter_map(|column| schema.index_of(&column.name).ok()));
+
+        let Some(known) = &mut self.filters else { return };
+        let portable = scan.filters.iter().filter(|filter| row_filter::is_portable(filter, scan.is_in_utc));
+        let filters: Vec<Expr> = portable.cloned().collect();
+        if known.contains(&filters) {
+            return;
+        }
+        if filters.is_empty() || known.len() >= MAX_FILTERS {
+            self.filters = None;
+        } else {
+            known.push(filters);
+        }
+    }
+
+    /// The table, in the newest state in which the reads are known to hold.
+    #[must_use]
+    pub fn table(&self) -> &Arc<Table> {
+        &self.table
+    }
+
+    /// Whether a partition was read.
+    #[must_use]
+    pub fn covers(&self, partition: PartitionId) -> bool {
+        self.partitions.contains(&partition)
+    }
+
+    /// The columns that were read.
+    #[must_use]
+    pub fn columns(&self) -> &BTreeSet<usize> {
+        &self.columns
+    }
+
+    /// The encoded predicate that all rows pass which were read; `None` for all rows.
+    #[must_use]
+    pub fn filter(&self) -> Option<Vec<u8>> {
+        row_filter::encode(self.filters.as_ref()?.iter().map(Vec::as_slice), &self.table.schema.0)
+    }
+
+    /// The table in a later state.
+    ///
+    /// # Errors
+    /// `Conflict` if it is gone, or has another name or other columns.
+    pub fn table_in<'a>(&self, state: &'a ClusterState) -> Result<&'a Arc<Table>> {
+        match state.tables.get(&self.table.id) {
+            None => Err(self.conflict("it was dropped or replaced")),
+            Some(now) if now.name != self.table.name => Err(self.conflict("it was renamed")),
+            Some(now) if now.schema_version != self.table.schema_version => Err(self.conflict("it was altered")),
+            Some(now) => Ok(now),
+        }
+    }
+
+    /// Moves on to a later state of the table. The reads hold there if the rows of the returned partitions are the same.
+    ///
+    /// # Errors
+    /// `Conflict` if a partition that was read has been given up.
+    pub fn advance<'a>(&mut self, now: &'a Arc<Table>, partitioner: &Partitioner) -> Result<Vec<Changed<'a>>> {
+        let before = std::mem::replace(&mut self.table, Arc::clone(now));
+        let (mut written, mut new) = (Vec::new(), Vec::new());
+        for (id, former, _) in now.partitions.changes_since(&before.partitions) {
+            let read_version = former.map_or(0, |former| former.version);
+            let Some(partition) = now.partitions.get(id) else {
+                if self.partitions.remove(id) && read_version > 0 {
+                    return Err(self.conflict("a partition was given up"));
+                }
+                continue;
+            };
+            if former.is_none() {
+                new.push(partition);
+            }
+            if partition.version != read_version {
+                written.push(Changed { partition, read_version });
+            }
+        }
+        self.add_matching(&new, partitioner)?;
+        written.retain(|changed| self.covers(changed.partition.id));
+        Ok(written)
+    }
+
+    /// Adds the new partitions that a scan would not have pruned.
+    fn add_matching(&mut self, new: &[&Partition], partitioner: &Partitioner) -> Result<()> {
+        let Some(scans) = self.filters.as_ref().filter(|_| !new.is_empty()) else {
+            self.partitions.extend(new.iter().map(|partition| partition.id));
+            return Ok(());
+        };
+        let keys: Vec<PartitionKey> = new.iter().map(|partition| partition.key.clone()).collect();
+        for filters in scans {
+            let kept = new.iter().zip(partitioner.may_match(filters, &keys)?).filter(|(_, keep)| *keep);
+            self.partitions.extend(kept.map(|(partition, _)| partition.id));
+        }
+        Ok(())
+    }
+
+    /// What the commit requires of the table.
+    #[must_use]
+    pub fn versions(&self) -> ReadVersions {
+        let table = &self.table;
+        let read = self.partitions.iter().filter_map(|id| table.partitions.get(id));
+        let read: Vec<CommittedPart> = read.map(|p| CommittedPart { partition: p.id, version: p.version }).collect();
+        ReadVersions {
+            table: table.id,
+            version: table.version,
+            schema_version: table.schema_version,
+            partitions: (read.len() < table.partitions.len()).then_some(read),
+            newest_partition: table.partitions.keys().next_back().copied().unwrap_or_default(),
+        }
+    }
+
+    /// The error of a commit whose reads of this table no longer hold.
+    #[must_use]
+    pub fn conflict(&self, what: &str) -> Error {
+        Error::conflict(format!(
+            "could not serialize access to table {}: {what} after it was read; nothing was changed, run the \
+             transaction again",
+            self.table.name
+        ))
+    }
+}

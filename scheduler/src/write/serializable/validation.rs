@@ -1,0 +1,200 @@
+//! The rounds of one commit: its reads are validated on a state, and its command names that state's versions.
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::Ordering},
+    time::{Duration, Instant},
+};
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::{ExecutorId, PartitionId, TableId},
+    plan::{session::plan_key, write::WriteTarget},
+    trace,
+};
+use ancho_control::{
+    sessions::unserved,
+    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table},
+};
+use ancho_planner::reads::{Changed, TableReads};
+use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
+use futures::future::{join, join_all};
+use tokio::sync::OwnedMutexGuard;
+
+use super::reservation::{Reserved, wait_for_others};
+use crate::write::Writer;
+
+/// Rounds after which a commit reserves its tables.
+const ROUNDS_UNRESERVED: usize = 4;
+
+/// See the module. It does nothing for a commit without reads.
+pub(crate) struct Validation<'a> {
+    writer: &'a Writer,
+    tables: Vec<TableReads>,
+    written: BTreeSet<TableId>,
+    rounds: usize,
+    /// How long the last round took.
+    took: Duration,
+    _turn: Vec<OwnedMutexGuard<()>>,
+    reserved: Option<Reserved>,
+}
+
+/// One call to an owner.
+struct Call {
+    /// Index of the table.
+    table: usize,
+    url: String,
+    request: ValidateRequest,
+}
+
+impl<'a> Validation<'a> {
+    /// Waits for the turn of a commit of these parts. Only transactions and writes with reads queue.
+    pub(crate) async fn begin(writer: &'a Writer, parts: &[(TableId, &StagedPart)], is_transaction: bool) -> Self {
+        // Without parts it changes nothing, and is serialized at its snapshot.
+        let reads = writer.reads.as_ref().filter(|_| !parts.is_empty());
+        let tables = reads.map(|reads| reads.set.tables()).unwrap_or_default();
+        let written: BTreeSet<TableId> = parts.iter().map(|(table, _)| *table).collect();
+        if reads.is_none_or(|reads| !reads.is_reserved) {
+            wait_for_others(&writer.node, &written).await;
+        }
+        let mut queued: BTreeSet<PartitionId> = BTreeSet::new();
+        for (_, part) in parts {
+            let is_based = part.base.is_some() && (is_transaction || !tables.is_empty());
+            if is_based || tables.iter().any(|reads| reads.covers(part.partition)) {
+                queued.insert(part.partition);
+            }
+        }
+        let turn = writer.commit_queue.turn(queued).await;
+        Self { writer, tables, written, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
+    }
+
+    /// Whether the commit has reads.
+    pub(crate) fn is_needed(&self) -> bool {
+        !self.tables.is_empty()
+    }
+
+    /// The state on which the next round is checked. After a refusal it is at least as new as the one that refused.
+    pub(crate) async fn next_state(&mut self) -> Result<Arc<ClusterState>> {
+        let node = &self.writer.node;
+        self.rounds += 1;
+        if self.rounds == 1 {
+            return Ok(node.state());
+        }
+        let may_reserve = self.is_needed() && self.writer.reads.as_ref().is_some_and(|reads| !reads.is_reserved);
+        if self.rounds > ROUNDS_UNRESERVED && may_reserve && self.reserved.is_none() {
+            let mut tables = self.written.clone();
+            tables.extend(self.tables.iter().map(|reads| reads.table().id));
+            self.reserved = Reserved::take(node, tables, self.took).await;
+        }
+        node.linearizable().await
+    }
+
+    /// Validates the reads on `state`, while `rebasing` checks the writes.
+    ///
+    /// # Errors
+    /// That of `rebasing`; `Conflict` if rows that were read have changed; those of the owners.
+    pub(crate) async fn run(&mut self, state: &ClusterState, rebasing: impl Future<Output = Result<()>>) -> Result<()> {
+        let started = Instant::now();
+        let (rebased, validated) = join(rebasing, self.validate(state)).await;
+        self.took = started.elapsed();
+        rebased?;
+        let Some(conflict) = validated? else { return Ok(()) };
+        metrics::counter!("ancho_serialization_failures_total").increment(1);
+        if let Some(reads) = &self.writer.reads {
+            reads.is_outdated.store(true, Ordering::Relaxed);
+        }
+        Err(conflict)
+    }
+
+    /// The commit, applied only if the validated versions are current.
+    pub(crate) fn guard(&self, commit: Command) -> Command {
+        if !self.is_needed() {
+            return commit;
+        }
+        Command::WithReads { command: Box::new(commit), reads: self.tables.iter().map(TableReads::versions).collect() }
+    }
+
+    /// The conflict, if rows have changed.
+    async fn validate(&mut self, state: &ClusterState) -> Result<Option<Error>> {
+        let writer = self.writer;
+        let calls = self.calls(state)?;
+        let calls: Vec<_> = calls.into_iter().map(|call| changed_table(writer, call)).collect();
+        for answer in join_all(calls).await {
+            if let Some(table) = answer? {
+                return Ok(Some(self.tables[table].conflict("another write changed rows")));
+            }
+        }
+        Ok(None)
+    }
+
+    fn calls(&mut self, state: &ClusterState) -> Result<Vec<Call>> {
+        let mut calls = Vec::new();
+        for (index, reads) in self.tables.iter_mut().enumerate() {
+            let table = reads.table_in(state)?;
+            if Arc::ptr_eq(table, reads.table()) {
+                continue;
+            }
+            let partitioner = self.writer.partitioners.of(table)?;
+            let mut by_owner: BTreeMap<&str, Vec<ValidatePartition>> = BTreeMap::new();
+            for changed in reads.advance(table, &partitioner)? {
+                let owner = owner_of(state, table, &changed)?;
+                by_owner.entry(owner.url.as_str()).or_default().push(encode(&changed));
+            }
+            if by_owner.is_empty() {
+                continue;
+            }
+            let request = ValidateRequest {
+                table: table.name.to_string(),
+                columns: reads.columns().iter().map(|column| *column as u64).collect(),
+                filter: reads.filter().unwrap_or_default().into(),
+                plan_key: plan_key(),
+                partitions: Vec::new(),
+            };
+            for (url, partitions) in by_owner {
+                let request = ValidateRequest { partitions, ..request.clone() };
+                calls.push(Call { table: index, url: url.to_owned(), request });
+            }
+        }
+        Ok(calls)
+    }
+}
+
+/// The call's table, if its rows have changed.
+async fn changed_table(writer: &Writer, Call { table, url, request }: Call) -> Result<Option<usize>> {
+    let mut client = ReadsClient::new(writer.channels.get(&url)?);
+    let reply = client.validate(trace::request(request)).await.map_err(|status| writer.failed(&url, status))?;
+    Ok(reply.into_inner().changed.then_some(table))
+}
+
+/// The first owner that has both versions. One that was copied later lacks the older one.
+fn owner_of<'a>(state: &'a ClusterState, table: &Table, changed: &Changed<'_>) -> Result<&'a Executor> {
+    let (partition, read) = (changed.partition, changed.read_version);
+    let has_both = |owner: &&ExecutorId| read == 0 || partition.joined_at.get(*owner).is_none_or(|at| *at <= read);
+    let owner = partition.owners.iter().filter(has_both).find_map(|owner| state.serving(owner, partition));
+    // Any other one says that the version is gone.
+    owner.or_else(|| state.serving_owner(partition)).ok_or_else(|| unserved(state, table, partition))
+}
+
+fn encode(changed: &Changed<'_>) -> ValidatePartition {
+    let partition = changed.partition;
+    let commit = partition.commits.last().filter(|commit| commit.version == partition.version);
+    ValidatePartition {
+        partition_id: partition.id.0,
+        epoch: partition.epoch,
+        read_version: changed.read_version,
+        version: partition.version,
+        version_write_id: commit.map(|commit| commit.write_id.to_string()).unwrap_or_default(),
+    }
+}
+
+/// The parts that need a rebase in `state`, with their partitions' versions. Those that the commit refuses anyway are left
+/// to it, since its errors say why.
+pub(crate) fn behind(state: &ClusterState, target: &WriteTarget, parts: &[StagedPart]) -> Vec<CommittedPart> {
+    let table = state.tables.get(&target.table_id).filter(|table| table.schema_version == target.schema_version);
+    let outdated = |part: &StagedPart| {
+        let partition = table?.partitions.get(&part.partition).filter(|partition| partition.epoch == part.epoch)?;
+        state.executors.get(&part.executor).filter(|owner| owner.incarnation == part.incarnation)?;
+        (part.base? < partition.version)
+            .then_some(CommittedPart { partition: partition.id, version: partition.version })
+    };
+    parts.iter().filter_map(outdated).collect()
+}
