@@ -9,7 +9,7 @@ use ancho_common::{
     durability::{self, DURABILITY, Durability},
     error::{Error, Result},
     ids::TableId,
-    spec::{ClusterSpec, DatasetSpec, settings::IN_MEMORY},
+    spec::{ClusterSpec, DatasetSpec, environment_notices, settings::IN_MEMORY},
 };
 use ancho_control::{
     raft::submit::propose,
@@ -79,6 +79,7 @@ impl<'a> Applier<'a> {
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         drop(state);
+        warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
         for warning in &warnings {
             tracing::warn!("{warning}");
         }

@@ -21,7 +21,7 @@ use crate::{
     source::{SourceSpec, remote::RemoteKind},
     storable::is_time_type,
     table_options::{
-        SNAPSHOTS_LOCATION, TIME_COLUMN,
+        SNAPSHOTS_LOCATION, TIME_COLUMN, check_param,
         snapshots::{CREATION, TRIGGER},
     },
 };
@@ -60,7 +60,6 @@ const NOT_YET: &[&str] = &[
     "has_metadata_table",
     "invalid_type_action",
     "replication",
-    "unsupported_type_action",
     "vectors",
 ];
 
@@ -325,7 +324,26 @@ fn complete(
     if runtime.shares_threads {
         stored::set(keys.params, THREAD_POOL, Some("disabled"));
     }
+    for (name, value) in &runtime.metastore {
+        keys.params.entry(name.clone()).or_insert_with(|| value.clone());
+    }
+    read_unsupported_type_action(&mut keys);
     runtime.snapshots.complete(&mut acceleration.snapshots);
+}
+
+/// The format also has this parameter as a key of the dataset.
+fn read_unsupported_type_action(keys: &mut Keys<'_, '_>) {
+    const KEY: &str = "unsupported_type_action";
+    let Some(action) = keys.checked(KEY, None, |text| check_param(KEY, text)) else { return };
+    let stated = [KEY, "cayenne_unsupported_type_action"].into_iter().find_map(|name| keys.params.get(name).cloned());
+    match stated {
+        None => drop(keys.params.insert(KEY.to_owned(), action)),
+        Some(other) if other != action => {
+            let problem = format!("`{action}` contradicts `{other}` in `acceleration.params`: keep one of them");
+            keys.problems.add(&keys.fields.path(KEY), problem);
+        }
+        Some(_) => {}
+    }
 }
 
 fn read_on_schema_change<'a>(fields: &mut Fields<'a>, published: bool, problems: &mut Problems) -> Option<&'a str> {

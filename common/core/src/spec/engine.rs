@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     fields::{Fields, KeyPath, Problems, alternatives, string_map},
-    table_options::OptionSpec,
+    table_options::{OptionSpec, moot},
 };
 
 const ENGINES: &[&str] = &["cayenne", "arrow", "duckdb", "postgres", "sqlite", "turso"];
@@ -57,7 +57,7 @@ pub(super) fn read_params(
         let name = key.as_str().unwrap_or_default();
         if name.starts_with("caching_") {
             caching.insert(key.clone(), value.clone());
-        } else if other_engine && OptionSpec::find(name).is_none() {
+        } else if other_engine && OptionSpec::find(name).is_none() && !moot::names().any(|known| known == name) {
             problems.warn(&path.key(name), "it has no effect: Cayenne has no such parameter");
         } else {
             own.insert(key.clone(), value.clone());

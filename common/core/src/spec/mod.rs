@@ -62,6 +62,7 @@ pub use self::{
     },
     dataset::DatasetSpec,
     refresh::{Caching, LAST_MODIFIED, ReadyState, RefreshOptions, RefreshSql, Schedule, TimeFormat},
+    runtime::environment_notices,
 };
 pub use crate::{
     fields::SpecError,

@@ -52,6 +52,12 @@ impl Declared<'_> {
             format!("`{given}` is not a refresh mode: write {}", alternatives(modes))
         } else if self.published {
             "the source is a snapshot, which is served as it is: write `snapshot`, or remove the key".to_owned()
+        } else if given == CHANGES_MODE {
+            format!(
+                "this source does not support `{given}`: write {}; changes come from `postgres:`, from a log in files, \
+                 or from MySQL and other databases through `debezium:`",
+                alternatives(modes)
+            )
         } else {
             format!("this source does not support `{given}`: write {}", alternatives(modes))
         };

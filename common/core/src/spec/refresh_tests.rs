@@ -254,13 +254,15 @@ fn keys_without_effect_get_a_warning() {
 #[test]
 fn the_runtime_section_sets_defaults_and_warns_of_the_rest() {
     let with = |own| {
-        let runtime =
-            "{ready_state: on_registration, query: {}, params: {dedicated_thread_pool: disabled, colour: red}}";
+        let runtime = "{ready_state: on_registration, query: {memory_limit: 4GiB}, params: {dedicated_thread_pool: disabled, colour: red}}";
         read(&format!("version: v2\nruntime: {runtime}\n{}", yaml(FILE, own, "")))
     };
     let (spec, warnings) = with("");
     assert_eq!((spec.refresh().ready_state, spec.refresh().dedicated_thread_pool), (ReadyState::OnRegistration, false));
-    assert!(warnings.contains("runtime.query: ") && warnings.contains("runtime.params.colour: "), "{warnings}");
+    assert!(
+        warnings.contains("runtime.query.memory_limit: ") && warnings.contains("runtime.params.colour: "),
+        "{warnings}"
+    );
     assert_eq!(with("ready_state: on_load").0.refresh().ready_state, ReadyState::OnLoad);
     assert!(refusal("runtime: {stat: {}}\ndatasets: []").contains("did you mean `state`?"));
 }

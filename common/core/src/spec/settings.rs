@@ -1,7 +1,7 @@
 //! Reads `acceleration.params`, and checks table options against each other. They are declared in [`crate::table_options`].
 use std::collections::BTreeMap;
 
-use serde_norway::Value;
+use serde_norway::{Mapping, Value};
 
 pub use crate::table_options::{
     CONFLICT_DETECTION, IN_MEMORY, INDEXES, MEMORY_LIMIT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TIME_COLUMN,
@@ -107,6 +107,13 @@ pub(super) fn read(
             continue;
         };
         match moot::notice(&key, &text) {
+            Some(Ok(_)) if key == moot::MEMORY_TIER_BYTES && sets_memory_limit(&params, map) => {
+                // `auto` and 0 leave the default.
+                if let Ok(bytes @ 1..) = text.trim().parse::<u64>() {
+                    params.insert(MEMORY_LIMIT.to_owned(), bytes.div_ceil(1 << 20).to_string());
+                }
+                continue;
+            }
             Some(Ok(notice)) => {
                 problems.warn(&path, notice);
                 continue;
@@ -129,4 +136,9 @@ pub(super) fn read(
         problems.add(&path.key(name), message);
     }
     params
+}
+
+/// Whether the dataset is in memory and leaves its limit to the other name of that setting.
+fn sets_memory_limit(params: &BTreeMap<String, String>, written: &Mapping) -> bool {
+    params.contains_key(IN_MEMORY) && !written.contains_key(MEMORY_LIMIT)
 }

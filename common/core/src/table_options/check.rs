@@ -60,8 +60,7 @@ fn unknown(key: &str) -> String {
     if [INDEXES, REPLICAS, DURABILITY].contains(&key) {
         return "it belongs to the acceleration itself: write it beside `params`".to_owned();
     }
-    let without_effect = moot::OF_DATASET.iter().chain(moot::OF_RUNTIME).map(|(name, ..)| *name);
-    match nearest(key, params().map(|(name, _)| name).chain(without_effect)) {
+    match nearest(key, params().map(|(name, _)| name).chain(moot::names())) {
         Some(near) => format!("unknown parameter; did you mean `{near}`?"),
         None => "unknown parameter: the engine's parameters start with `cayenne_`".to_owned(),
     }

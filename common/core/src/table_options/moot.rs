@@ -10,7 +10,7 @@ use super::{
 };
 
 /// A name, its values, and why it has no effect.
-pub(super) type Moot = (&'static str, &'static dyn Values, &'static str);
+type Moot = (&'static str, &'static dyn Values, &'static str);
 
 const NO_MEMORY_TIER: &str = "changes are committed in batches together with their source position, so there is no \
     in-memory tier to checkpoint";
@@ -24,7 +24,7 @@ const DURATION: Custom<()> = Custom("a duration", check_duration);
 const LOCAL_PATH: Custom<()> = Custom("a local path", check_local_path);
 
 /// Of `acceleration.params`.
-pub(super) const OF_DATASET: &[Moot] = &[
+const OF_DATASET: &[Moot] = &[
     (
         "cayenne_bake_deletion_index_trigger",
         &AtLeast(1, &[]),
@@ -56,7 +56,7 @@ pub(super) const OF_DATASET: &[Moot] = &[
 ];
 
 /// Of `runtime.params`.
-pub(super) const OF_RUNTIME: &[Moot] = &[
+const OF_RUNTIME: &[Moot] = &[
     (
         "cayenne_compaction_memory_fraction",
         &FRACTION,
@@ -89,9 +89,9 @@ pub(crate) fn notice(name: &str, value: &str) -> Option<Result<String, String>> 
     Some(values.check(value.trim()).map(|()| format!("it has no effect: {reason}")))
 }
 
-/// The names that belong in `runtime.params`.
-pub(crate) fn runtime_names() -> impl Iterator<Item = &'static str> {
-    OF_RUNTIME.iter().map(|(name, ..)| *name)
+/// Those of both scopes.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    OF_DATASET.iter().chain(OF_RUNTIME).map(|(name, ..)| *name)
 }
 
 fn check_boolean(text: &str) -> Result<(), String> {
@@ -104,11 +104,13 @@ fn check_fraction(text: &str) -> Result<(), String> {
     if valid { Ok(()) } else { Err(format!("`{text}` is not possible here: write a number above 0 and up to 1")) }
 }
 
-fn check_duration(text: &str) -> Result<(), String> {
-    crate::duration::parse(text).map(drop).ok_or_else(|| format!("`{text}` is not a duration: write for example 5s"))
+pub(crate) fn check_duration(text: &str) -> Result<(), String> {
+    crate::duration::parse_long(text)
+        .map(drop)
+        .ok_or_else(|| format!("`{text}` is not a duration: write for example 5s"))
 }
 
-fn check_local_path(text: &str) -> Result<(), String> {
+pub(crate) fn check_local_path(text: &str) -> Result<(), String> {
     let is_remote = text.split_once("://").is_some_and(|(scheme, _)| scheme != "file");
     if text.is_empty() || is_remote { Err("write a local path, or remove it".to_owned()) } else { Ok(()) }
 }
