@@ -1,5 +1,5 @@
 //! One dataset: a table that mirrors a source.
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use arrow::datatypes::Schema;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use crate::{
     source::{SourceSpec, remote::RemoteKind},
     storable::is_time_type,
     table_options::{
-        SNAPSHOTS_LOCATION, TIME_COLUMN, check_param,
+        SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
         snapshots::{CREATION, TRIGGER},
     },
 };
@@ -89,6 +89,11 @@ impl DatasetSpec {
         if self.is_streamed() {
             // A stream commits several times a second, and a file for each commit would cost it three syncs.
             params.entry("cayenne_tail_max_bytes".to_owned()).or_insert_with(|| (64 << 10).to_string());
+        }
+        if self.appends_often() {
+            for (name, value) in STREAMING_COMPACTION {
+                params.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+            }
         }
         // Without a key it only says where an append begins or which rows expire, which is nothing to the engine.
         let of_engine = !self.acceleration.primary_key.is_empty();
@@ -209,6 +214,11 @@ impl DatasetSpec {
     #[must_use]
     pub fn appends(&self) -> bool {
         self.acceleration.refresh_mode == APPEND_MODE
+    }
+
+    fn appends_often(&self) -> bool {
+        let interval = self.acceleration.refresh_check_interval.as_deref().and_then(stored::parse_duration);
+        self.appends() && interval.is_some_and(|interval| interval <= Duration::from_secs(300))
     }
 
     /// Whether its source is a log of changes.

@@ -59,6 +59,14 @@ pub const SNAPSHOTS_LOCATION: &str = "snapshots_location";
 /// How that place is reached: a JSON object of texts, by the names that datasets have for them.
 pub const SNAPSHOTS_PARAMS: &str = "snapshots_params";
 
+/// The defaults of compaction for datasets that are written all the time: those that follow changes, or append often.
+pub const STREAMING_COMPACTION: [(&str, &str); 4] = [
+    ("cayenne_compaction_trigger_files", "4"),
+    ("cayenne_compaction_trigger_protected_snapshots", "4"),
+    ("cayenne_compaction_trigger_snapshot_age_ms", "60000"),
+    ("cayenne_compaction_background_interval_ms", "10000"),
+];
+
 const DELTA_ENCODING: &str = "cayenne_delta_encoding";
 const AUTO_VACUUM: &str = "cayenne_metastore_auto_vacuum";
 const VACUUM_PAGES: &str = "cayenne_metastore_incremental_vacuum_pages";
@@ -175,20 +183,21 @@ table_options! {
     scan_concurrency: Option<u64> = None, "`auto`";
     "cayenne_scan_concurrency", Storage, Allowed, AtLeast(0, &["auto", "off", "disabled", "none"]);
 
-    /// small files (under a quarter of the target size) that start compaction; 1 counts as 2
-    compaction_trigger_files: u64 = 8;
+    /// small files (under a quarter of the target size) that start compaction; 1 counts as 2. A dataset is *streaming* if it
+    /// follows changes, or appends at least every 5 minutes
+    compaction_trigger_files: u64 = 8, "8; streaming 4";
     "cayenne_compaction_trigger_files", Storage, Allowed, AtLeast(1, &[]);
 
     /// uncompacted commits that start compaction; 1 counts as 2
-    compaction_trigger_commits: u64 = 8;
+    compaction_trigger_commits: u64 = 8, "8; streaming 4";
     "cayenne_compaction_trigger_protected_snapshots", Storage, Allowed, AtLeast(1, &[]);
 
     /// age of an uncompacted file that starts compaction; 0 is never
-    compaction_trigger_age_ms: u64 = 300000;
+    compaction_trigger_age_ms: u64 = 300000, "300000; streaming 60000";
     "cayenne_compaction_trigger_snapshot_age_ms", Storage, Allowed, AtLeast(0, &[]);
 
     /// how often a partition without writes is checked for compaction; 0 is never
-    compaction_interval_ms: u64 = 30000, "30000; datasets: full 0, changes 10000";
+    compaction_interval_ms: u64 = 30000, "30000; full refresh 0; streaming 10000";
     "cayenne_compaction_background_interval_ms", Storage, Allowed, AtLeast(0, &[]);
 
     /// files that one pass reads; 1 counts as 2

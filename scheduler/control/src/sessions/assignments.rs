@@ -5,6 +5,7 @@ use ancho_core::{
     ids::{ExecutorId, TableId},
     schema::to_ipc,
     spec::acceleration::{CHANGES_MODE, SNAPSHOT_MODE},
+    table_options::STREAMING_COMPACTION,
 };
 use ancho_proto::v1;
 use bytes::Bytes;
@@ -268,7 +269,7 @@ fn params_json(table: &Table) -> String {
     let defaults: &[(&str, &str)] = match Writes::of(table) {
         // Nothing piles up between two loads. An age that is asked for needs the interval, though.
         Writes::Replace if !params.contains_key(COMPACTION_AGE) => &[(COMPACTION_INTERVAL, "0")],
-        Writes::Stream => &[(COMPACTION_INTERVAL, "10000"), (COMPACTION_AGE, "60000")],
+        Writes::Stream => &STREAMING_COMPACTION,
         Writes::Replace | Writes::Add => &[],
     };
     for (name, value) in defaults {
@@ -364,6 +365,9 @@ mod tests {
             keyed.dataset = Some(serde_json::from_value(dataset).unwrap());
             let params: serde_json::Value = serde_json::from_str(&params_json(&keyed)).unwrap();
             assert_eq!(params[COMPACTION_INTERVAL].as_str(), interval, "{mode}");
+            for trigger in ["cayenne_compaction_trigger_files", "cayenne_compaction_trigger_protected_snapshots"] {
+                assert_eq!(params[trigger].as_str(), (mode == "changes").then_some("4"), "{mode}");
+            }
         }
     }
 }
