@@ -44,6 +44,11 @@ pub trait SourceTable: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// The columns of each secondary index that covers all rows and finds them by equality.
+    async fn indexes(&self) -> Result<Vec<Vec<String>>> {
+        Ok(Vec::new())
+    }
+
     /// An estimate, for progress and planning.
     fn estimated_rows(&self) -> Option<u64> {
         None

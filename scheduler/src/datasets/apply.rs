@@ -30,6 +30,7 @@ use super::{
     append,
     checkpoint::{Appended, Checkpoint},
     decision::{Change, Request, is_disabled, loads_alike, stores_rows},
+    indexes,
     load::Load,
     mirror::policy_of,
     origin::Origin,
@@ -248,10 +249,11 @@ impl<'a> Applier<'a> {
                 load.run(table.id).await?
             }
             _ if request.loads() => {
-                let table = table_of(spec, name, schema, dataset_of(spec))?;
+                let mut table = table_of(spec, name, schema, dataset_of(spec))?;
+                Box::pin(indexes::infer(&mut table, spec, source.remote.as_ref())).await;
                 self.create(table, former.map(|t| t.id), |id| load.run(id)).await?
             }
-            _ => self.create_empty(spec, schema, former.is_some()).await?,
+            _ => self.create_empty(spec, schema, former.is_some(), Some(source)).await?,
         };
         Ok((change, rows))
     }
@@ -276,9 +278,16 @@ impl<'a> Applier<'a> {
     }
 
     /// Makes a table without rows. Unless it counts as loaded, queries read the source.
-    async fn create_empty(&self, spec: &DatasetSpec, schema: SchemaRef, or_replace: bool) -> Result<u64> {
+    async fn create_empty(
+        &self,
+        spec: &DatasetSpec,
+        schema: SchemaRef,
+        or_replace: bool,
+        source: Option<&Source>,
+    ) -> Result<u64> {
         let dataset = Dataset { refreshed_at_ms: is_disabled(spec).then(now_ms), ..dataset_of(spec) };
-        let table = NewTable { or_replace, ..table_of(spec, TableName::public(&spec.name), schema, dataset)? };
+        let mut table = NewTable { or_replace, ..table_of(spec, TableName::public(&spec.name), schema, dataset)? };
+        Box::pin(indexes::infer(&mut table, spec, source.and_then(|source| source.remote.as_ref()))).await;
         self.engine.define(Command::CreateTable(Box::new(table)), &Caller::default()).await
     }
 
@@ -305,7 +314,7 @@ impl<'a> Applier<'a> {
             return self.mirror(spec, true).await.map(drop);
         }
         if !stores_rows(spec) || is_disabled(spec) {
-            return self.create_empty(spec, Arc::clone(&lost.schema.0), true).await.map(drop);
+            return self.create_empty(spec, Arc::clone(&lost.schema.0), true, None).await.map(drop);
         }
         if spec.is_streamed() {
             return Box::pin(datasets::streams::apply(self.engine, spec, true)).await.map(drop);
@@ -327,7 +336,8 @@ impl<'a> Applier<'a> {
                 )));
             }
         };
-        let table = table_of(spec, lost.name.clone(), schema, dataset_of(spec))?;
+        let mut table = table_of(spec, lost.name.clone(), schema, dataset_of(spec))?;
+        Box::pin(indexes::infer(&mut table, spec, source.remote.as_ref())).await;
         let load = Load::new(self.engine, effective, dataset_of(spec), source, Some(lost));
         self.create(table, Some(lost.id), |id| load.run(id)).await?;
         Box::pin(load.finish(None)).await;
@@ -336,7 +346,9 @@ impl<'a> Applier<'a> {
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
     pub(super) async fn adjust(&self, table: &Table, spec: &DatasetSpec, definition: Option<String>) -> Result<()> {
-        if let Some(command) = adjusted(table, spec.table_params_for(&table.schema.0), definition)? {
+        let mut params = spec.table_params_for(&table.schema.0);
+        indexes::keep(&mut params, table, spec);
+        if let Some(command) = adjusted(table, params, definition)? {
             self.engine.define(command, &Caller::default()).await?;
         }
         Ok(())

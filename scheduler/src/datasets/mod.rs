@@ -7,6 +7,7 @@
 //! * `federation` – their sources as queries read them; `caching`: the responses that those keep
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
 //!   and `notifications` receives the S3 events that announce them
+//! * `indexes` – those that a dataset takes from its source
 //! * `pool` – the threads that loads run on
 //! * `pinning` – datasets that show an older snapshot
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
@@ -20,6 +21,7 @@ mod checkpoint;
 mod column_types;
 mod decision;
 pub(crate) mod federation;
+mod indexes;
 mod load;
 pub mod mirror;
 pub mod mirroring;

@@ -37,6 +37,7 @@ pub(super) struct Source {
     pub(super) rows: Option<u64>,
     pub(super) progress: LoadProgress,
     pub(super) is_remote: bool,
+    pub(super) remote: Option<SourceTableRef>,
     /// That of a remote table.
     pub(super) primary_key: Vec<String>,
     /// The filter of `refresh_sql`.
@@ -88,6 +89,7 @@ impl Source {
                     rows,
                     progress: progress.clone(),
                     is_remote: false,
+                    remote: None,
                     primary_key: Vec::new(),
                     filter: None,
                     has_file_times,
@@ -112,6 +114,7 @@ impl Source {
             selected: selected(spec, &table.schema(), &table.unsupported_columns())?,
             rows: table.estimated_rows(),
             primary_key: table.primary_key(),
+            remote: Some(Arc::clone(&table)),
             files: remote::provider(from, table),
             progress: engine.loads().begin(TableName::public(&spec.name).to_string()),
             is_remote: true,

@@ -145,6 +145,8 @@ impl AccelerationSpec {
         let indexes = read_indexes(&mut fields, problems);
         if !indexes.is_empty() {
             params.insert(settings::INDEXES.to_owned(), settings::index_list(&indexes));
+        } else if declared.remote.is_some() && fields.get("indexes").is_some() {
+            stored::set(&mut params, stored::INFER_INDEXES, Some("false"));
         }
         params.extend(read_durability(&mut fields, problems));
         check_write_mode(&mut fields, &params, problems);

@@ -21,7 +21,7 @@ use crate::{
     source::{SourceSpec, remote::RemoteKind},
     storable::is_time_type,
     table_options::{
-        SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
+        INDEXES, SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
         snapshots::{CREATION, TRIGGER},
     },
 };
@@ -214,6 +214,16 @@ impl DatasetSpec {
     #[must_use]
     pub fn appends(&self) -> bool {
         self.acceleration.refresh_mode == APPEND_MODE
+    }
+
+    /// Whether its table gets the secondary indexes of its source: it stores rows of a database, and has no `indexes`.
+    #[must_use]
+    pub fn infers_indexes(&self) -> bool {
+        let params = &self.acceleration.params;
+        self.source.remote().is_some()
+            && loads(&self.acceleration.refresh_mode)
+            && !params.contains_key(INDEXES)
+            && stored::get(params, stored::INFER_INDEXES).is_none()
     }
 
     fn appends_often(&self) -> bool {

@@ -30,6 +30,7 @@ pub(super) const CACHING_STALE: &str = "caching_stale_while_revalidate_ttl";
 pub(super) const CACHING_STALE_IF_ERROR: &str = "caching_stale_if_error";
 pub(super) const THREAD_POOL: &str = "dedicated_thread_pool";
 pub(super) const ON_SCHEMA_CHANGE: &str = "on_schema_change";
+pub(super) const INFER_INDEXES: &str = "infer_indexes";
 pub(super) const QUEUE_URL: &str = "s3_queue_url";
 
 pub(super) type Params = BTreeMap<String, String>;

@@ -1,5 +1,5 @@
 //! The columns, key and size of a table or view.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
@@ -71,4 +71,16 @@ pub(super) async fn describe(connection: &mut Connection, remote: &Remote) -> Re
     let size = connection.rows(size).await?;
     let estimated_rows = size.first().and_then(|row| text_at(row, 0)?.parse::<u64>().ok()).filter(|rows| *rows > 0);
     Ok(Description { name, columns, unsupported, primary_key, estimated_rows })
+}
+
+/// The columns of each B-tree or hash index other than the primary key.
+pub(super) async fn indexes(connection: &mut Connection, table: &Description) -> Result<Vec<Vec<String>>> {
+    let sql = format!("SHOW KEYS FROM {} WHERE Key_name <> 'PRIMARY' AND Index_type IN ('BTREE', 'HASH')", table.name);
+    let rows = connection.rows(sql).await?;
+    // The parts of an index come in their order. One that is an expression has no column.
+    let mut parts: BTreeMap<Option<&str>, Vec<Option<String>>> = BTreeMap::new();
+    for row in &rows {
+        parts.entry(text_at(row, 2)).or_default().push(text_at(row, 4).map(str::to_owned));
+    }
+    Ok(parts.into_values().filter_map(|columns| columns.into_iter().collect::<Option<Vec<_>>>()).collect())
 }

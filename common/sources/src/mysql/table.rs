@@ -11,7 +11,7 @@ use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 
 use super::{
-    catalog::{Description, describe},
+    catalog::{Description, describe, indexes},
     connection::{Connection, text_at},
     dialect::MysqlDialect,
     quote,
@@ -75,6 +75,11 @@ impl SourceTable for MysqlTable {
 
     fn primary_key(&self) -> Vec<String> {
         self.description.primary_key.clone()
+    }
+
+    async fn indexes(&self) -> Result<Vec<Vec<String>>> {
+        let mut connection = Box::pin(Connection::open(&self.options)).await?;
+        indexes(&mut connection, &self.description).await
     }
 
     fn estimated_rows(&self) -> Option<u64> {

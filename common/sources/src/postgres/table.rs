@@ -40,6 +40,13 @@ const STORAGE: &str = "WITH RECURSIVE tree (oid) AS (SELECT $1 UNION SELECT inhr
     coalesce(m.amname = 'heap' AND has_table_privilege($1, 'SELECT'), false) \
     FROM tree JOIN pg_class c USING (oid) LEFT JOIN pg_am m ON m.oid = c.relam WHERE c.relkind <> 'p'";
 
+/// The key columns of each B-tree or hash index that is neither partial nor over expressions.
+const INDEXES: &str = "SELECT ARRAY(SELECT a.attname::text FROM unnest(i.indkey::int2[]) WITH ORDINALITY k (attnum, n) \
+    JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = k.attnum WHERE k.n <= i.indnkeyatts ORDER BY k.n) \
+    FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_am m ON m.oid = c.relam \
+    WHERE i.indrelid = $1 AND NOT i.indisprimary AND i.indisvalid AND i.indexprs IS NULL AND i.indpred IS NULL \
+    AND m.amname IN ('btree', 'hash') ORDER BY i.indexrelid";
+
 pub(super) struct PostgresTable {
     connection: Connection,
     snapshot: String,
@@ -149,6 +156,11 @@ impl SourceTable for PostgresTable {
 
     fn primary_key(&self) -> Vec<String> {
         self.description.primary_key.clone()
+    }
+
+    async fn indexes(&self) -> Result<Vec<Vec<String>>> {
+        let rows = rows_of(&self.connection, INDEXES, self.description.oid).await?;
+        rows.iter().map(|row| get::<Vec<String>>(row, 0)).collect()
     }
 
     fn estimated_rows(&self) -> Option<u64> {

@@ -16,6 +16,7 @@ use crate::{
     context::QueryEngine,
     datasets::{
         apply::{Applier, dataset_of, loadable, matched, table_of},
+        indexes,
         load::sort,
         retention,
         source::{Source, selection, with_source_key},
@@ -85,7 +86,7 @@ pub(super) async fn new_table(
             (keyed, Arc::clone(&table.schema.0))
         }
         None => {
-            let source = Source::of_remote(engine, spec, described)?;
+            let source = Source::of_remote(engine, spec, Arc::clone(&described))?;
             (with_source_key(spec, &source), source.columns(spec, None)?)
         }
     };
@@ -98,7 +99,9 @@ pub(super) async fn new_table(
     }
     let schema = columns::stored(&schema, key);
     retention::check(engine, spec, &schema)?;
-    table_of(&keyed, TableName::public(&spec.name), schema, dataset_of(spec))
+    let mut table = table_of(&keyed, TableName::public(&spec.name), schema, dataset_of(spec))?;
+    Box::pin(indexes::infer(&mut table, spec, Some(&described))).await;
+    Ok(table)
 }
 
 /// Whether a new copy has the columns of this table, whatever the source has added.
