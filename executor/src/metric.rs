@@ -93,11 +93,13 @@ pub(crate) fn describe() {
 }
 
 /// Of a write that is published at the primary: so one that is tried again, or replicated, counts once.
-pub(crate) fn count_superseded(table: &str, write: &cayenne::StagedInfo) {
+pub(crate) fn count_superseded(table: &str, write: &cayenne::StagedInfo, ties: u64) {
     let Some(counts) = write.summary.keys.filter(|counts| counts.superseded > 0) else { return };
     let by_arrival = write.key_rule == Some(cayenne::KeyRule::LastArrival);
-    let reason = if by_arrival { "arrival" } else { "older" };
-    counter!(SUPERSEDED, "dataset" => table.to_owned(), "reason" => reason).increment(counts.superseded);
+    let arrival = if by_arrival { counts.superseded } else { ties.min(counts.superseded) };
+    for (reason, rows) in [("arrival", arrival), ("older", counts.superseded - arrival)] {
+        counter!(SUPERSEDED, "dataset" => table.to_owned(), "reason" => reason).increment(rows);
+    }
 }
 
 /// Bytes of rows that wait for their file.

@@ -84,12 +84,14 @@ pub(crate) struct WriteKeys {
     times: Option<Times>,
     /// Whether the write deletes the key, before the row that stands for it if there is one.
     deletes: Vec<bool>,
+    /// Rows that gave way to a later one of the same time.
+    pub(crate) ties: u64,
 }
 
 impl WriteKeys {
     pub(crate) fn new(encoding: KeyEncoding, rule: KeyRule, timed: bool, account: KeyMemory) -> Self {
         let times = timed.then(Times::default);
-        Self { account, rule, map: KeyMap::new(encoding), rows: Vec::new(), times, deletes: Vec::new() }
+        Self { account, rule, map: KeyMap::new(encoding), rows: Vec::new(), times, deletes: Vec::new(), ties: 0 }
     }
 
     /// Takes in a row; rows come in the order of their arrival.
@@ -108,7 +110,8 @@ impl WriteKeys {
             match self.rule {
                 KeyRule::Unique => return Arrival::Repeated,
                 KeyRule::NewestTime if time < self.time(number) => return Arrival::Late,
-                KeyRule::NewestTime | KeyRule::LastArrival => {}
+                KeyRule::NewestTime => self.ties += u64::from(time == self.time(number)),
+                KeyRule::LastArrival => {}
             }
         }
         self.rows[number] = at;

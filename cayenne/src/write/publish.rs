@@ -202,6 +202,13 @@ impl Partition {
         self.inner.state.lock().staged().get(&write_id).map(|write| StagedInfo::of(write_id, write))
     }
 
+    /// How many superseded rows of a staged write lost only by arriving before another one of the same time. It is 0 if the
+    /// keys of the write are not in memory.
+    pub fn superseded_ties(&self, write_id: Uuid) -> u64 {
+        let state = self.inner.state.lock();
+        state.staged().get(&write_id).and_then(|write| write.by_key.as_ref()?.keys.as_ref()).map_or(0, |keys| keys.ties)
+    }
+
     /// Forgets a finished write and removes its files. Fine if there is no such write.
     ///
     /// # Errors

@@ -49,6 +49,16 @@ pub trait SourceTable: Debug + Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The number of this state, if the source numbers its commits and knows which rows each one added.
+    fn sequence(&self) -> Option<i64> {
+        None
+    }
+
+    /// At least the rows that were added after the state with this [`sequence`](Self::sequence).
+    fn added_after(&self, _sequence: i64) -> Option<SourceTableRef> {
+        None
+    }
+
     /// An estimate, for progress and planning.
     fn estimated_rows(&self) -> Option<u64> {
         None

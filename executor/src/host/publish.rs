@@ -153,12 +153,12 @@ pub(super) async fn advance(
             let altered = alter(partition, write, &change).await;
             altered.map_err(|e| from_storage(&format!("changing columns for version {next}"), e))?;
         }
-        let staged = partition.staged_write(write.0);
+        let (staged, ties) = (partition.staged_write(write.0), partition.superseded_ties(write.0));
         let published = partition.publish_soon(write.0, next).await;
         newest = Some(published.map_err(|e| from_storage(&format!("publishing version {next}"), e))?);
         slot.published(next, write);
         if let Some(staged) = staged.filter(|_| !partition.tuning().follows) {
-            crate::metric::count_superseded(&partition.identity().table, &staged);
+            crate::metric::count_superseded(&partition.identity().table, &staged, ties);
         }
         tracing::debug!(place = %slot.place(), version = next, write = %write, "published");
     }

@@ -13,27 +13,26 @@ use ancho_common::{
 use ancho_connectors::{
     file::{first_misfit, why_no_time},
     filters::{Position, TimeColumn},
+    remote,
 };
 use ancho_control::state::Table;
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
 use ancho_sql::logical::set_ops;
-use arrow::{
-    array::RecordBatch,
-    datatypes::{DataType, Schema},
-};
+use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{
         Column, JoinType, ScalarValue,
         tree_node::{Transformed, TreeNode},
     },
     datasource::provider_as_source,
-    functions_aggregate::expr_fn::{count, max},
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
+    functions_aggregate::expr_fn::{max, min},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident},
 };
 
 use super::{
     selection::{Selection, with_filter},
     source::{Source, mismatch},
+    survey::{Received, Survey, Surveyor, is_older, only_row},
 };
 
 /// Whether new rows can be told by the dataset's time column.
@@ -67,6 +66,7 @@ pub(super) async fn check(
             return wrong("is a number, which has no refresh_append_overlap");
         }
         (_, Some(_)) => return Ok(()),
+        _ if source.sequence().is_some() => return Ok(()),
         (DataType::Date32 | DataType::Date64, None) => "of days before the latest stored one",
         (_, None) => "that are older than the newest stored one",
     };
@@ -100,16 +100,15 @@ pub(super) fn refusal(spec: &DatasetSpec, change: &str) -> Error {
     ))
 }
 
-/// The new ones among the selected rows.
+/// The new ones among the selected rows from `since` on and, in a table with a key, how many were received.
 pub(super) async fn new_rows(
     attempt: &Attempt,
     spec: &DatasetSpec,
     table: &Arc<Table>,
     selection: &Selection<'_>,
-) -> PlanResult<LogicalPlan> {
-    let column = spec.time_column.as_deref().unwrap_or_default();
-    let time = TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)?;
-    let since = start(attempt, spec, table, &time).await?;
+    since: Option<Position>,
+) -> PlanResult<(LogicalPlan, Option<Received>)> {
+    let time = time_of(spec, table)?;
     // Rows without a time are always read again.
     let window = since.map(|since| time.at_or_after(since).or(time.column().is_null()));
     let mut read = selection.rows(since)?;
@@ -117,49 +116,74 @@ pub(super) async fn new_rows(
     if !selection.is_keyed() {
         let read = with_filter(read, selection.undeleted.clone())?.alias("read")?.build()?;
         // Without the numbering, one stored row would cancel all its copies.
-        return Ok(set_ops::number(LogicalPlanBuilder::except(read, there, true)?)?);
+        return Ok((set_ops::number(LogicalPlanBuilder::except(read, there, true)?)?, None));
     }
 
-    let mut key_and_time: Vec<Expr> = table.primary_key.iter().map(ident).collect();
-    if !key_and_time.contains(&time.column()) {
-        key_and_time.push(time.column());
+    let surveyor = Surveyor { attempt, key: &table.primary_key, time: &time, undeleted: selection.undeleted.as_ref() };
+    let survey = Box::pin(surveyor.survey(read.clone(), with_filter(stored(table)?, window.clone())?, false)).await?;
+    let Survey { ties, untimed, mut received } = survey;
+    let chooses = ties || selection.must_choose_newest();
+    // A row without a time also loses to stored rows from before the window.
+    let rivals = with_filter(stored(table)?, window.filter(|_| !untimed))?;
+    if (chooses || untimed) && received.rows > 0 {
+        received = Box::pin(surveyor.survey(read.clone(), rivals.clone(), chooses)).await?.received;
     }
-    let Survey { ties, untimed } = Survey::of(attempt, read.clone(), &key_and_time, time.column()).await?;
     if ties {
         // Were all of them compared with the stored row, they would take each other's place at every refresh.
         attempt.require_one_stream("the order of the source's rows matters")?;
     }
-    if ties || selection.must_choose_newest() {
+    if chooses {
         read = selection.newest_of_each_key(read)?;
     }
     if let Some(undeleted) = &selection.undeleted {
         read = undeleted_or_stored(read, undeleted.clone(), table)?;
     }
     let changed = LogicalPlanBuilder::except(read.alias("read")?.build()?, there, true)?;
-    // A row without a time also loses to stored rows from before the window.
-    let rivals = with_filter(stored(table)?, window.filter(|_| !untimed))?.build()?;
     let sides = |column: &str| ["read", "stored"].map(|side| Expr::Column(Column::new(Some(side), column)));
     let same_key = table.primary_key.iter().map(|column| sides(column)).map(|[new, old]| new.eq(old));
     let (new, old) = (qualified(time.value(), "read")?, qualified(time.value(), "stored")?);
-    let older = new.clone().lt(old.clone()).or(new.is_null().and(old.is_not_null()));
-    Ok(LogicalPlanBuilder::from(changed).join_on(rivals, JoinType::LeftAnti, same_key.chain([older]))?.build()?)
+    let loses = same_key.chain([is_older(new, old)]);
+    Ok((
+        LogicalPlanBuilder::from(changed).join_on(rivals.build()?, JoinType::LeftAnti, loses)?.build()?,
+        Some(received),
+    ))
 }
 
-/// From when on the source is read again; `None` for all of it.
-async fn start(
+fn time_of(spec: &DatasetSpec, table: &Table) -> Result<TimeColumn> {
+    let column = spec.time_column.as_deref().unwrap_or_default();
+    TimeColumn::of(&table.schema.0, TIME_COLUMN, column, spec.refresh().time_format)
+}
+
+/// From when on the source is read again; `None` for all of it. `read` is the source's commit that the last append saw.
+pub(super) async fn start(
     attempt: &Attempt,
     spec: &DatasetSpec,
     table: &Arc<Table>,
-    time: &TimeColumn,
+    source: &Source,
+    read: Option<i64>,
 ) -> PlanResult<Option<Position>> {
     // After an accepted loss rows of any time may be missing.
     if table.dataset.as_ref().is_none_or(|dataset| dataset.refreshed_at_ms.is_none()) {
         return Ok(None);
     }
-    let newest = stored(table)?.aggregate(Vec::<Expr>::new(), [max(time.value())])?.build()?;
-    let newest = ScalarValue::try_from_array(only_row(attempt, newest).await?.column(0), 0)?;
+    let time = time_of(spec, table)?;
     let overlap = spec.acceleration.refresh_append_overlap.as_deref().and_then(duration::parse);
-    Ok(time.position(&newest).map(|newest| newest.minus(overlap.unwrap_or_default())))
+    let newest = bound(attempt, stored(table)?, max(time.value())).await?;
+    let since = time.position(&newest).map(|newest| newest.minus(overlap.unwrap_or_default()));
+    let (Some(since), Some(from), Some(_)) = (since, spec.source.remote(), source.sequence()) else { return Ok(since) };
+    // The source knows what was added, so the window reaches back to the oldest such row.
+    let Some(added) = read.zip(source.remote.as_ref()).and_then(|(read, now)| now.added_after(read)) else {
+        tracing::warn!(dataset = spec.name, "the source's commit of the last append is unknown; all rows are read");
+        return Ok(None);
+    };
+    let added = LogicalPlanBuilder::scan("added", provider_as_source(remote::provider(from, added)), None)?;
+    let oldest = bound(attempt, added, min(time.value())).await?;
+    Ok(Some(time.position(&oldest).map_or(since, |oldest| oldest.min(since))))
+}
+
+async fn bound(attempt: &Attempt, rows: LogicalPlanBuilder, aggregate: Expr) -> PlanResult<ScalarValue> {
+    let row = only_row(attempt, rows.aggregate(Vec::<Expr>::new(), [aggregate])?.build()?).await?;
+    Ok(ScalarValue::try_from_array(row.column(0), 0)?)
 }
 
 /// A row that `retention_sql` deletes is loaded only to replace the stored row of its key, so that both go. Once that has
@@ -180,36 +204,6 @@ fn qualified(expr: Expr, relation: &str) -> Result<Expr> {
         other => Ok(Transformed::no(other)),
     });
     Ok(qualified?.data)
-}
-
-/// What makes rows with a key costlier to compare.
-struct Survey {
-    /// Some have the same key and time.
-    ties: bool,
-    /// Some have no time.
-    untimed: bool,
-}
-
-impl Survey {
-    async fn of(attempt: &Attempt, rows: LogicalPlanBuilder, key_and_time: &[Expr], time: Expr) -> PlanResult<Self> {
-        const ROWS: &str = "__ancho_rows";
-        let groups = rows.aggregate(key_and_time.to_vec(), [count(lit(1)).alias(ROWS)])?;
-        let any = |condition: Expr| max(cast(condition, DataType::Int64));
-        let flags = [any(ident(ROWS).gt(lit(1_i64))).alias("ties"), any(time.is_null()).alias("untimed")];
-        let row = only_row(attempt, groups.aggregate(Vec::<Expr>::new(), flags)?.build()?).await?;
-        let is_set =
-            |index: usize| ScalarValue::try_from_array(row.column(index), 0).map(|v| v == ScalarValue::from(1_i64));
-        Ok(Self { ties: is_set(0)?, untimed: is_set(1)? })
-    }
-}
-
-/// The result of an aggregate without groups.
-async fn only_row(attempt: &Attempt, plan: LogicalPlan) -> PlanResult<RecordBatch> {
-    let found = attempt.collect(plan).await?;
-    Ok(found
-        .into_iter()
-        .find(|batch| batch.num_rows() > 0)
-        .ok_or_else(|| Error::internal("an aggregate has no row"))?)
 }
 
 fn stored(table: &Arc<Table>) -> Result<LogicalPlanBuilder> {

@@ -23,6 +23,9 @@ pub(super) struct Checkpoint {
     /// The columns that `refresh_sql` selected; `None` for all.
     pub(super) selected: Option<Vec<String>>,
     pub(super) appended: Option<Appended>,
+    /// The source's commit that an append has read, if the source numbers them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sequence: Option<i64>,
 }
 
 /// An append has brought the table up to date with this state of its source.

@@ -91,12 +91,19 @@ impl<'a> Load<'a> {
         let extends = self.spec.appends() && table.load.is_none();
         let whole = !extends || table.version == 0;
         self.source.progress.loading(self.source.rows.filter(|_| whole && !selection.is_filtered()));
-        let plan = match whole {
-            true => selection.all()?,
-            false => Box::pin(append::new_rows(&attempt, self.spec, &table, &selection)).await?,
+        let (plan, received) = match whole {
+            true => (selection.all()?, None),
+            false => {
+                let read = Checkpoint::of(state, &table).sequence;
+                let since = Box::pin(append::start(&attempt, self.spec, &table, self.source, read)).await?;
+                Box::pin(append::new_rows(&attempt, self.spec, &table, &selection, since)).await?
+            }
         };
         let kind = if extends { WriteKind::Extend(&self.dataset) } else { self.replacing(&self.dataset) };
         let rows = self.engine.writer().write(&attempt, state, &table, plan, kind, &Caller::default()).await?;
+        if let Some(received) = received {
+            received.count_superseded(&table.name.to_string(), rows);
+        }
         let version = table.version + u64::from(rows > 0 || !extends);
         *self.written.lock() = Some(Written { table: table.id, version, whole });
         Ok(rows)
@@ -138,7 +145,9 @@ impl<'a> Load<'a> {
             seen.filter(|_| is_repeatable && table.version == written.version).map(|(fingerprint, newest)| {
                 Appended::new(self.spec, table, fingerprint, newest.filter(|_| self.source.has_file_times))
             });
-        let checkpoint = Checkpoint { selected: self.spec.refresh().sql.and_then(|sql| sql.columns), appended };
+        let sequence = self.source.sequence().filter(|_| self.spec.appends());
+        let checkpoint =
+            Checkpoint { selected: self.spec.refresh().sql.and_then(|sql| sql.columns), appended, sequence };
         if let Err(error) = checkpoint.store(self.engine.node(), &state, table).await {
             tracing::debug!(dataset = self.spec.name, %error, "the checkpoint of a load was not stored");
         }

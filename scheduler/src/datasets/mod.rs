@@ -4,6 +4,7 @@
 //! * `decision` – which of these; `load`: one commit of rows; `selection`: which rows; `checkpoint`: what the last load saw
 //! * `origin` – the state of a source; `source`: its files and columns; `column_types`: the types that they declare
 //! * `append`, `cdc` – what is new in a source that grows, and in a change log; `retention`: what is too old
+//! * `survey` – what an append has received, and the count of the rows that it leaves out
 //! * `federation` – their sources as queries read them; `caching`: the responses that those keep
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
 //!   and `notifications` receives the S3 events that announce them
@@ -36,6 +37,7 @@ pub mod retention;
 mod selection;
 mod source;
 pub(crate) mod streams;
+mod survey;
 
 use ancho_common::error::{Error, ErrorKind, Result};
 use ancho_control::{

@@ -130,6 +130,11 @@ impl Source {
         Ok(Self { filter: Some(filter.map_err(|error| error.context("refresh_sql"))?), ..self })
     }
 
+    /// The number of the source's latest commit, if it can tell which rows each one added.
+    pub(super) fn sequence(&self) -> Option<i64> {
+        self.remote.as_ref()?.sequence()
+    }
+
     /// The columns that a new table gets.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ pub(super) struct Manifest {
     /// One for each field of the spec, or none.
     pub partitions: Vec<PartitionSummary>,
     length: i64,
-    sequence: i64,
+    pub sequence: i64,
 }
 
 /// The values of one partition field in a manifest.

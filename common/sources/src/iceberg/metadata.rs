@@ -13,6 +13,8 @@ pub(super) struct Metadata {
     pub name_mapping: Option<Vec<MappedField>>,
     /// `None` before the first write.
     pub snapshot: Option<Snapshot>,
+    /// The sequence number of the snapshot; format version 1 has none.
+    pub sequence: Option<i64>,
     specs: HashMap<i64, Vec<PartitionField>>,
 }
 
@@ -60,6 +62,7 @@ pub(super) struct PartitionField {
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Snapshot {
     snapshot_id: i64,
+    sequence_number: Option<i64>,
     pub manifest_list: Option<String>,
     summary: Option<HashMap<String, serde_json::Value>>,
 }
@@ -136,7 +139,9 @@ impl Metadata {
             None => None,
         };
         let fields = schema.ok_or_else(|| corrupt("it lacks its current schema"))?.fields;
-        Ok(Self { location: document.location, fields, name_mapping, snapshot, specs })
+        let sequence = snapshot.as_ref().and_then(|snapshot| snapshot.sequence_number).unwrap_or(0);
+        let sequence = (format_version > 1).then_some(sequence);
+        Ok(Self { location: document.location, fields, name_mapping, snapshot, sequence, specs })
     }
 
     pub(super) fn spec(&self, id: i64) -> Result<&[PartitionField]> {

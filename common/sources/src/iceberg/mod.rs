@@ -49,6 +49,8 @@ struct IcebergTable {
     storage: Storage,
     metadata: Arc<Metadata>,
     columns: Arc<Columns>,
+    /// Only the files with a later sequence number are read.
+    after: Option<i64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -65,7 +67,7 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
     };
     let (storage, metadata) = loaded.map_err(|error| error.context(&remote.from))?;
     let columns = Arc::new(Columns::of(&metadata));
-    Ok(Arc::new(IcebergTable { storage, metadata: Arc::new(metadata), columns }))
+    Ok(Arc::new(IcebergTable { storage, metadata: Arc::new(metadata), columns, after: None }))
 }
 
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
@@ -83,6 +85,16 @@ impl SourceTable for IcebergTable {
 
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
         self.columns.unsupported.clone()
+    }
+
+    fn sequence(&self) -> Option<i64> {
+        self.metadata.sequence
+    }
+
+    fn added_after(&self, sequence: i64) -> Option<SourceTableRef> {
+        // A later number is of another table, or of a state that was rolled back.
+        let is_known = self.metadata.sequence.is_some_and(|current| sequence <= current);
+        is_known.then(|| Arc::new(Self { after: Some(sequence), ..self.clone() }) as SourceTableRef)
     }
 
     fn estimated_rows(&self) -> Option<u64> {
@@ -120,7 +132,8 @@ impl IcebergTable {
     /// The data files and position delete files that may bear on matching rows, ordered by location.
     async fn entries(&self, condition: Option<&Condition>) -> Result<Vec<Entry>> {
         let mut reads = Vec::new();
-        for manifest in self.manifests().await? {
+        let is_new = |sequence: i64| self.after.is_none_or(|after| sequence > after);
+        for manifest in self.manifests().await?.into_iter().filter(|manifest| is_new(manifest.sequence)) {
             let spec = self.metadata.spec(manifest.spec)?;
             if condition.is_none_or(|condition| pruning::keeps_manifest(condition, &self.columns, spec, &manifest)) {
                 reads.push(self.clone().entries_of(manifest, condition.cloned()));
@@ -129,7 +142,7 @@ impl IcebergTable {
         let mut reads = stream::iter(reads).buffered(READ_AHEAD);
         let mut entries: Vec<Entry> = Vec::new();
         while let Some(more) = reads.try_next().await? {
-            entries.extend(more);
+            entries.extend(more.into_iter().filter(|entry| is_new(entry.sequence)));
             split::check_count(entries.len())?;
         }
         entries.sort_by(|a, b| a.location.cmp(&b.location));
