@@ -103,6 +103,7 @@ pub use options::tuning::Tuning;
 pub use options::{Clock, PartitionIdentity, PartitionOptions, Retention, WriteMode, WriteOptions};
 pub use partition::Partition;
 pub use partition::cold::{ColdStore, ColdTier, TierFile};
+pub use partition::index_usage::IndexUsage;
 pub use partition::pin::{FileInfo, PinnedVersion};
 pub use partition::removal::{remove_partition, set_metastore_aside};
 pub use partition::verify::{DamagedFile, VerifyReport};

@@ -281,6 +281,7 @@ fn warn_of_disk(data_dir: &DataDir) {
 async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<DiskGauge>, pool: Arc<dyn MemoryPool>) {
     let mut ticker = tokio::time::interval(SWEEP_EVERY);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut index_files = Default::default();
     for round in 0_usize.. {
         ticker.tick().await;
         let dir = Arc::clone(&data_dir);
@@ -290,6 +291,7 @@ async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<Dis
         running.ingest.reap().await;
         running.transfer.reap();
         running.host.sweep().await;
+        running.host.measure_indexes(&mut index_files);
         measure::measure_engine(&running.host, pool.reserved()).await;
         if running.metrics_address.is_some() && measure::directories_are_due(&running.host, round) {
             let host = Arc::clone(&running.host);

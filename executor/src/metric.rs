@@ -19,6 +19,8 @@
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
 //! | `cayenne_memory_account_bytes` | gauge | `kind` | memory: `write_buffer` is rows that wait for their file, `pool` what queries and writes hold, `compaction` what it holds, `keys` what primary keys hold, `lookup_index` what secondary indexes hold, `footer_cache_limit` the most that footers may, `segment_cache` what that cache holds, `segment_cache_limit` the most that it may, `metastore_cache_limit` the most that the page caches of open metastores may |
 //! | `dataset_acceleration_rows_superseded` | counter | `dataset`, `reason` | rows of committed writes that were not kept, since a row of their key was newer (`older`) or came later (`arrival`) |
+//! | `cayenne_lookup_index_probe_total` | counter | `table`, `shape` | look-ups in a secondary index, one for each partition |
+//! | `cayenne_lookup_index_files` | gauge | `table`, `shape`, `coverage` | data files that it has `covered` or left `uncovered` |
 //! | `cayenne_cached_footers` | gauge | | footers of data files in the cache |
 //! | `cayenne_open_metastores` | gauge | | metastores that hold descriptors |
 //! | `cayenne_metastore_idle_closes_total` | counter | | metastores that were closed to make room for another |
@@ -48,6 +50,8 @@ pub(crate) const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
 const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
 pub(crate) const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
 pub(crate) const MEMORY_BYTES: &str = "cayenne_memory_account_bytes";
+pub(crate) const INDEX_PROBES: &str = "cayenne_lookup_index_probe_total";
+pub(crate) const INDEX_FILES: &str = "cayenne_lookup_index_files";
 pub(crate) const CACHED_FOOTERS: &str = "cayenne_cached_footers";
 pub(crate) const OPEN_METASTORES: &str = "cayenne_open_metastores";
 pub(crate) const IDLE_CLOSES: &str = "cayenne_metastore_idle_closes_total";
@@ -79,6 +83,8 @@ pub(crate) fn describe() {
     describe_counter!(SUPERSEDED, "Rows that were received and not kept, since another row of their key counts more");
     describe_gauge!(DATA_DIR_BYTES, Unit::Bytes, "Bytes on disk, by kind");
     describe_gauge!(MEMORY_BYTES, Unit::Bytes, "Memory of the storage engine, by kind");
+    describe_counter!(INDEX_PROBES, "Look-ups in a secondary index");
+    describe_gauge!(INDEX_FILES, "Data files, by whether a secondary index covers them");
     describe_gauge!(CACHED_FOOTERS, "Footers of data files in the cache");
     describe_gauge!(OPEN_METASTORES, "Metastores that hold descriptors");
     describe_counter!(IDLE_CLOSES, "Metastores that were closed to make room for another");

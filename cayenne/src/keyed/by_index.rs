@@ -51,6 +51,7 @@ pub(super) async fn candidates(
             return Err(Stop::Declined);
         }
     }
+    pin.inner().lookup.count_probe(&definition.text);
     Ok(found)
 }
 

@@ -19,6 +19,8 @@ pub(crate) struct Catalog {
     /// What runs hold in memory is of this.
     pool: Option<Arc<dyn MemoryPool>>,
     runs: Mutex<HashMap<Uuid, Vec<Known>>>,
+    /// Look-ups since they were last taken, by definition.
+    probes: Mutex<HashMap<String, u64>>,
 }
 
 #[derive(Debug)]
@@ -40,7 +42,21 @@ enum Condition {
 impl Catalog {
     /// Without any run. What runs hold in memory is told to the pool.
     pub(crate) fn new(pool: Option<Arc<dyn MemoryPool>>) -> Self {
-        Self { pool, runs: Mutex::default() }
+        Self { pool, runs: Mutex::default(), probes: Mutex::default() }
+    }
+
+    /// Counts one look-up in an index, however many keys and files it has.
+    pub(crate) fn count_probe(&self, definition: &str) {
+        let mut probes = self.probes.lock();
+        if let Some(count) = probes.get_mut(definition) {
+            *count += 1;
+            return;
+        }
+        probes.insert(definition.to_owned(), 1);
+    }
+
+    pub(crate) fn take_probes(&self) -> HashMap<String, u64> {
+        std::mem::take(&mut *self.probes.lock())
     }
 
     /// Runs of a data file with so many rows.

@@ -2,6 +2,7 @@
 
 pub(crate) mod cold;
 pub(crate) mod garbage;
+pub(crate) mod index_usage;
 pub(crate) mod keyed;
 pub(crate) mod pin;
 pub(crate) mod removal;

@@ -83,6 +83,9 @@ pub(crate) fn narrow(
 /// The files, or rows of them, that may have the keys. `None` as soon as there are more than `budget` candidate rows.
 pub(super) fn look_up(files: &[PinnedFile], asked: &Asked<'_>, budget: u64) -> Option<(Vec<PinnedFile>, LookupFacts)> {
     let mut facts = LookupFacts { index: Some(name(asked.columns)), ..LookupFacts::default() };
+    if let Some(first) = files.first() {
+        first.pin.inner().lookup.count_probe(&asked.definition.text);
+    }
     let mut left = Vec::with_capacity(files.len());
     for file in files {
         match rows_of(file, asked, budget - facts.candidate_rows) {

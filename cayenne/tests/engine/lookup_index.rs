@@ -390,3 +390,30 @@ async fn a_run_of_a_newer_format_is_neither_used_nor_replaced() {
     assert_eq!(partition.build_indexes(&resources()).await.unwrap().read, 0);
     assert_eq!(run_files(dir.path()), runs);
 }
+
+#[tokio::test]
+async fn a_wider_column_is_indexed_again_and_usage_is_counted() {
+    let dir = TempDir::new().unwrap();
+    let partition = Partition::create(dir.path(), identity(), wide_schema(), options(&[&["a"]])).unwrap();
+    let batch = wide(&mut StdRng::seed_from_u64(1), &partition.schema(), 0, 200);
+    put(&partition, WriteMode::Append, &[batch]).await;
+    let usage = || {
+        let usage = partition.take_index_usage().unwrap().remove(0);
+        assert_eq!(usage.index, "(a)");
+        (usage.probes, usage.covered, usage.uncovered)
+    };
+    let look_up = async |value: ScalarValue| {
+        same_rows(&partition.pin(None).unwrap(), vec![is(&partition.schema(), "a", value)], "seven").await
+    };
+    look_up(ScalarValue::Int32(Some(7))).await;
+    assert_eq!([usage(), usage()], [(1, 1, 0), (0, 1, 0)]);
+
+    alter(&partition, SchemaChange::Widen { path: vec!["a".to_owned()], to: DataType::Int64 }).await;
+    let plan = look_up(ScalarValue::Int64(Some(7))).await;
+    assert!(plan.contains("uncovered_files=1"), "{plan}");
+    assert_eq!(usage(), (1, 0, 1));
+    partition.build_indexes(&resources()).await.unwrap();
+    let plan = look_up(ScalarValue::Int64(Some(7))).await;
+    assert!(plan.contains("candidate_files=1, uncovered_files=0"), "{plan}");
+    assert_eq!(usage(), (1, 1, 0));
+}

@@ -22,6 +22,7 @@
 //! * `upkeep` – they are put in force; compaction
 //! * `upload` – snapshots and journal entries go to the object store
 //! * `verify` – what is stored is read again
+//! * `index_metrics` – look-ups and coverage of secondary indexes
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
 mod adopt;
@@ -31,6 +32,7 @@ mod columns;
 mod damage;
 mod deferred_scan;
 mod follow;
+mod index_metrics;
 mod mailbox;
 mod open;
 mod publish;
