@@ -23,6 +23,7 @@ mod keyed_model;
 mod keyed_rewrites;
 mod keys;
 mod lookup_index;
+mod maintenance;
 mod model;
 mod moved_rows;
 mod point_lookup;

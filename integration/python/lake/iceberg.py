@@ -109,6 +109,12 @@ def append(root: Path) -> None:
     read_back(root, "log", table)
 
 
+def append_late(root: Path) -> None:
+    table = open_catalog(root).load_table("n.log")
+    table.append(events(-2, 0))
+    read_back(root, "log", table)
+
+
 def local(location: str) -> Path:
     return Path(location.removeprefix("file://"))
 

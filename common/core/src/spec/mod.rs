@@ -36,6 +36,8 @@ pub mod dataset;
 mod engine;
 mod expression;
 mod modes;
+#[cfg(test)]
+mod notice_tests;
 pub mod refresh;
 mod refresh_keys;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! with the table unchanged.
 //!
 //! Each test runs many cases on one cluster and reports all that fail. `ANCHO_GATE_ONLY` selects cases by name.
-mod azurite;
+pub(crate) mod azurite;
 mod case;
 mod columns;
 mod data;

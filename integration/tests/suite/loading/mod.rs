@@ -7,6 +7,7 @@ mod logged;
 mod retention;
 mod s3;
 mod stores;
+mod tuning;
 
 use std::{fmt::Write as _, path::Path};
 

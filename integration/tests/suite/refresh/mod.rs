@@ -4,6 +4,7 @@
 mod debezium;
 mod federation;
 mod http;
+mod indexes;
 mod lake;
 mod loads;
 mod mysql;

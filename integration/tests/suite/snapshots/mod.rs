@@ -5,6 +5,7 @@ mod damaged;
 mod datasets;
 mod dialects;
 mod faults;
+mod full;
 mod mirroring;
 mod pinning;
 mod publishing;

@@ -423,3 +423,40 @@ fn a_refresh_sees_ddl_that_the_log_does_not_carry() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn streams_are_snapshotted_by_their_batches_or_by_time() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
+        let (client, store) = (cluster.client()?, tempfile::tempdir()?);
+        let place = format!("snapshots: enabled, snapshots_location: 'file://{}',", store.path().display());
+        for (name, trigger) in [
+            ("counted", "snapshots_trigger: stream_batches, snapshots_trigger_threshold: 3,"),
+            ("timed", "snapshots_trigger_threshold: 1s,"),
+        ] {
+            postgres
+                .execute(&format!("CREATE TABLE {name} (id int PRIMARY KEY); INSERT INTO {name} VALUES (0)"))
+                .await?;
+            apply(&client, &[dataset(&postgres, name, "", &format!("{place} {trigger}"))]).await?;
+        }
+        let newest = async |name: &str| {
+            let sql = format!(
+                "SELECT CAST(coalesce(max(\"rows\"), 0) AS BIGINT) FROM system.snapshots WHERE table_name = '{name}'"
+            );
+            integer(&client, &sql).await
+        };
+        // The copy is the first batch.
+        for id in [1, 2] {
+            ensure!(newest("counted").await? == 0, "a snapshot was made after {id} of 3 batches");
+            for name in ["counted", "timed"] {
+                postgres.execute(&format!("INSERT INTO {name} VALUES ({id})")).await?;
+                converge(&client, &postgres, &format!("SELECT id FROM {name}")).await?;
+            }
+            wait_until("a timed snapshot", DEADLINE, || async { Ok((newest("timed").await? == id + 1).then_some(())) })
+                .await?;
+        }
+        wait_until("the third batch", DEADLINE, || async { Ok((newest("counted").await? == 3).then_some(())) }).await?;
+        cluster.stop().await
+    });
+}
