@@ -8,6 +8,10 @@
 //! * who sees one write of a transaction sees all of them, and all that it saw (no read skew, no fractured read);
 //! * of two reads one is the newer one in all rows (no long fork);
 //! * who begins after another has ended sees at least what that one saw, and what it was told to be applied.
+//!
+//! [`cycles`] checks that a history is also serializable.
+pub mod cycles;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Key of a row.

@@ -3,7 +3,7 @@
 use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
 use anyhow::{Context, bail};
 use arrow::record_batch::RecordBatch;
-use arrow_flight::sql::client::FlightSqlServiceClient;
+use arrow_flight::sql::{EndTransaction, client::FlightSqlServiceClient};
 use arrow_flight::{FlightEndpoint, FlightInfo};
 use async_trait::async_trait;
 use futures::TryStreamExt;
@@ -48,6 +48,12 @@ impl FlightSqlEngine {
         rows.with_context(|| format!("run on {}", self.name))
     }
 
+    /// Begins a transaction.
+    pub(crate) async fn begin(&mut self) -> anyhow::Result<Transaction<'_>> {
+        let id = self.client.begin_transaction().await.context("begin a transaction")?.to_vec();
+        Ok(Transaction { engine: self, id })
+    }
+
     async fn fetch(&mut self, info: FlightInfo) -> anyhow::Result<Vec<RecordBatch>> {
         let mut batches = Vec::new();
         for endpoint in &info.endpoint {
@@ -71,6 +77,27 @@ impl FlightSqlEngine {
             batches.push(RecordBatch::new_empty(Arc::new(schema)));
         }
         Ok(batches)
+    }
+}
+
+/// An open transaction of a connection.
+pub(crate) struct Transaction<'a> {
+    engine: &'a mut FlightSqlEngine,
+    id: Vec<u8>,
+}
+
+impl Transaction<'_> {
+    pub(crate) async fn query(&mut self, sql: &str) -> anyhow::Result<Vec<RecordBatch>> {
+        let info = self.engine.client.execute(sql.to_owned(), Some(self.id.clone().into())).await?;
+        self.engine.fetch(info).await
+    }
+
+    pub(crate) async fn update(&mut self, sql: &str) -> anyhow::Result<i64> {
+        Ok(self.engine.client.execute_update(sql.to_owned(), Some(self.id.clone().into())).await?)
+    }
+
+    pub(crate) async fn commit(self) -> anyhow::Result<()> {
+        self.engine.client.end_transaction(self.id.into(), EndTransaction::Commit).await.context("commit")
     }
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod peer;
 mod report;
 mod sections;
 pub(crate) mod tables;
+mod transactions;
 
 pub use crate::measure::{Better, Measure};
 pub use bench::{BenchOptions, Cluster, ClusterShape, Host, StorageBench};

@@ -23,4 +23,9 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::cluster::run(bench)),
     },
     // Each feature beside Ancho without it.
+    Section {
+        name: "transactions",
+        about: "Serializable transactions on disjoint keys, beside snapshot isolation",
+        run: |bench| Box::pin(super::transactions::run(bench)),
+    },
 ];

@@ -34,6 +34,7 @@ mod repeats;
 mod replicas;
 mod resources;
 mod roundtrip;
+mod same_rows;
 mod small_writes;
 mod statistics;
 mod tail;

@@ -1,5 +1,9 @@
 //! The checker of transaction histories finds each anomaly, and none in a correct history.
-use ancho_integration::history::{Key, Outcome, Seen, Transaction, violations};
+use ancho_integration::history::{
+    Key, Outcome, Seen, Transaction,
+    cycles::{Committed, Predicate, Write, anomaly},
+    violations,
+};
 
 const FIRST: Seen = Seen { version: 0, writer: 0 };
 
@@ -106,4 +110,52 @@ fn forks_and_stale_reads_are_found() {
 fn versions_belong_to_those_who_wrote_them() {
     let history = [transaction(1, &[(1, FIRST)], &[(1, 1)]), transaction(2, &[(1, seen(2, 1))], &[])];
     check(&history, &[(1, seen(1, 1))], &["did not write"]);
+}
+
+/// One of several concurrent transactions. It writes rows as key, version and group.
+fn committed(number: u64, reads: &[(Predicate, &[(Key, u64)])], writes: &[(Key, u64, Option<u64>)]) -> Committed {
+    Committed {
+        number,
+        began: 1,
+        ended: 100,
+        reads: reads.iter().map(|(predicate, rows)| (*predicate, rows.iter().copied().collect())).collect(),
+        writes: writes.iter().map(|&(key, version, group)| Write { key, version, group }).collect(),
+    }
+}
+
+/// The anomaly of a history that begins with the rows 1 and 2 in group 0.
+fn anomaly_of(history: &[Committed]) -> String {
+    let first = Committed { began: 0, ended: 0, ..committed(0, &[], &[(1, 1, Some(0)), (2, 1, Some(0))]) };
+    anomaly(&[&[first][..], history].concat()).unwrap_or_default()
+}
+
+#[test]
+fn write_skew_is_a_cycle_also_through_predicates() {
+    const SKEW: &str = "dependency cycle: 1 -rw-> 2 -rw-> 1";
+    let both: [(Predicate, &[(Key, u64)]); 1] = [(Predicate::Group(0), &[(1, 1), (2, 1)])];
+    let (one, other) = (committed(1, &both, &[(1, 2, Some(0))]), committed(2, &both, &[(2, 2, None)]));
+    assert_eq!(anomaly_of(&[one.clone(), other]), SKEW);
+    let after = committed(2, &[(Predicate::Group(0), &[(1, 2), (2, 1)])], &[(2, 2, None)]);
+    assert_eq!(anomaly_of(&[one, after]), "");
+
+    // Each finds a group empty, and inserts into one.
+    let fills = |number: u64, read: u64, written: u64| {
+        committed(number, &[(Predicate::Group(read), &[])], &[(10 + number, 1, Some(written))])
+    };
+    assert_eq!(anomaly_of(&[fills(1, 5, 5), fills(2, 5, 5)]), SKEW);
+    assert_eq!(anomaly_of(&[fills(1, 5, 6), fills(2, 6, 7)]), "");
+    assert!(anomaly_of(&[fills(1, 5, 6), fills(2, 6, 7), fills(3, 7, 5)]).contains("1 -rw-> 3 -rw-> 2"));
+}
+
+#[test]
+fn readers_close_cycles_too() {
+    let slow = committed(1, &[(Predicate::Key(2), &[(2, 1)])], &[(1, 2, Some(0))]);
+    let fast = committed(2, &[], &[(2, 2, Some(0))]);
+    let reader = committed(3, &[(Predicate::All, &[(1, 1), (2, 2)])], &[]);
+    assert_eq!(anomaly_of(&[slow.clone(), fast.clone()]), "");
+    assert_eq!(anomaly_of(&[slow, fast.clone(), reader]), "dependency cycle: 1 -rw-> 2 -wr-> 3 -rw-> 1");
+    let stale = Committed { began: 101, ended: 102, ..committed(3, &[(Predicate::Key(2), &[(2, 1)])], &[]) };
+    assert_eq!(anomaly_of(&[fast.clone(), stale]), "dependency cycle: 2 -time-> 3 -rw-> 2");
+    assert!(anomaly_of(&[committed(3, &[(Predicate::Key(2), &[(2, 2)])], &[])]).contains("dirty read"));
+    assert!(anomaly_of(&[fast, committed(3, &[], &[(2, 2, None)])]).contains("lost update"));
 }

@@ -4,6 +4,7 @@ mod journals;
 pub(crate) mod ledger;
 mod model;
 mod replicas;
+mod serializable;
 mod series;
 
 use std::{fs, path::Path, time::Duration};

@@ -13,11 +13,15 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 
 use crate::changes::rows_of;
 
-async fn number(client: &Client, sql: &str) -> anyhow::Result<i64> {
+pub(super) async fn number(client: &Client, sql: &str) -> anyhow::Result<i64> {
     single_integer(&client.query(sql).await.with_context(|| sql.to_owned())?)
 }
 
-fn refused<T: std::fmt::Debug>(outcome: Result<T, Failure>, kind: ErrorKind, part: &str) -> anyhow::Result<()> {
+pub(super) fn refused<T: std::fmt::Debug>(
+    outcome: Result<T, Failure>,
+    kind: ErrorKind,
+    part: &str,
+) -> anyhow::Result<()> {
     match outcome {
         Err(failure) if failure.kind() == kind && failure.error.message.contains(part) => Ok(()),
         other => anyhow::bail!("a failure of kind {kind:?} with {part:?} is needed, not {other:?}"),

@@ -2,3 +2,5 @@
 mod isolation;
 mod meaning;
 mod outside;
+pub(crate) mod random;
+mod serializable;

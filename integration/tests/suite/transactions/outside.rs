@@ -73,7 +73,7 @@ fn nodes_that_die_take_their_share_of_it_with_them() {
 }
 
 /// Status and body of a statement over HTTP.
-async fn post(address: &str, sql: &str) -> anyhow::Result<(u16, String)> {
+pub(super) async fn post(address: &str, sql: &str) -> anyhow::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address).await?;
     let head = format!("POST /v1/sql HTTP/1.0\r\nhost: {address}\r\ncontent-length: {}\r\n\r\n", sql.len());
     stream.write_all((head + sql).as_bytes()).await?;

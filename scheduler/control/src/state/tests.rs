@@ -8,6 +8,7 @@ mod moves;
 mod objects;
 mod positions;
 mod properties;
+mod reads;
 mod scale;
 mod snapshots;
 mod transactions;

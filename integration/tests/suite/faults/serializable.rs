@@ -1,0 +1,122 @@
+//! Concurrent transactions through all schedulers stay serializable while executors fail over and the leader changes.
+use std::{
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    Client,
+    client::single_integer,
+    cluster::processes::Processes,
+    gate,
+    history::cycles::{Committed, anomaly},
+    run, turns, wait_until,
+};
+use anyhow::ensure;
+use futures::future::{join, try_join_all};
+use rand::{SeedableRng, rngs::StdRng};
+use tokio::time::{sleep, timeout};
+
+use super::{cluster_of, wait_whole};
+use crate::transactions::random::Workload;
+
+const CLIENTS: usize = 4;
+const CALL_LIMIT: Duration = Duration::from_secs(20);
+
+struct Load {
+    workload: Workload,
+    clients: Vec<Client>,
+    committed: AtomicUsize,
+    stop: AtomicBool,
+}
+
+fn request(transaction: &Committed) -> String {
+    format!("random-{}", transaction.number)
+}
+
+/// The transactions that committed, and those whose outcome is unknown; these have no end.
+async fn work(load: &Load, index: usize) -> anyhow::Result<Vec<Committed>> {
+    let (mut random, mut history, mut turn) = (StdRng::seed_from_u64(index as u64), Vec::new(), index);
+    while !load.stop.load(Ordering::Relaxed) {
+        turn += 1;
+        let Ok(Ok(open)) = timeout(CALL_LIMIT, load.clients[turn % load.clients.len()].begin()).await else {
+            sleep(Duration::from_millis(50)).await;
+            continue;
+        };
+        let Ok(Ok(done)) = timeout(CALL_LIMIT, load.workload.statements(&open, &mut random)).await else {
+            let _ = timeout(CALL_LIMIT, open.roll_back()).await;
+            continue;
+        };
+        let named = open.with_header("x-ancho-request-id", &request(&done))?;
+        match timeout(CALL_LIMIT, named.commit()).await {
+            Ok(Ok(())) => {
+                load.committed.fetch_add(1, Ordering::Relaxed);
+                history.push(Committed { ended: load.workload.now(), ..done });
+            }
+            Ok(Err(failure)) if failure.from_server && failure.kind() != ErrorKind::Unknown => {}
+            _ => history.push(done),
+        }
+    }
+    Ok(history)
+}
+
+async fn wait_for_commits(load: &Load) -> anyhow::Result<()> {
+    let wanted = load.committed.load(Ordering::Relaxed) + gate::pick(10, 25);
+    wait_until("transactions commit", Duration::from_secs(120), || async {
+        Ok((load.committed.load(Ordering::Relaxed) >= wanted).then_some(()))
+    })
+    .await
+}
+
+async fn trouble(cluster: &mut Processes, load: &Load) -> anyhow::Result<()> {
+    wait_for_commits(load).await?;
+    // Long enough for its replicas to take over and be copied again.
+    cluster.kill_executor(0)?;
+    wait_for_commits(load).await?;
+    cluster.start_executor(0)?;
+    cluster.wait_ready().await?;
+    wait_for_commits(load).await?;
+    let leader = cluster.wait_leader(Duration::from_secs(30)).await?;
+    cluster.kill_scheduler(leader)?;
+    wait_for_commits(load).await?;
+    cluster.start_scheduler(leader)?;
+    cluster.wait_ready().await?;
+    wait_whole(&load.clients[(leader + 1) % 3]).await?;
+    cluster.kill_executor(1)?;
+    cluster.start_executor(1)?;
+    cluster.wait_ready().await?;
+    wait_for_commits(load).await
+}
+
+#[test]
+fn histories_have_no_dependency_cycle() {
+    run(async {
+        let _turn = turns::alone().await?;
+        let mut cluster = cluster_of(3).schedulers(3).start().await?;
+        let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
+        let layout = "PARTITION BY (bucket(3, k)) WITH (replicas = 2)";
+        let (workload, created) = Workload::create(&clients[0], "t", "PRIMARY KEY", layout).await?;
+        let load = Load { workload, clients, committed: AtomicUsize::new(0), stop: AtomicBool::new(false) };
+        let workers: Vec<_> = (0..CLIENTS).map(|index| work(&load, index)).collect();
+        let troubled = async {
+            let outcome = trouble(&mut cluster, &load).await;
+            load.stop.store(true, Ordering::Relaxed);
+            outcome
+        };
+        let (histories, troubled) = join(try_join_all(workers), troubled).await;
+        troubled?;
+
+        let (client, mut history) = (&load.clients[0], vec![created]);
+        for transaction in histories?.concat() {
+            let sql = format!("SELECT count(*) FROM system.writes WHERE request_id = '{}'", request(&transaction));
+            if transaction.ended < u64::MAX || single_integer(&client.query(&sql).await?)? == 1 {
+                history.push(transaction);
+            }
+        }
+        history.push(load.workload.last_read(client).await?);
+        let found = anomaly(&history);
+        ensure!(found.is_none(), "{found:?} in {history:?}");
+        cluster.stop().await
+    });
+}
