@@ -2,7 +2,7 @@
 //!
 //! The file format has no checksums, and the SHA-256 of the whole says nothing of a range. So the pass that compares the SHA-256 also
 //! takes a CRC-32 of each block, and every read compares those of the blocks that it touches. That pass is the writer's reading
-//! back, or else the first read after the partition was opened (docs/decisions/0044-checked-reads.md).
+//! back, the download of a copy, or else the first read after the partition was opened (docs/decisions/0044-checked-reads.md).
 
 use std::fs::File;
 use std::io;
@@ -62,14 +62,47 @@ pub(crate) fn block_sums(file: &File, bytes: u64, sha256: &[u8; 32]) -> io::Resu
         return Ok(None);
     }
     let all = size(bytes)?;
-    let (mut hasher, mut sums, mut buffer) = (Sha256::new(), Vec::new(), vec![0; STRIDE.min(all)]);
+    let (mut hasher, mut buffer) = (FileHasher::default(), vec![0; STRIDE.min(all)]);
     for start in (0..all).step_by(STRIDE) {
         let piece = &mut buffer[..STRIDE.min(all - start)];
         file.read_exact_at(piece, start as u64)?;
-        hasher.update(&*piece);
-        sums.extend(piece.chunks(BLOCK).map(crc32fast::hash));
+        hasher.update(piece);
     }
-    Ok((hasher.finalize()[..] == sha256[..]).then(|| sums.into()))
+    let (found, sums) = hasher.finish();
+    Ok((found == *sha256).then_some(sums))
+}
+
+/// Takes the SHA-256 of a file and the CRC-32 of its blocks in one pass.
+#[derive(Default)]
+pub(crate) struct FileHasher {
+    whole: Sha256,
+    sums: Vec<u32>,
+    /// Of the block that has `filled` bytes so far.
+    block: crc32fast::Hasher,
+    filled: usize,
+}
+
+impl FileHasher {
+    /// Takes the next bytes, however many.
+    pub(crate) fn update(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let (part, rest) = bytes.split_at(bytes.len().min(BLOCK - self.filled));
+            self.whole.update(part);
+            self.block.update(part);
+            self.filled = (self.filled + part.len()) % BLOCK;
+            if self.filled == 0 {
+                self.sums.push(std::mem::take(&mut self.block).finalize());
+            }
+            bytes = rest;
+        }
+    }
+
+    pub(crate) fn finish(mut self) -> ([u8; 32], BlockSums) {
+        if self.filled > 0 {
+            self.sums.push(self.block.finalize());
+        }
+        (self.whole.finalize().into(), self.sums.into())
+    }
 }
 
 fn size(bytes: u64) -> io::Result<usize> {
@@ -78,4 +111,23 @@ fn size(bytes: u64) -> io::Result<usize> {
 
 fn changed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the bytes of a data file are not those that were written")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checksums_do_not_depend_on_how_the_bytes_arrive() {
+        let all: Vec<u8> = (0..3 * BLOCK + 5).map(|at| (at % 251) as u8).collect();
+        for bytes in [&all[..0], &all[..BLOCK], &all[..]] {
+            for step in [1000, BLOCK, 2 * BLOCK + 1] {
+                let mut hasher = FileHasher::default();
+                bytes.chunks(step).for_each(|piece| hasher.update(piece));
+                let (sha256, sums) = hasher.finish();
+                assert_eq!(sha256[..], Sha256::digest(bytes)[..]);
+                assert_eq!(sums[..], bytes.chunks(BLOCK).map(crc32fast::hash).collect::<Vec<_>>()[..]);
+            }
+        }
+    }
 }

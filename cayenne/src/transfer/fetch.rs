@@ -3,6 +3,7 @@
 //! A file has the name of a data file only when all of it is there, verified and durable; until then it ends in `.part`.
 //! So after a failure or a crash the files that are complete need not be fetched again.
 
+use std::collections::HashMap;
 use std::fs;
 use std::fs::File;
 use std::io::Write;
@@ -16,13 +17,14 @@ use bytes::Bytes;
 use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
-use sha2::{Digest, Sha256};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
 
 use super::install::InstallOptions;
 use super::source::FileSource;
 use crate::error::{Error, Place, Result};
+use crate::file::checked::{BlockSums, FileHasher};
 use crate::file::resident::{Charge, Resident};
 use crate::format::encoding::Checksum;
 use crate::format::layout;
@@ -81,27 +83,36 @@ impl Fetch<'_> {
         .await
     }
 
-    /// Fetches files. Those that are complete stay if another one fails.
-    pub(super) async fn fetch(&self, files: Vec<Arc<ManifestFile>>) -> Result<()> {
-        let mut pieces = self.pieces(files);
-        let mut open: Option<Partial> = None;
+    /// Fetches files, and gives their block checksums. Those that are complete stay if another one fails.
+    pub(super) async fn fetch(&self, files: Vec<Arc<ManifestFile>>) -> Result<HashMap<Uuid, BlockSums>> {
+        let (mut pieces, mut sums) = (self.pieces(files), HashMap::new());
+        let mut open: Option<(Partial, FileHasher)> = None;
         while let Some(piece) = pieces.next().await {
-            let piece = piece?;
-            let partial = match open.take() {
-                Some(partial) => partial,
-                None => Partial::new(self.dir, Arc::clone(&piece.file)),
-            };
-            let (place, progress) = (Arc::clone(&self.place), Arc::clone(&self.options.progress));
-            open = self
-                .blocking(move || {
-                    let length = piece.bytes.len() as u64;
-                    let partial = partial.take_in(piece, &place)?;
-                    progress.done_bytes.fetch_add(length, Ordering::Relaxed);
-                    Ok(partial)
-                })
-                .await?;
+            let piece = Arc::new(piece?);
+            let (mut partial, mut hasher) =
+                open.take().unwrap_or_else(|| (Partial::new(self.dir, &piece.file), FileHasher::default()));
+            let (file, length, last) = (Arc::clone(&piece.file), piece.bytes.len() as u64, piece.last);
+            // Side by side, so that the disk does not wait for the hash. The piece's memory is free when both are done.
+            let hashed = Arc::clone(&piece);
+            let (partial, hasher) = tokio::join!(
+                self.blocking(move || partial.append(&piece).map(|()| partial)),
+                self.blocking(move || {
+                    hasher.update(&hashed.bytes);
+                    Ok(hasher)
+                }),
+            );
+            let (partial, hasher) = (partial?, hasher?);
+            if last {
+                let (sha256, of_blocks) = hasher.finish();
+                let checked = check(&self.place, &file, Checksum(sha256));
+                self.blocking(move || partial.finish(checked)).await?;
+                sums.insert(file.id, of_blocks);
+            } else {
+                open = Some((partial, hasher));
+            }
+            self.options.progress.done_bytes.fetch_add(length, Ordering::Relaxed);
         }
-        Ok(())
+        Ok(sums)
     }
 
     /// Fetches all files and leaves the directory alone. They were within the partition's bound where they come from.
@@ -166,39 +177,38 @@ impl Fetch<'_> {
 
 /// A file that is not complete.
 struct Partial {
-    file: Arc<ManifestFile>,
     path: PathBuf,
     part: PathBuf,
     handle: Option<File>,
-    hasher: Sha256,
 }
 
 impl Partial {
-    fn new(dir: &Path, file: Arc<ManifestFile>) -> Self {
+    fn new(dir: &Path, file: &ManifestFile) -> Self {
         let path = dir.join(file.name());
         let part = path.with_added_extension(PARTIAL);
-        Self { file, path, part, handle: None, hasher: Sha256::new() }
+        Self { path, part, handle: None }
     }
 
-    /// Appends bytes. `None` when the file is complete and has its name. Blocks.
-    fn take_in(mut self, piece: Piece, place: &Arc<Place>) -> Result<Option<Self>> {
-        let handle = match self.handle.take() {
+    /// Appends bytes, and syncs the file after the last ones. Blocks.
+    fn append(&mut self, piece: &Piece) -> Result<()> {
+        let mut handle = match self.handle.take() {
             Some(handle) => handle,
             None => File::create(&self.part).map_err(|source| Error::io("create", &self.part, source))?,
         };
-        self.hasher.update(&piece.bytes);
-        (&handle).write_all(&piece.bytes).map_err(|source| Error::io("write", &self.part, source))?;
-        if !piece.last {
-            self.handle = Some(handle);
-            return Ok(Some(self));
+        handle.write_all(&piece.bytes).map_err(|source| Error::io("write", &self.part, source))?;
+        if piece.last {
+            return handle.sync_all().map_err(|source| Error::io("sync", &self.part, source));
         }
-        if let Err(damaged) = check(place, &self.file, Checksum(self.hasher.finalize().into())) {
-            layout::remove_file(&self.part)?;
-            return Err(damaged);
+        self.handle = Some(handle);
+        Ok(())
+    }
+
+    /// Gives the file its name, or removes it if its hash is wrong. Blocks.
+    fn finish(self, checked: Result<()>) -> Result<()> {
+        if checked.is_err() {
+            return layout::remove_file(&self.part).and(checked);
         }
-        handle.sync_all().map_err(|source| Error::io("sync", &self.part, source))?;
-        fs::rename(&self.part, &self.path).map_err(|source| Error::io("move into place", &self.path, source))?;
-        Ok(None)
+        fs::rename(&self.part, &self.path).map_err(|source| Error::io("move into place", &self.path, source))
     }
 }
 

@@ -1,9 +1,10 @@
 //! A manifest and its files become a partition.
 //!
-//! The order is: the directory is locked; files come in, each complete and durable before it has its name; the directory is
-//! synced; the metastore is written beside its place; it is moved there. Before that last step the directory is no partition for
+//! The order is: the directory is locked; files come in, each complete and durable before it has its name, while the metastore
+//! is written beside its place; the directory is synced; the metastore is moved there. Before that last step the directory is no partition for
 //! anybody, and installing again goes on with the files that are there.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -132,12 +133,14 @@ impl Partition {
         let lock = {
             let dir = dir.clone();
             blocking(manifest, move || {
-                layout::create_directory(&dir)?;
+                // Their entries are synced beside the download.
+                let create = |dir: &Path| fs::create_dir_all(dir).map_err(|e| Error::io("create directory", dir, e));
+                create(&dir)?;
                 let lock = PartitionLock::take(&dir)?;
                 if dir.join(layout::METASTORE).exists() {
                     return Err(Error::AlreadyExists { path: dir });
                 }
-                layout::create_directory(&dir.join(layout::FILES))?;
+                create(&dir.join(layout::FILES))?;
                 Ok(lock)
             })
             .await?
@@ -153,17 +156,34 @@ impl Partition {
         };
         let missing = fetch.missing().await?;
         options.disk.check_copy(&dir, &place, missing.iter().map(|file| file.bytes).sum())?;
-        fetch.fetch(missing).await?;
+        let prepare = async {
+            let runs = super::runs::fetch(&dir, manifest, source.as_ref(), install).await;
+            let (dir, copy) = (dir.clone(), manifest.clone());
+            // The task has the lock, since it goes on if the caller gives up.
+            blocking(manifest, move || {
+                let prepared = layout::create_directory(&dir)
+                    .and_then(|()| layout::create_directory(&dir.join(layout::FILES)))
+                    .and_then(|()| Metastore::prepare(&dir, false, &copy, &runs));
+                Ok((lock, prepared.map(drop)))
+            })
+            .await
+        };
+        let (sums, prepared) = tokio::join!(fetch.fetch(missing), prepare);
+        let (mut sums, (lock, prepared)) = (sums?, prepared?);
+        prepared?;
         step(&options, Step::InstallFiles)?;
-        let runs = super::runs::fetch(&dir, manifest, source.as_ref(), install).await;
-        let copy = manifest.clone();
         blocking(manifest, move || {
             layout::sync_directory(&dir.join(layout::FILES))?;
-            Metastore::prepare(&dir, false, &copy, &runs)?;
             step(&options, Step::Install)?;
             Metastore::put_in_place(&dir)?;
             step(&options, Step::Installed)?;
-            Self::open_locked(&dir, options, Some(lock))
+            let partition = Self::open_locked(&dir, options, Some(lock))?;
+            // Otherwise the first read of each file would hash all of it again.
+            let files = partition.inner.state.lock().all_files();
+            for file in &files {
+                *file.sums.lock() = sums.remove(&file.id);
+            }
+            Ok(partition)
         })
         .await
     }
