@@ -50,7 +50,7 @@ struct Export {
 
 #[derive(Debug)]
 enum Offered {
-    Data(ManifestFile),
+    Data(Box<ManifestFile>),
     Run(ManifestRun),
 }
 
@@ -93,7 +93,7 @@ impl TransferService {
 
     /// Keeps files for those who come with the id that is answered.
     fn keep(&self, source: Arc<dyn FileSource>, files: Vec<ManifestFile>, runs: Vec<ManifestRun>) -> Uuid {
-        let files = files.into_iter().map(|file| (file.name(), Offered::Data(file)));
+        let files = files.into_iter().map(|file| (file.name(), Offered::Data(Box::new(file))));
         let files = files.chain(runs.into_iter().map(|run| (run.name(), Offered::Run(run)))).collect();
         let id = Uuid::new_v4();
         self.exports.lock().insert(id, Export { source, files: Arc::new(files), used: Instant::now() });
