@@ -23,6 +23,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
+//! | `scrub` | rereads files at a limited rate, to find corrupt ones |
 //! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
@@ -63,6 +64,7 @@ mod partition;
 mod row_order;
 mod scan;
 mod schema;
+mod scrub;
 mod state;
 mod stats;
 #[cfg(test)]
@@ -116,7 +118,9 @@ pub use scan::{ScanRequest, scan};
 pub use schema::SchemaChange;
 pub use schema::check::check_schema;
 pub use schema::type_conversion::{TypeConversion, UnsupportedTypeAction};
+pub use scrub::{Fault, FaultPart, FaultState, ScrubPace};
 pub use stats::{ColumnSummary, DataSummary, KeyCounts, WriteSummary};
+pub use transfer::Repair;
 pub use transfer::{
     Alignment, FileSource, InstallLimit, InstallOptions, InstallProgress, ManifestFile, ManifestRun, PartitionManifest,
     StagedFiles, StagedManifest,

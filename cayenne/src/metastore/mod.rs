@@ -15,6 +15,7 @@ mod pool;
 mod read;
 mod runs;
 mod schemas;
+mod scrub;
 mod statistics;
 mod sync_group;
 mod table_settings;

@@ -157,7 +157,7 @@ impl Metastore {
             .collect()
     }
 
-    fn bad_vector(&self, file: &str, detail: &str) -> Error {
+    pub(super) fn bad_vector(&self, file: &str, detail: &str) -> Error {
         Error::VectorDamaged { place: Arc::clone(&self.place), file: file.to_owned(), detail: detail.to_owned() }
     }
 

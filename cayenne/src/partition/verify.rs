@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use crate::error::{Error, Result};
 use crate::file::data_file::DataFile;
 use crate::format::layout;
@@ -59,6 +61,19 @@ impl Partition {
         let report = self.blocking("verifying the partition", verify).await?;
         drop(pin);
         Ok(report)
+    }
+}
+
+impl Inner {
+    /// A data file of any version or staged write.
+    pub(crate) fn known_file(&self, id: Uuid) -> Option<Arc<DataFile>> {
+        let state = self.state.lock();
+        state.file(id).or_else(|| state.staged_file(id)).cloned()
+    }
+
+    /// A file is known to be valid again.
+    pub(crate) fn clear_damage(&self, id: Uuid) {
+        self.damage.lock().take_if(|known| known.id == id);
     }
 }
 

@@ -316,6 +316,19 @@ impl State {
         self.files.iter().rev().map(|entry| &entry.file).find(|file| file.id == id)
     }
 
+    /// The generations that added the deletion vectors of a file.
+    pub(crate) fn vector_generations(&self, id: Uuid) -> Vec<u64> {
+        let entry = self.files.iter().find(|entry| entry.file.id == id);
+        entry.into_iter().flat_map(|entry| entry.vectors.lifetimes()).map(|lifetime| lifetime.added).collect()
+    }
+
+    /// The deletion vector that a generation added to a file, and the generation that removed it.
+    pub(crate) fn vector_added_in(&self, id: Uuid, added: u64) -> Option<(Arc<DeletionVector>, Option<u64>)> {
+        let vectors = &self.files.iter().find(|entry| entry.file.id == id)?.vectors;
+        let lifetime = vectors.lifetimes().find(|lifetime| lifetime.added == added)?;
+        Some((vectors.at(added)?, lifetime.removed))
+    }
+
     /// Visible and staged files, whose rows any later version may show.
     pub(crate) fn living_files(&self) -> impl Iterator<Item = &Arc<DataFile>> {
         let visible = self.current.files.iter().map(|entry| &entry.file);

@@ -75,6 +75,11 @@ impl VectorHistory {
         }
     }
 
+    /// Of all vectors, oldest first.
+    pub(super) fn lifetimes(&self) -> impl Iterator<Item = Lifetime> {
+        self.older.iter().map(|entry| entry.lifetime).chain(self.newest.as_ref().map(|(_, lifetime)| *lifetime))
+    }
+
     /// The vector of a generation.
     pub(super) fn at(&self, generation: u64) -> Option<Arc<DeletionVector>> {
         let (newest, lifetime) = self.newest.as_ref()?;

@@ -16,6 +16,7 @@
 //!
 //! * [`staged`] – the same for a staged write, which a replica stages too
 //! * `align` – a replica takes over how the rows of its version lie in files
+//! * `repair` – one corrupt file is replaced with a copy
 //!
 //! Manifest and files say all that the version's rows need, deleted rows and the last write included. Staged writes and
 //! older versions are not part of a copy.
@@ -25,6 +26,7 @@ mod cold;
 mod export;
 pub(crate) mod fetch;
 mod install;
+mod repair;
 mod runs;
 pub mod source;
 pub mod staged;
@@ -34,6 +36,7 @@ pub use crate::manifest::run::ManifestRun;
 pub use crate::manifest::staged::StagedManifest;
 pub use align::Alignment;
 pub use install::{InstallLimit, InstallOptions, InstallProgress};
+pub use repair::Repair;
 pub use source::FileSource;
 pub use staged::StagedFiles;
 

@@ -96,7 +96,7 @@ fn length(range: &Range<u64>) -> io::Result<usize> {
     usize::try_from(range.end.saturating_sub(range.start)).map_err(io::Error::other)
 }
 
-async fn read_range(path: PathBuf, range: Range<u64>) -> io::Result<Bytes> {
+pub(super) async fn read_range(path: PathBuf, range: Range<u64>) -> io::Result<Bytes> {
     let read = move || -> io::Result<Bytes> {
         let mut bytes = vec![0; length(&range)?];
         File::open(path)?.read_exact_at(&mut bytes, range.start)?;

@@ -1,0 +1,314 @@
+//! Rereads one data file at a time with its deletion vectors and index runs, at the caller's pace.
+//!
+//! Nothing is pinned, and no descriptor or lock is held during a pause. A file that goes meanwhile is no fault. Unlike
+//! [`Partition::verify`], a fault does not mark the partition corrupt, so the caller can [repair](crate::Repair) the file
+//! while the partition is served.
+
+mod direct;
+
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rusqlite::ErrorCode;
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::file::data_file::DataFile;
+use crate::file::tail::damaged;
+use crate::lookup_index::run::{Place, Run};
+use crate::metastore::Metastore;
+use crate::partition::{Inner, Partition};
+
+/// Bytes that are read between two pauses.
+const STRIDE: u64 = 1 << 20;
+
+/// Limits the rate of a scrub.
+#[async_trait]
+pub trait ScrubPace: Send + Sync {
+    /// Waits until so many bytes may be read. `false` ends the scrub of the file.
+    async fn admit(&self, bytes: u64) -> bool;
+}
+
+/// Which of the things stored for a data file has a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultPart {
+    /// Its bytes, on disk or in the metastore.
+    Data,
+    /// A deletion vector.
+    DeletionVector,
+    /// An index run. A corrupt one is not used any more, and [`Partition::build_indexes`] replaces it.
+    Index,
+}
+
+/// What is known of a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultState {
+    /// It is missing, or not what was written.
+    Corrupt,
+    /// Reading failed, which says nothing about the content.
+    Unreadable,
+    /// It was corrupt, and has been rewritten from memory.
+    Repaired,
+}
+
+/// What [`Partition::scrub_file`] found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Fault {
+    /// Where.
+    pub part: FaultPart,
+    /// How it stands.
+    pub state: FaultState,
+    /// The error, for people.
+    pub problem: String,
+}
+
+impl Partition {
+    /// The data files of all versions and staged writes, sorted. None of a partition in memory.
+    pub fn files_to_scrub(&self) -> Vec<Uuid> {
+        if self.inner.in_memory() {
+            return Vec::new();
+        }
+        let mut ids: Vec<Uuid> = self.inner.state.lock().all_files().iter().map(|file| file.id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// Checks a data file, its deletion vectors and its index runs against their checksums, bypassing the caches. `None` if the
+    /// partition no longer has the file, or `pace` ended the scrub.
+    ///
+    /// # Errors
+    /// [`Error::Closed`], and a lack of file descriptors: nothing was learned about the file.
+    pub async fn scrub_file(&self, id: Uuid, pace: &dyn ScrubPace) -> Result<Option<Vec<Fault>>> {
+        let Some(file) = self.inner.known_file(id) else { return Ok(None) };
+        let scrub = FileScrub { partition: self, file, pace };
+        let mut faults = Vec::new();
+        let complete =
+            scrub.data(&mut faults).await? && scrub.vectors(&mut faults).await? && scrub.runs(&mut faults).await?;
+        Ok((complete && scrub.is_known()).then_some(faults))
+    }
+
+    /// The file for which [`damage`](Self::damage) reports the partition.
+    pub fn corrupt_file(&self) -> Option<Uuid> {
+        let id = self.inner.damage.lock().as_ref()?.id;
+        self.inner.state.lock().living_files().any(|file| file.id == id).then_some(id)
+    }
+
+    /// Makes [`damage`](Self::damage) report a file, as if a reader had found it corrupt. Does nothing, and answers `false`, if
+    /// only superseded versions have it.
+    pub fn mark_corrupt(&self, id: Uuid) -> bool {
+        let Some(file) = self.inner.state.lock().living_files().find(|file| file.id == id).cloned() else {
+            return false;
+        };
+        *self.inner.damage.lock() = Some(file);
+        true
+    }
+}
+
+/// The steps add to a list of faults, and answer whether to go on.
+struct FileScrub<'a> {
+    partition: &'a Partition,
+    file: Arc<DataFile>,
+    pace: &'a dyn ScrubPace,
+}
+
+impl FileScrub<'_> {
+    fn is_known(&self) -> bool {
+        self.partition.inner.known_file(self.file.id).is_some()
+    }
+
+    async fn admit(&self, bytes: u64) -> bool {
+        self.pace.admit(bytes).await && self.is_known()
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Inner, &DataFile) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let file = Arc::clone(&self.file);
+        self.partition.blocking("scrubbing a file", move |inner| work(inner, &file)).await
+    }
+
+    async fn data(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        // One bad read proves nothing.
+        let outcome = match self.read_data().await {
+            Err(_) => self.read_data().await,
+            first => first,
+        };
+        match outcome {
+            Ok(false) => return Ok(false),
+            Ok(true) => self.partition.inner.clear_damage(self.file.id),
+            Err(error) => faults.push(fault(FaultPart::Data, error)?),
+        }
+        Ok(true)
+    }
+
+    async fn read_data(&self) -> Result<bool> {
+        let bytes = self.file.summary.bytes;
+        let mut hasher = Sha256::new();
+        if self.file.in_tail {
+            if !self.admit(bytes).await {
+                return Ok(false);
+            }
+            let read = |inner: &Inner, file: &DataFile| {
+                uncached(inner, |metastore| metastore.tail_file(&file.name))?.ok_or_else(|| inner.missing(&file.name))
+            };
+            hasher.update(self.blocking(read).await?);
+        } else {
+            for start in (0..bytes).step_by(STRIDE as usize) {
+                let length = STRIDE.min(bytes - start);
+                if !self.admit(length).await {
+                    return Ok(false);
+                }
+                let read = move |inner: &Inner, file: &DataFile| {
+                    inner.check_length(file)?;
+                    direct::read(&file.path, start, length as usize, |piece| hasher.update(piece))
+                        .map_err(|source| Error::io("read", &file.path, source))?;
+                    Ok(hasher)
+                };
+                hasher = self.blocking(read).await?;
+            }
+        }
+        if <[u8; 32]>::from(hasher.finalize()) != self.file.sha256 {
+            let detail = "its SHA-256 differs from the recorded one".to_owned();
+            return Err(damaged(&self.partition.inner, &self.file.name, detail));
+        }
+        Ok(true)
+    }
+
+    async fn vectors(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        let generations = self.partition.inner.state.lock().vector_generations(self.file.id);
+        for added in generations {
+            let bytes = match self.blocking(move |inner, file| scrub_vector(inner, file, added)).await {
+                Ok((bytes, problem)) => {
+                    let (part, state) = (FaultPart::DeletionVector, FaultState::Repaired);
+                    faults.extend(problem.map(|problem| Fault { part, state, problem }));
+                    bytes
+                }
+                Err(error) => {
+                    faults.push(fault(FaultPart::DeletionVector, error)?);
+                    0
+                }
+            };
+            // Afterwards, since only the metastore knows the size.
+            if !self.admit(bytes).await {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn runs(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        for (definition, run) in self.partition.inner.lookup.of_file(self.file.id) {
+            if !self.admit(run.place().bytes()).await {
+                return Ok(false);
+            }
+            match self.blocking(move |inner, file| scrub_run(inner, file, &definition, &run)).await {
+                Ok(problem) => {
+                    let (part, state) = (FaultPart::Index, FaultState::Corrupt);
+                    faults.extend(problem.map(|problem| Fault { part, state, problem }));
+                }
+                Err(error) => faults.push(fault(FaultPart::Index, error)?),
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Uses the metastore without its page cache. An idle one is closed again, or a scrub would fill the pool of open ones.
+fn uncached<T>(inner: &Inner, work: impl FnOnce(&mut Metastore) -> Result<T>) -> Result<T> {
+    let mut metastore = inner.metastore.lock();
+    let was_idle = metastore.is_idle();
+    let outcome = metastore.drop_cache().and_then(|()| work(&mut metastore));
+    if was_idle {
+        metastore.close_idle();
+    }
+    outcome
+}
+
+/// Checks a vector, and rewrites a corrupt one from the copy in memory, which was checked when it was loaded. Answers the bytes
+/// read and what was wrong.
+fn scrub_vector(inner: &Inner, file: &DataFile, added: u64) -> Result<(u64, Option<String>)> {
+    uncached(inner, |metastore| {
+        let problem = match metastore.check_vector(&file.name, file.summary.rows, added) {
+            Ok(bytes) => return Ok((bytes, None)),
+            Err(error) if is_corruption(&error) => error,
+            Err(error) => return Err(error),
+        };
+        // It may have expired since it was listed. That cannot happen while the metastore is locked.
+        let Some((vector, removed)) = inner.state.lock().vector_added_in(file.id, added) else { return Ok((0, None)) };
+        if let Err(error) = metastore.rewrite_vector(&file.name, (added, removed), &vector) {
+            tracing::warn!(partition = %inner.place, file = %file.name, %error, "cannot rewrite a deletion vector");
+            return Err(problem);
+        }
+        Ok((0, Some(problem.to_string())))
+    })
+}
+
+/// Checks a run and gives up a corrupt one. Answers what was wrong.
+fn scrub_run(inner: &Inner, file: &DataFile, definition: &str, run: &Arc<Run>) -> Result<Option<String>> {
+    let checked = match run.place() {
+        Place::File { path, .. } => direct::evict(path).and_then(|()| run.verify()),
+        Place::Inline(_) => match uncached(inner, |metastore| metastore.inline_run(&file.name, definition))? {
+            Some(bytes) => Run::new(Place::Inline(bytes.into()), file.summary.rows, None).verify(),
+            None => Err(io::ErrorKind::NotFound.into()),
+        },
+    };
+    let Err(error) = checked else { return Ok(None) };
+    let is_in_use = inner.lookup.find(file.id, definition).is_some_and(|known| Arc::ptr_eq(&known, run));
+    match error.kind() {
+        _ if !is_in_use => Ok(None),
+        // A newer release wrote it.
+        io::ErrorKind::Unsupported => Ok(None),
+        io::ErrorKind::NotFound | io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+            inner.lookup.give_up(&inner.place, file.id, run, &error);
+            Ok(Some(format!("{}: an index of data file '{}' is corrupt: {error}", inner.place, file.name)))
+        }
+        _ => Err(Error::io("read an index of", &file.path, error)),
+    }
+}
+
+/// Whether an error proves that stored bytes are wrong.
+fn is_corruption(error: &Error) -> bool {
+    match error {
+        Error::Metastore { source: rusqlite::Error::InvalidColumnType(..), .. } => true,
+        Error::Metastore { source, .. } => {
+            matches!(source.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
+        }
+        other => other.is_damage(),
+    }
+}
+
+/// An error as a fault, unless it is about the process and not the file.
+fn fault(part: FaultPart, error: Error) -> Result<Fault> {
+    if error.is_out_of_descriptors() || matches!(error, Error::Closed { .. } | Error::TaskDied { .. }) {
+        return Err(error);
+    }
+    let state = if is_corruption(&error) { FaultState::Corrupt } else { FaultState::Unreadable };
+    Ok(Fault { part, state, problem: error.to_string() })
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_read_is_not_corruption() {
+        let state = |errno: Errno| fault(FaultPart::Data, Error::io("read", "f", errno.into())).map(|fault| fault.state);
+        assert!(state(Errno::MFILE).is_err() && state(Errno::NFILE).is_err());
+        for errno in [Errno::IO, Errno::NOMEM, Errno::ACCESS, Errno::STALE] {
+            assert_eq!(state(errno).unwrap(), FaultState::Unreadable, "{errno}");
+        }
+        let sqlite = |code| Error::Metastore {
+            action: "read",
+            path: "f".into(),
+            source: rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(code), None),
+        };
+        assert!(is_corruption(&sqlite(rusqlite::ffi::SQLITE_CORRUPT)));
+        assert!(!is_corruption(&sqlite(rusqlite::ffi::SQLITE_IOERR)));
+    }
+}
