@@ -25,7 +25,7 @@ use crate::{
     copy::TransferService,
     disk::{DiskSpace, network_file_system},
     error::{Error, Result},
-    host::{HostOptions, Mailbox, PartitionHost, PartitionInfo},
+    host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
     ingest::Ingest,
     lookup::LookupService,
@@ -66,6 +66,7 @@ struct Running {
     host: Arc<PartitionHost>,
     ingest: Ingest,
     transfer: TransferService,
+    scrubber: Arc<Scrubber>,
     status: watch::Receiver<SessionStatus>,
     stop_session: watch::Sender<bool>,
     stop_server: CancellationToken,
@@ -135,6 +136,7 @@ impl Executor {
         let ingest =
             Ingest::new(Arc::clone(&host), &incarnation, options.memory_bytes).with_streams(options.streams as usize);
         let transfer = TransferService::new(Arc::clone(&host));
+        let scrubber = Scrubber::open(Arc::clone(&host), data_dir.path());
 
         let (status, status_receiver) = watch::channel(SessionStatus::default());
         let assignments = Arc::new(Mailbox::default());
@@ -164,6 +166,7 @@ impl Executor {
             host,
             ingest,
             transfer,
+            scrubber,
             status: status_receiver,
             stop_session,
             stop_server,
@@ -186,6 +189,7 @@ impl Executor {
         let lost = Arc::clone(&data_dir).lost();
         let upkeep = [
             tokio::spawn(Arc::clone(&running.host).replace_damaged()),
+            tokio::spawn(Arc::clone(&running.scrubber).run()),
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(Arc::clone(&running.host).follow_assignments(assignments)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
@@ -216,6 +220,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let reads = OnCompute::new(ReadsService::server(Arc::clone(&running.host)), compute.clone());
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
+    running.scrubber.serve(&calls);
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());
@@ -307,7 +312,7 @@ async fn supervise(
     session: tokio::sync::oneshot::Receiver<Result<()>>,
     serving: JoinHandle<Result<(), tonic::transport::Error>>,
     lost: impl Future<Output = Error>,
-    upkeep: [JoinHandle<()>; 5],
+    upkeep: impl IntoIterator<Item = JoinHandle<()>>,
 ) {
     let mut serving = serving;
     // Without its directory it can keep no promise. It says goodbye, so that others take over at once.
@@ -405,6 +410,11 @@ impl ExecutorHandle {
     #[must_use]
     pub fn host(&self) -> &Arc<PartitionHost> {
         &self.inner.host
+    }
+
+    /// Changes how it scrubs, which begins with [`ScrubOptions::default`].
+    pub fn configure_scrub(&self, options: ScrubOptions) {
+        self.inner.scrubber.configure(options);
     }
 
     /// How its session stands.

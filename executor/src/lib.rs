@@ -69,5 +69,6 @@ mod storage_class;
 mod tests;
 
 pub use executor::{Executor, ExecutorHandle};
+pub use host::ScrubOptions;
 pub use host::{HinderedPartition, HostOptions, LoadedPartition, PartitionHost, PartitionInfo, verify_directory};
 pub use options::{ExecutorOptions, RestoreLimits};

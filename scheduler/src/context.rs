@@ -258,6 +258,7 @@ impl QueryEngine {
         }
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
         session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
+        session.config_mut().set_extension(Arc::new(crate::scrub::reports(&self.node, &self.channels)));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
         // This also fixes the level of a transaction, before the statement reads.

@@ -18,6 +18,7 @@
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
+//! * `scrub` – sources of repairs for the executors, and their findings
 //! * `health` – what probes and Prometheus see of the cluster
 //! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
 //! * `peers` – calls to the other schedulers
@@ -42,6 +43,7 @@ mod plan_cache;
 mod planning;
 mod queries;
 mod retry;
+mod scrub;
 mod service;
 mod short;
 mod snapshot;

@@ -252,6 +252,7 @@ impl Scheduler {
         let manager = SessionManager::new(node.clone(), session_options(&options, &internal_url), stop.clone());
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
         let calls = NodeCalls::default();
+        crate::scrub::serve(node.clone(), &calls);
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
             .max_frame_size(None)

@@ -79,6 +79,8 @@ pub struct Args {
     #[command(flatten)]
     tls: NodeTlsArgs,
     #[command(flatten)]
+    scrub: super::scrub_flags::ScrubArgs,
+    #[command(flatten)]
     otlp: super::otlp_flags::OtlpArgs,
     /// Leave the terminal's session (set by `ancho up`)
     #[arg(long, hide = true)]
@@ -126,6 +128,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     options.restore = RestoreLimits { memory_bytes: args.restore_memory, partitions: args.restores.into() };
     options.zone = args.zone;
     let handle = Executor::start(options).await?;
+    handle.configure_scrub(args.scrub.options());
     let scheme = tls_flags::scheme(Port::Metrics);
     let metrics = handle.metrics_address().map(|at| format!(", metrics {scheme}://{at}/metrics")).unwrap_or_default();
     let line = format!("executor ready: {} at {}{metrics}", handle.id(), handle.url());

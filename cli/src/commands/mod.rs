@@ -15,6 +15,7 @@ mod otlp_flags;
 pub mod partition;
 pub mod refresh;
 pub mod scheduler;
+mod scrub_flags;
 mod server;
 pub mod snapshot;
 pub mod sql;

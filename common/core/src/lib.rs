@@ -30,6 +30,7 @@ pub mod release;
 pub mod row_ids;
 pub mod rpc;
 pub mod schema;
+pub mod scrub;
 pub mod snapshot;
 pub mod source;
 pub mod spec;

@@ -153,7 +153,7 @@ struct Taken {
 
 impl Throttle {
     /// No limit if `None`.
-    pub(super) fn new(rate: Option<u64>) -> Self {
+    pub(crate) fn new(rate: Option<u64>) -> Self {
         Self { rate: rate.map(|rate| rate.max(1)), inner: Mutex::new(Taken { next: Instant::now(), bytes: 0 }) }
     }
 

@@ -22,6 +22,7 @@
 //! * `upkeep` – they are put in force; compaction
 //! * `upload` – snapshots and journal entries go to the object store
 //! * `verify` – what is stored is read again
+//! * `scrub` – the same in the background, with repairs
 //! * `index_metrics` – look-ups and coverage of secondary indexes
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
@@ -42,6 +43,7 @@ mod report;
 mod restore;
 mod row_names;
 mod scan;
+mod scrub;
 mod seen;
 mod serve;
 mod shares;
@@ -77,6 +79,8 @@ pub use self::{
     table_params::TableTuning,
     verify::verify_directory,
 };
+pub use self::scrub::ScrubOptions;
+pub(crate) use self::scrub::Scrubber;
 pub(crate) use self::{mailbox::Mailbox, seen::SeenFile};
 use crate::{fetch::Copies, lease::Lease, options::RestoreLimits, snapshots::Snapshots};
 

@@ -147,7 +147,7 @@ fn read<T: DeserializeOwned + Default>(path: &Path) -> Result<T> {
 }
 
 /// The caller syncs the directory.
-fn replace(dir: &Path, name: &str, content: &impl Serialize) -> io::Result<()> {
+pub(super) fn replace(dir: &Path, name: &str, content: &impl Serialize) -> io::Result<()> {
     let beside = dir.join(format!("{name}.new"));
     let mut file = File::create(&beside)?;
     file.write_all(&serde_json::to_vec(content)?)?;

@@ -111,6 +111,11 @@ impl Snapshots {
         }))
     }
 
+    /// The same, for the repair of a file.
+    pub(crate) fn file_source(&self, location: &str, folder: &str) -> Result<Arc<dyn cayenne::FileSource>> {
+        Ok(self.files(location, folder)?)
+    }
+
     /// The store that a JSON text names.
     pub(crate) fn store(&self, location: &str) -> Result<SnapshotStore> {
         if let Some(store) = self.stores.lock().get(location) {

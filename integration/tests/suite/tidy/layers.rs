@@ -40,6 +40,7 @@ const SCHEDULER: &[&str] = &[
     "temporary",
     "queries",
     "admission",
+    "scrub",
     "health",
     "peers",
     "permit",

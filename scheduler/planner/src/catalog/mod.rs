@@ -14,6 +14,7 @@ pub mod published;
 pub mod queries;
 mod refreshes;
 pub mod scope;
+pub mod scrub;
 pub mod session_functions;
 pub mod system;
 pub mod table;

@@ -19,12 +19,13 @@ use super::{
     clustering::{self, AdviceTable},
     loads::{LoadStatus, RunningLoads},
     queries::{self, QueriesTable},
+    scrub::{self, ScrubTable},
 };
 
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 16] = [
+pub const NAMES: [&str; 18] = [
     "api_keys",
     clustering::NAME,
     "comments",
@@ -36,6 +37,8 @@ pub const NAMES: [&str; 16] = [
     "partitions",
     queries::NAME,
     "refreshes",
+    scrub::FINDINGS,
+    scrub::SCRUBS,
     "snapshots",
     "tables",
     "users",
@@ -62,6 +65,9 @@ pub(super) fn table_with_loads(
     if name == clustering::NAME {
         return Ok(Some(Arc::new(AdviceTable::new(state))));
     }
+    if matches!(name, scrub::FINDINGS | scrub::SCRUBS) {
+        return Ok(Some(Arc::new(ScrubTable::new(name)?)));
+    }
     let Some(batch) = rows(name, state, running)? else { return Ok(None) };
     Ok(Some(Arc::new(MemTable::try_new(batch.schema(), vec![vec![batch]])?)))
 }
@@ -87,6 +93,7 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "partitions" => partitions(state)?,
         queries::NAME => RecordBatch::new_empty(queries::schema()),
         "refreshes" => batch(super::refreshes::columns(state))?,
+        scrub::FINDINGS | scrub::SCRUBS => scrub::rows(name, &[])?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,
         "users" => batch(super::users::users(state))?,

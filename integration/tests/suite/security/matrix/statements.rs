@@ -28,6 +28,8 @@ const STATEMENTS: &[(&str, Level, Allowed)] = &[
     ("EXPLAIN ANALYZE SELECT * FROM t", Read, Succeeds),
     ("SELECT * FROM system.users", Admin, Succeeds),
     ("SELECT * FROM system.api_keys", Admin, Succeeds),
+    ("SELECT * FROM system.scrubs", Admin, Succeeds),
+    ("SELECT * FROM system.scrub_findings", Admin, Succeeds),
     ("CREATE TABLE u AS SELECT * FROM t", Write, Succeeds),
     ("CREATE TEMP TABLE scratch (a INT)", Write, Succeeds),
     ("INSERT INTO u VALUES (5)", Write, Succeeds),
