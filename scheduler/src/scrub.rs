@@ -54,8 +54,10 @@ pub(crate) fn reports(node: &RaftNode, channels: &Channels) -> ScrubReports {
     let (node, channels) = (node.clone(), channels.clone());
     ScrubReports::new(move || {
         let state = node.state();
-        let calls: Vec<_> =
-            state.live_executors().map(|executor| ask(channels.clone(), executor.id.0.clone(), executor.url.clone())).collect();
+        let calls: Vec<_> = state
+            .live_executors()
+            .map(|executor| ask(channels.clone(), executor.id.0.clone(), executor.url.clone()))
+            .collect();
         Box::pin(join_all(calls))
     })
 }

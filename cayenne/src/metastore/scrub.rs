@@ -36,8 +36,9 @@ impl Metastore {
         (added, removed): (u64, Option<u64>),
         vector: &DeletionVector,
     ) -> Result<()> {
-        let encoded =
-            vector.encode(file).map_err(|source| Error::io("encode a deletion vector of", self.dir.join(file), source))?;
+        let encoded = vector
+            .encode(file)
+            .map_err(|source| Error::io("encode a deletion vector of", self.dir.join(file), source))?;
         let sql = "INSERT INTO deletion_vectors (file, added_generation, removed_generation, rows, positions, sha256)
                    VALUES (?1, ?2, ?3, ?4, ?5, ?6)
                    ON CONFLICT (file, added_generation) DO UPDATE SET rows = ?4, positions = ?5, sha256 = ?6";

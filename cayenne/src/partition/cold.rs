@@ -24,7 +24,8 @@ use crate::format::encoding::Checksum;
 use crate::format::layout;
 use crate::partition::{Inner, Partition};
 
-/// An object store for cold files. Cayenne never overwrites an object, and leaves deleting to the caller: see
+/// An object store for cold files. Only a [`Repair`](crate::Repair) overwrites an object, with the bytes it first had.
+/// Deleting is left to the caller: see
 /// [`cold_keys_in_use`](crate::cold_keys_in_use).
 #[async_trait]
 pub trait ColdStore: Debug + Send + Sync {
@@ -34,7 +35,7 @@ pub trait ColdStore: Debug + Send + Sync {
     /// Uploads bytes. Success means that the object is durable and complete.
     async fn put(&self, key: &str, bytes: Bytes) -> io::Result<()>;
 
-    /// Reads a range of an object, which is not empty.
+    /// Reads a range of an object, which is not empty. [`io::ErrorKind::NotFound`] if there is no such object.
     async fn read(&self, key: &str, range: Range<u64>) -> io::Result<Bytes>;
 }
 

@@ -4,6 +4,7 @@
 //! [`Partition::verify`], a fault does not mark the partition corrupt, so the caller can [repair](crate::Repair) the file
 //! while the partition is served.
 
+pub(crate) mod cold;
 mod direct;
 
 use std::io;
@@ -15,6 +16,7 @@ use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
+use crate::file::checked::BLOCK;
 use crate::file::data_file::DataFile;
 use crate::file::tail::damaged;
 use crate::lookup_index::run::{Place, Run};
@@ -36,6 +38,8 @@ pub trait ScrubPace: Send + Sync {
 pub enum FaultPart {
     /// Its bytes, on disk or in the metastore.
     Data,
+    /// Its object in the cold tier, which all replicas share.
+    ColdObject,
     /// A deletion vector.
     DeletionVector,
     /// An index run. A corrupt one is not used any more, and [`Partition::build_indexes`] replaces it.
@@ -97,11 +101,10 @@ impl Partition {
     }
 
     /// Makes [`damage`](Self::damage) report a file, as if a reader had found it corrupt. Does nothing, and answers `false`, if
-    /// only superseded versions have it.
+    /// only superseded versions have it, or it is cold.
     pub fn mark_corrupt(&self, id: Uuid) -> bool {
-        let Some(file) = self.inner.state.lock().living_files().find(|file| file.id == id).cloned() else {
-            return false;
-        };
+        let found = self.inner.state.lock().living_files().find(|file| file.id == id).cloned();
+        let Some(file) = found.filter(|file| file.cold().is_none()) else { return false };
         *self.inner.damage.lock() = Some(file);
         true
     }
@@ -132,6 +135,9 @@ impl FileScrub<'_> {
     }
 
     async fn data(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        if self.file.cold().is_some() {
+            return self.cold_object(faults).await;
+        }
         // One bad read proves nothing.
         let outcome = match self.read_data().await {
             Err(_) => self.read_data().await,
@@ -140,7 +146,23 @@ impl FileScrub<'_> {
         match outcome {
             Ok(false) => return Ok(false),
             Ok(true) => self.partition.inner.clear_damage(self.file.id),
+            // It was uploaded and removed meanwhile.
+            Err(_) if self.file.cold().is_some() => return self.cold_object(faults).await,
             Err(error) => faults.push(fault(FaultPart::Data, error)?),
+        }
+        Ok(true)
+    }
+
+    async fn cold_object(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        if !self.admit(self.file.summary.bytes.min(BLOCK as u64)).await {
+            return Ok(false);
+        }
+        // What was wrong with a local copy has gone with it.
+        self.partition.inner.clear_damage(self.file.id);
+        if let Some(object) = self.file.cold()
+            && let Err(error) = cold::probe(&self.partition.inner, &self.file, object).await
+        {
+            faults.push(fault(FaultPart::ColdObject, error)?);
         }
         Ok(true)
     }
@@ -273,7 +295,7 @@ fn scrub_run(inner: &Inner, file: &DataFile, definition: &str, run: &Arc<Run>) -
 /// Whether an error proves that stored bytes are wrong.
 fn is_corruption(error: &Error) -> bool {
     match error {
-        Error::Metastore { source: rusqlite::Error::InvalidColumnType(..), .. } => true,
+        Error::Metastore { source: rusqlite::Error::InvalidColumnType(..), .. } | Error::ColdFileCorrupt { .. } => true,
         Error::Metastore { source, .. } => {
             matches!(source.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
         }
@@ -298,7 +320,8 @@ mod tests {
 
     #[test]
     fn a_failed_read_is_not_corruption() {
-        let state = |errno: Errno| fault(FaultPart::Data, Error::io("read", "f", errno.into())).map(|fault| fault.state);
+        let state =
+            |errno: Errno| fault(FaultPart::Data, Error::io("read", "f", errno.into())).map(|fault| fault.state);
         assert!(state(Errno::MFILE).is_err() && state(Errno::NFILE).is_err());
         for errno in [Errno::IO, Errno::NOMEM, Errno::ACCESS, Errno::STALE] {
             assert_eq!(state(errno).unwrap(), FaultState::Unreadable, "{errno}");

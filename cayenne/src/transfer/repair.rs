@@ -1,7 +1,8 @@
 //! Replaces one corrupt or missing data file with a verified copy.
 //!
 //! A file never changes and has the same ID everywhere, so any replica or snapshot that has it will do, whatever its version.
-//! The copy is fetched into a scratch directory, checked against the recorded SHA-256, and only then renamed into place.
+//! The copy is fetched into a scratch directory, checked against the recorded SHA-256, and only then renamed into place, or
+//! uploaded if the file is cold.
 
 use std::fs;
 use std::io;
@@ -18,12 +19,14 @@ use super::install::InstallOptions;
 use super::source::{FileSource, read_file, read_range};
 use crate::error::{Error, Place, Result};
 use crate::failpoint::Step;
+use crate::file::data_file::DataFile;
 use crate::file::record::Storage;
 use crate::format::encoding::{Blob, Checksum};
 use crate::format::layout;
 use crate::manifest::partition::ManifestFile;
 use crate::metastore::Metastore;
 use crate::partition::{Inner, Partition};
+use crate::scrub::cold::probe;
 use crate::stats::DataSummary;
 
 /// Inside the partition's directory. Alignments and restores use `files/`, and may fetch the same file meanwhile.
@@ -37,6 +40,8 @@ pub struct Repair {
     file: ManifestFile,
     /// `None` if the partition cannot be opened.
     partition: Option<Partition>,
+    /// The file, if its object in the cold tier is to be replaced.
+    cold: Option<Arc<DataFile>>,
 }
 
 impl Repair {
@@ -49,6 +54,7 @@ impl Repair {
             place: Arc::clone(&inner.place),
             file: to_fetch(id, &file.summary, file.sha256),
             partition: Some(partition.clone()),
+            cold: file.cold().is_some().then_some(file),
         })
     }
 
@@ -68,7 +74,13 @@ impl Repair {
             };
             if let Some(id) = layout::file_id(&record.path).filter(|_| is_corrupt) {
                 let file = to_fetch(id, &record.summary, record.sha256);
-                repairs.push(Self { dir: dir.to_path_buf(), place: Arc::clone(&place), file, partition: None });
+                repairs.push(Self {
+                    dir: dir.to_path_buf(),
+                    place: Arc::clone(&place),
+                    file,
+                    partition: None,
+                    cold: None,
+                });
             }
         }
         Ok(repairs)
@@ -94,6 +106,9 @@ impl Repair {
         let (files, place) = (std::slice::from_ref(&self.file), Arc::clone(&self.place));
         let fetch = Fetch { dir: &scratch.0, files, place, source, options, alone: true };
         fetch.fetch(vec![Arc::new(self.file.clone())]).await?;
+        if let (Some(inner), Some(file)) = (&inner, &self.cold) {
+            return upload(inner, file, &scratch.0).await;
+        }
         let (dir, id) = (self.dir.clone(), self.file.id);
         let swap = tokio::task::spawn_blocking(move || match inner {
             Some(inner) => replace(&inner, &scratch.0, id),
@@ -117,15 +132,28 @@ fn to_fetch(id: Uuid, summary: &DataSummary, sha256: [u8; 32]) -> ManifestFile {
         added_generation: 0,
         sequence: 0,
         deleted: None,
+        cold: None,
     }
+}
+
+/// Under the same key, which every replica and reader knows.
+async fn upload(inner: &Inner, file: &DataFile, scratch: &Path) -> Result<()> {
+    let failed = |detail| Error::ColdUnavailable { place: Arc::clone(&inner.place), file: file.name.clone(), detail };
+    let (Some(tier), Some(cold)) = (inner.cold_tier(), file.cold()) else {
+        return Err(failed("its store is not known yet".to_owned()));
+    };
+    let (key, path) = (cold.object.data_key(), scratch.join(&file.name));
+    let uploaded = tier.store.put_file(&key, &path, file.summary.bytes, Checksum(file.sha256)).await;
+    uploaded.map_err(|error| failed(error.to_string()))?;
+    probe(inner, file, cold).await
 }
 
 fn replace(inner: &Inner, scratch: &Path, id: Uuid) -> Result<()> {
     inner.step(Step::InstallFiles)?;
-    // Garbage collection and closing take this lock, so the file cannot go in between and leave its copy behind.
+    // Garbage collection, offloading and closing take this lock, so the file cannot go in between and leave its copy behind.
     let mut metastore = inner.metastore.lock();
     inner.check_writable()?;
-    let Some(file) = inner.known_file(id) else { return Ok(()) };
+    let Some(file) = inner.known_file(id).filter(|file| file.cold().is_none()) else { return Ok(()) };
     if file.in_tail {
         let path = scratch.join(&file.name);
         let content = fs::read(&path).map_err(|source| Error::io("read", &path, source))?;
@@ -186,7 +214,9 @@ impl Partition {
     /// [`io::ErrorKind::NotFound`] if the partition has no such file; [`io::ErrorKind::InvalidData`] if it should have.
     pub async fn read_for_repair(&self, id: Uuid, range: Range<u64>) -> io::Result<Bytes> {
         match self.inner.known_file(id) {
-            Some(file) if file.in_tail => read_file(self.clone(), file, range).await.map_err(as_corrupt),
+            Some(file) if file.in_tail || file.cold().is_some() => {
+                read_file(self.clone(), file, range).await.map_err(as_corrupt)
+            }
             Some(_) => Self::read_closed_for_repair(self.dir(), id, range).await,
             None => Err(io::Error::new(io::ErrorKind::NotFound, "it does not have the file")),
         }
@@ -204,7 +234,7 @@ impl Partition {
 fn as_corrupt(error: io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     let is_corrupt = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
-        || cause.is_some_and(Error::is_damage);
+        || cause.is_some_and(|cause| cause.is_damage() || matches!(cause, Error::ColdFileCorrupt { .. }));
     if is_corrupt { io::Error::new(io::ErrorKind::InvalidData, error) } else { error }
 }
 

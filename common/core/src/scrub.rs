@@ -82,6 +82,8 @@ pub struct Finding {
 pub enum FindingKind {
     /// Its rows.
     Data,
+    /// Its object in the cold tier.
+    ColdObject,
     /// Its deleted positions.
     DeletionVector,
     /// A run of a secondary index.
@@ -94,6 +96,7 @@ impl FindingKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Data => "data",
+            Self::ColdObject => "cold_object",
             Self::DeletionVector => "deletion_vector",
             Self::Index => "index",
         }

@@ -73,14 +73,14 @@ use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+pub use self::scrub::ScrubOptions;
+pub(crate) use self::scrub::Scrubber;
 use self::slot::Slot;
 pub use self::{
     assignment::{Assignment, Assignments, Duty, Wanted},
     table_params::TableTuning,
     verify::verify_directory,
 };
-pub use self::scrub::ScrubOptions;
-pub(crate) use self::scrub::Scrubber;
 pub(crate) use self::{mailbox::Mailbox, seen::SeenFile};
 use crate::{fetch::Copies, lease::Lease, options::RestoreLimits, snapshots::Snapshots};
 

@@ -26,6 +26,7 @@ const SHORTEST_REST: Duration = Duration::from_millis(200);
 pub(super) fn kind_of(fault: &Fault) -> FindingKind {
     match fault.part {
         FaultPart::Data => FindingKind::Data,
+        FaultPart::ColdObject => FindingKind::ColdObject,
         FaultPart::DeletionVector => FindingKind::DeletionVector,
         FaultPart::Index => FindingKind::Index,
     }
@@ -84,11 +85,14 @@ impl Scrubber {
     pub(super) fn report(&self, slot: &Slot, file: Uuid, fault: &Fault) {
         let (state, detail, delay_ms) = match fault.state {
             FaultState::Corrupt => (FindingState::Repairing, "", 0),
+            // An outage of the store says nothing about a file.
+            FaultState::Unreadable if fault.part == FaultPart::ColdObject => return,
             // It may pass, so it is read again a little later.
             FaultState::Unreadable => (FindingState::Unreadable, "", 2000),
             FaultState::Repaired => (FindingState::Repaired, "rewritten from memory", 0),
         };
-        let finding = Finding { state, detail: detail.to_owned(), ..finding(slot, file, kind_of(fault), &fault.problem) };
+        let finding =
+            Finding { state, detail: detail.to_owned(), ..finding(slot, file, kind_of(fault), &fault.problem) };
         self.add(finding, delay_ms);
         if state == FindingState::Repaired {
             counter!(REPAIRS, "source" => "memory").increment(1);

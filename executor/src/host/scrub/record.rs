@@ -147,7 +147,8 @@ impl Record {
 
     /// Makes the open findings of a partition, or of one of its files, due. Answers whether there are any.
     pub(super) fn retry_now(&mut self, partition: PartitionId, file: Option<Uuid>) -> bool {
-        let is_meant = |f: &Finding| f.state.is_open() && f.partition == partition && file.is_none_or(|id| id == f.file);
+        let is_meant =
+            |f: &Finding| f.state.is_open() && f.partition == partition && file.is_none_or(|id| id == f.file);
         let mut any = false;
         for entry in self.entries.iter_mut().filter(|entry| is_meant(&entry.finding)) {
             (entry.due_ms, any) = (0, true);

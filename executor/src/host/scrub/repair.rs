@@ -27,8 +27,8 @@ use crate::{
 };
 
 /// A partition that is not served and has a replica, or all its commits in the object store, is being replaced already.
-/// Its files are repaired only if
-/// that has not happened after this many milliseconds, as when every replica has a corrupt file.
+/// Its files are repaired only if that has not happened after this many milliseconds, as when every replica has a corrupt
+/// file.
 const REPLACEMENT_MS: u64 = 20_000;
 const LONGEST_SLEEP: Duration = Duration::from_secs(600);
 
@@ -177,7 +177,13 @@ impl Scrubber {
         }
     }
 
-    async fn attempt_open(&self, slot: &Arc<Slot>, partition: &Partition, entry: &Entry, throttle: &Throttle) -> Outcome {
+    async fn attempt_open(
+        &self,
+        slot: &Arc<Slot>,
+        partition: &Partition,
+        entry: &Entry,
+        throttle: &Throttle,
+    ) -> Outcome {
         let (file, kind, was) = (entry.finding.file, entry.finding.kind, entry.finding.state);
         if kind == FindingKind::Index && was != FindingState::Unreadable {
             return Some(self.rebuild_index(partition));
@@ -202,13 +208,17 @@ impl Scrubber {
                 return Some(repaired("memory", "rewritten from memory".to_owned()));
             }
         }
-        if kind != FindingKind::Data {
+        if kind == FindingKind::ColdObject && failed == FindingState::Unreadable {
+            return Some((was, "the cold store is not available".to_owned()));
+        }
+        if !matches!(kind, FindingKind::Data | FindingKind::ColdObject) {
             return Some((failed, "the disk or the metastore fails".to_owned()));
         }
         let Some(repair) = Repair::of(partition, file) else { return resolved("the file is not used any more") };
         // The caches may still hold what the disk has lost.
         let once = InstallOptions { attempts: 1, in_flight: 1, ..InstallOptions::default() };
-        if was != FindingState::Unrepaired && repair.run(Arc::new(partition.clone()), &once).await.is_ok() {
+        let may_be_cached = kind == FindingKind::Data && was != FindingState::Unrepaired;
+        if may_be_cached && repair.run(Arc::new(partition.clone()), &once).await.is_ok() {
             return Some(repaired("memory", "rewritten from memory".to_owned()));
         }
         Some(self.replace(slot, &repair, failed).await)
@@ -259,7 +269,7 @@ impl Scrubber {
         (failed, reasons.join("; "))
     }
 
-    /// Reports the partition corrupt, as a reader would. `false` if only superseded versions have the file.
+    /// Reports the partition corrupt, as a reader would. `false` if only superseded versions have the file, or it is cold.
     fn give_up(&self, slot: &Slot, file: Uuid) -> bool {
         let is_marked = slot.partition().is_ok_and(|partition| partition.mark_corrupt(file));
         if is_marked {
