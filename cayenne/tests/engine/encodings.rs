@@ -100,3 +100,23 @@ async fn decimals_with_few_values_take_the_bits_of_a_code() {
     let bytes = check(Arc::new(values), &conditions).await;
     assert!(bytes < 1.5, "{bytes} bytes for one of 50 values");
 }
+
+#[tokio::test]
+async fn short_runs_of_wide_integers_are_stored_once() {
+    // Runs of 3.5 rows, of 32-bit values.
+    let key = |id: i64| {
+        let run = id * 2 / 7;
+        (run % 500 != 1).then(|| (random(run, 0) >> 32) as i64 - (1 << 31))
+    };
+    let (one, other) = (key(8_192).unwrap(), key(41_234).unwrap());
+    let conditions = [
+        format!("v = {one}"),
+        format!("v IN ({one}, {other})"),
+        "v < 0".into(),
+        "v % 40 = 3".into(),
+        "v IS NULL".into(),
+    ];
+    let conditions: Vec<&str> = conditions.iter().map(String::as_str).collect();
+    let bytes = check(Arc::new((0..ROWS).map(key).collect::<Int64Array>()), &conditions).await;
+    assert!(bytes < 2.5, "{bytes} bytes for 32 bits in runs");
+}
