@@ -3,7 +3,7 @@ use std::{fs, time::Duration};
 
 use ancho_common::error::ErrorKind;
 use ancho_integration::{run, turns, wait_until};
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use tokio::time::sleep;
 
 use super::{Capped, chained, joined, nested};
@@ -120,6 +120,18 @@ fn planning_ends_at_its_time_limit() {
     });
 }
 
+/// The clock ticks of CPU time that a process takes per second. A busy machine may stretch the sleep.
+async fn ticks_per_second(pid: u32) -> anyhow::Result<f64> {
+    let ticks = || -> anyhow::Result<f64> {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+        let fields = stat.rsplit_once(')').context("no name")?.1.split_whitespace();
+        fields.skip(11).take(2).map(|field| Ok(field.parse::<f64>()?)).sum()
+    };
+    let (start, before) = (std::time::Instant::now(), ticks()?);
+    sleep(Duration::from_secs(1)).await;
+    Ok((ticks()? - before) / start.elapsed().as_secs_f64())
+}
+
 /// Whether a thread of a process is runnable for a whole second. Its CPU time would depend on the machine's other work.
 async fn is_computing(pid: u32) -> anyhow::Result<bool> {
     let mut threads: Vec<_> = fs::read_dir(format!("/proc/{pid}/task"))?.collect::<Result<_, _>>()?;
@@ -143,7 +155,12 @@ fn planning_ends_when_the_client_has_left() {
         let busy = || async { Ok(is_computing(scheduler).await?.then_some(())) };
         wait_until("the scheduler plans", Duration::from_secs(60), busy).await?;
         drop(connection);
-        let idle = || async { Ok((!is_computing(scheduler).await?).then_some(())) };
+        // A starved planner takes few ticks too, and work that moves between threads keeps none of them runnable.
+        let idle = || async {
+            let (is_busy, ticks) = tokio::try_join!(is_computing(scheduler), ticks_per_second(scheduler))?;
+            ensure!(!is_busy && ticks < 8.0, "{ticks:.1} ticks a second; a thread stays runnable: {is_busy}");
+            Ok(Some(()))
+        };
         wait_until("the scheduler is idle", Duration::from_secs(60), idle).await?;
         t.finish().await
     });
