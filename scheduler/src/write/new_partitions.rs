@@ -77,7 +77,7 @@ impl Writer {
             return None;
         }
         let partitioner = self.partitioners.of(table).ok()?;
-        if partitioner.enumerated_keys().is_some_and(|keys| keys.len() <= MAX_PARTITIONS) {
+        if partitioner.enumerated_key_count().is_some_and(|keys| keys <= MAX_PARTITIONS) {
             return None;
         }
         let error = MissingKeys::default().add(table, &partitioner, rows).err()?;

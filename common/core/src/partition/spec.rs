@@ -151,12 +151,10 @@ impl Partitioner {
     /// buckets if all expressions are buckets.
     #[must_use]
     pub fn enumerated_keys(&self) -> Option<Vec<PartitionKey>> {
+        self.enumerated_key_count()?;
         let mut keys = vec![PartitionKey::default()];
         for expr in &self.expressions {
             let Kind::Bucket(n) = expr.kind else { return None };
-            if keys.len().saturating_mul(n as usize) > MAX_ENUMERATED {
-                return None;
-            }
             keys = keys
                 .iter()
                 .flat_map(|k| {
@@ -169,6 +167,15 @@ impl Partitioner {
                 .collect();
         }
         Some(keys)
+    }
+
+    /// How many [`enumerated_keys`](Self::enumerated_keys) there are, without building them.
+    #[must_use]
+    pub fn enumerated_key_count(&self) -> Option<usize> {
+        self.expressions.iter().try_fold(1_usize, |count, expr| {
+            let Kind::Bucket(n) = expr.kind else { return None };
+            count.checked_mul(n as usize).filter(|count| *count <= MAX_ENUMERATED)
+        })
     }
 
     /// Values of each expression for the rows of a batch.

@@ -167,7 +167,7 @@ fn validation_ties_the_primary_key_to_the_partition_columns() {
     };
     assert!(table(&["s"]).validate().unwrap_err().message.contains("must contain column \"k\""));
     for key in [&[][..], &["k"], &["s", "k"]] {
-        assert_eq!(table(key).validate().unwrap().enumerated_keys().unwrap().len(), 2);
+        assert_eq!(table(key).validate().unwrap().enumerated_key_count(), Some(2));
     }
     let bad = NewTable { partition_spec: PartitionSpec::new(vec!["nope".into()]), partitions: vec![], ..table(&[]) };
     assert_eq!(bad.validate().unwrap_err().kind, ErrorKind::Invalid);
