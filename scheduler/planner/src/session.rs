@@ -193,6 +193,7 @@ impl Sessions {
         }
         base.register_expr_planner(workarounds::time::expr_planner())?;
         base.register_expr_planner(workarounds::sort_keys::expr_planner())?;
+        base.register_expr_planner(ancho_sql::ast::booleans::expr_planner())?;
         for aggregate in aggregates() {
             base.register_udaf(aggregate)?;
         }

@@ -26,8 +26,8 @@ use datafusion::{
 
 use crate::{
     ast::{
-        calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets, inner_values,
-        join_using, named_windows, output_names, row_values, shorthands, time_forms,
+        booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
+        inner_values, join_using, named_windows, output_names, row_values, shorthands, time_forms,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
@@ -81,6 +81,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("sort_keys", Pass::Bound(separate_sort_keys)),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
+    ("booleans", Pass::Bound(|sql, _| done(|| booleans::mark(sql)))),
     // After the others, which would work on each copy of a key.
     ("grouping_sets", Pass::Bound(|sql, _| grouping_sets::expand(sql))),
     ("limit_plan", Pass::Plan(limits::admit_plan)),

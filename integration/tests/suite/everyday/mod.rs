@@ -1,4 +1,5 @@
 //! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.
+mod booleans;
 mod catalog;
 mod constraints;
 mod sessions;

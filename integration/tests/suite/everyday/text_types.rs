@@ -36,7 +36,7 @@ async fn outcome(client: &Client, sql: &str) -> Result<String> {
 }
 
 /// Runs statements, each with its values or a part of its error.
-async fn check(client: &Client, steps: &[(&str, Result<&str, &str>)]) -> Result<()> {
+pub(super) async fn check(client: &Client, steps: &[(&str, Result<&str, &str>)]) -> Result<()> {
     let mut failures = Vec::new();
     for (sql, expected) in steps {
         match (outcome(client, sql).await, *expected) {

@@ -1,4 +1,5 @@
 //! Rewrites of syntax trees into forms that DataFusion plans correctly.
+pub mod booleans;
 pub mod calls;
 pub mod case_in_values;
 pub mod casts;

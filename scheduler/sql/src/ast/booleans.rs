@@ -1,0 +1,155 @@
+//! A string literal that meets a boolean is a boolean, as in `flag = 'true'` or `flag IN ('t', 'no')`.
+//!
+//! DataFusion refuses such operands while it plans, and offers a hook only for binary operators. So [`mark`] makes each other
+//! form the operand of an operator, which the hook takes away again.
+use std::{ops::ControlFlow, sync::Arc};
+
+use ancho_common::{
+    error::{Condition, Error},
+    expressions::compares,
+    walk::Walk,
+};
+use arrow::{compute::kernels::cast::cast_single_string_to_boolean_default as read_boolean, datatypes::DataType};
+use datafusion::{
+    common::DFSchema,
+    error::Result,
+    logical_expr::{
+        Expr as Planned, ExprSchemable, lit,
+        planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
+        sqlparser::ast::{
+            BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query, Value, VisitorMut,
+        },
+    },
+};
+
+use crate::syntax::function_name;
+
+const MARK: &str = "__ancho_booleans";
+/// Functions whose arguments have one type.
+const CHOICES: [&str; 6] = ["coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
+
+/// Marks the forms in queries that have a literal which may be a boolean.
+pub(crate) fn mark(statement: &mut impl Walk) {
+    let _ = statement.walk_mut(&mut Marker { queries: 0 });
+}
+
+/// Plans comparisons of booleans with strings, and the marked forms.
+#[must_use]
+pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+    Arc::new(Booleans)
+}
+
+struct Marker {
+    /// Around the expression. Those outside, such as defaults, are stored as text.
+    queries: usize,
+}
+
+impl VisitorMut for Marker {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.queries += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.queries -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if self.queries > 0 && has_candidate(expr) {
+            let left = Box::new(std::mem::replace(expr, Expr::value(Value::Null)));
+            let right = Box::new(Expr::value(Value::Null));
+            *expr = Expr::BinaryOp { left, op: BinaryOperator::Custom(MARK.to_owned()), right };
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn has_candidate(expr: &Expr) -> bool {
+    match expr {
+        Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => spells_boolean(a) || spells_boolean(b),
+        Expr::Between { expr, low, high, .. } => spells_boolean(expr) || spells_boolean(low) || spells_boolean(high),
+        Expr::InList { expr, list, .. } => spells_boolean(expr) || list.iter().any(spells_boolean),
+        Expr::Case { operand, conditions, else_result, .. } => {
+            operand.as_deref().into_iter().chain(else_result.as_deref()).any(spells_boolean)
+                || conditions.iter().any(|when| spells_boolean(&when.condition) || spells_boolean(&when.result))
+        }
+        Expr::Function(call) if function_name(call).is_some_and(|name| CHOICES.contains(&name.as_str())) => {
+            let FunctionArguments::List(list) = &call.args else { return false };
+            list.args.iter().any(|a| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(a)) if spells_boolean(a)))
+        }
+        _ => false,
+    }
+}
+
+fn spells_boolean(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) => spells_boolean(inner),
+        Expr::Value(value) => matches!(&value.value, Value::SingleQuotedString(text) if read_boolean(text).is_some()),
+        _ => false,
+    }
+}
+
+#[derive(Debug)]
+struct Booleans;
+
+impl ExprPlanner for Booleans {
+    fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
+        use BinaryOperator::{And, Custom, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or, Spaceship};
+        match &raw.op {
+            Custom(name) if name == MARK => {
+                adapt(&mut raw.left, schema)?;
+                return Ok(PlannerResult::Planned(raw.left));
+            }
+            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship | And | Or => {
+                unify(vec![&mut raw.left, &mut raw.right], schema)?;
+            }
+            _ => {}
+        }
+        Ok(PlannerResult::Original(raw))
+    }
+}
+
+fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {
+    match expr {
+        Planned::BinaryExpr(pair) if compares(pair.op) => unify(vec![pair.left.as_mut(), pair.right.as_mut()], schema),
+        Planned::Between(range) => unify(vec![range.expr.as_mut(), range.low.as_mut(), range.high.as_mut()], schema),
+        Planned::InList(list) => unify(list.list.iter_mut().chain([list.expr.as_mut()]).collect(), schema),
+        Planned::ScalarFunction(call) => unify(call.args.iter_mut().collect(), schema),
+        // A function that was called by another of its names.
+        Planned::Alias(alias) => adapt(&mut alias.expr, schema),
+        Planned::Case(case) => {
+            let whens = case.when_then_expr.iter_mut().map(|(when, _)| when.as_mut());
+            unify(whens.chain(case.expr.as_deref_mut()).collect(), schema)?;
+            let results = case.when_then_expr.iter_mut().map(|(_, then)| then.as_mut());
+            unify(results.chain(case.else_expr.as_deref_mut()).collect(), schema)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Makes the string literals booleans if the other operands are, apart from `NULL`s.
+fn unify(operands: Vec<&mut Planned>, schema: &DFSchema) -> Result<()> {
+    let (literals, others): (Vec<_>, Vec<_>) = operands.into_iter().partition(|operand| text_of(operand).is_some());
+    if literals.is_empty() {
+        return Ok(());
+    }
+    let mut types = others.iter().map(|other| other.get_type(schema).ok()).filter(|t| *t != Some(DataType::Null));
+    if types.next() != Some(Some(DataType::Boolean)) || types.any(|t| t != Some(DataType::Boolean)) {
+        return Ok(());
+    }
+    for literal in literals {
+        let text = text_of(literal).unwrap_or_default();
+        let Some(value) = read_boolean(text) else {
+            return Err(Error::invalid(format!("'{text}' cannot be read as Boolean")).with(Condition::BadCast).into());
+        };
+        *literal = lit(value);
+    }
+    Ok(())
+}
+
+fn text_of(expr: &Planned) -> Option<&str> {
+    expr.as_literal()?.try_as_str()?
+}
