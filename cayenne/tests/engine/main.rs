@@ -35,6 +35,7 @@ mod replicas;
 mod resources;
 mod roundtrip;
 mod same_rows;
+mod scrub;
 mod small_writes;
 mod statistics;
 mod tail;

@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use crate::gate;
 use crate::harness::{comparison, data_files, identity, rewrite, row_ids, run, stage_update};
+use crate::scrub::{corrupt, path_of, repair_with, scrub};
 
 const RUNS: u64 = 100;
 const QUICK_RUNS: u64 = 15;
@@ -48,6 +49,8 @@ enum Op {
     Index,
     /// Something is published while files are rewritten.
     RewriteRace,
+    /// A file is corrupted, found and repaired.
+    Scrub,
     Pin,
     CollectGarbage,
     Restart,
@@ -67,6 +70,7 @@ const OPS: &[(u64, Op)] = &[
     (4, Op::Compact),
     (2, Op::Index),
     (3, Op::RewriteRace),
+    (4, Op::Scrub),
     (3, Op::Pin),
     (3, Op::CollectGarbage),
     (3, Op::Restart),
@@ -289,6 +293,7 @@ impl World {
                 self.partition().build_indexes(&resources).await.map(|_| ())
             }
             Op::RewriteRace => self.rewrite_race().await,
+            Op::Scrub => self.scrub().await,
             Op::Pin => {
                 if self.pins.len() >= 3 {
                     let index = self.below(3) as usize;
@@ -358,6 +363,29 @@ impl World {
             }
             other => other,
         }
+    }
+
+    /// The scrub finds exactly the file that was corrupted, in whichever version it is.
+    async fn scrub(&mut self) -> cayenne::Result<()> {
+        let partition = self.partition();
+        assert_eq!(scrub(&partition).await?, [], "nothing is corrupt");
+        let mut files = partition.files_to_scrub();
+        files.retain(|id| path_of(&self.dir, *id).exists());
+        // A failed step may leave the local copy of a cold file.
+        if files.is_empty() || self.litter {
+            return Ok(());
+        }
+        let id = files[self.below(files.len() as u64) as usize];
+        let path = path_of(&self.dir, id);
+        let saved = std::fs::read(&path).unwrap();
+        corrupt(&path, self.below(1 << 20));
+        assert_eq!(scrub(&partition).await.unwrap(), [(id, cayenne::FaultPart::Data, cayenne::FaultState::Corrupt)]);
+        let repaired = repair_with(&partition, id, &saved).await;
+        if repaired.is_err() {
+            std::fs::write(&path, &saved).unwrap();
+        }
+        assert!(std::fs::read(&path).unwrap() == saved);
+        repaired
     }
 
     fn some_files(&mut self) -> (PinnedVersion, Vec<Uuid>) {

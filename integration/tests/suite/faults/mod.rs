@@ -4,6 +4,7 @@ mod journals;
 pub(crate) mod ledger;
 mod model;
 mod replicas;
+mod scrub;
 mod serializable;
 mod series;
 
