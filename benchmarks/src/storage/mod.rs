@@ -10,6 +10,7 @@ mod cluster;
 mod lookups;
 pub(crate) mod peer;
 mod report;
+mod scrub;
 mod sections;
 pub(crate) mod tables;
 mod transactions;

@@ -28,4 +28,9 @@ pub const SECTIONS: &[Section] = &[
         about: "Serializable transactions on disjoint keys, beside snapshot isolation",
         run: |bench| Box::pin(super::transactions::run(bench)),
     },
+    Section {
+        name: "scrub",
+        about: "Scans while the scrub reads at its default rate, beside scans without it",
+        run: |bench| Box::pin(super::scrub::run(bench)),
+    },
 ];
