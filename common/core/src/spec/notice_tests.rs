@@ -47,7 +47,7 @@ const MOOT: &[Case] = &[
     ("cayenne_file_path", "/nvme/data", "gs://bucket/data"),
     ("cayenne_filter_propagation", "enabled", "on"),
     ("cayenne_footer_cache_mb", "64", "big"),
-    ("cayenne_force_view_types", "FALSE", "yes"),
+    ("cayenne_force_view_types", "On", "maybe"),
     ("cayenne_metadata_dir", "file:///nvme/meta", "s3://bucket/meta"),
     ("cayenne_optimizer_rules", "one_rule, another", "a,,b"),
     ("cayenne_segment_cache_mb", "0", "-1"),
@@ -192,8 +192,10 @@ fn a_dataset_that_appends_often_is_compacted_sooner() {
 fn keys_that_promise_less_than_their_names_say_so() {
     let conflict = ["drop", "upsert", "upsert_dedup", "upsert_dedup_by_row_id"]
         .map(|action| (format!("primary_key: k, on_conflict: {{k: {action}}}"), "the newest by `time_column`"));
-    for (keys, words) in conflict.into_iter().chain([("indexes: {v: unique}".to_owned(), "declare a primary_key")]) {
-        let (_, warnings) = read(&yaml("", "", &keys));
+    let others =
+        [("indexes: {v: unique}", "declare a primary_key"), ("retention_period: 1d", "hidden, but not deleted")];
+    for (keys, words) in conflict.into_iter().chain(others.map(|(keys, words)| (keys.to_owned(), words))) {
+        let (_, warnings) = read(&yaml("", "time_column: at", &keys));
         assert!(warnings.len() == 1 && warnings[0].contains(words), "{keys}: {warnings:?}");
     }
 }
@@ -226,6 +228,9 @@ fn what_cannot_work_is_refused_at_its_key() {
             "{warnings:?}"
         );
     }
-    let problems = ClusterSpec::parse("datasets: [{name: t, from: 'mysql:t', acceleration: {refresh_mode: changes}}]");
-    assert!(problems.unwrap_err().iter().any(|problem| problem.message.contains("`debezium:`")));
+    for from in ["mysql:t", "mongodb:t", "cdc:t"] {
+        let yaml = format!("datasets: [{{name: t, from: '{from}', acceleration: {{refresh_mode: changes}}}}]");
+        let problems = ClusterSpec::parse(&yaml).unwrap_err();
+        assert!(problems.iter().any(|problem| problem.message.contains("debezium:")), "{problems:?}");
+    }
 }

@@ -95,7 +95,9 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 fn check_boolean(text: &str) -> Result<(), String> {
-    let valid = ["true", "false"].iter().any(|word| word.eq_ignore_ascii_case(text));
+    // The format takes any other word than `false` for true.
+    let words = ["true", "false", "1", "0", "yes", "no", "on", "off", "enabled", "disabled"];
+    let valid = words.iter().any(|word| word.eq_ignore_ascii_case(text));
     if valid { Ok(()) } else { Err(format!("`{text}` is not possible here: write `true` or `false`")) }
 }
 
