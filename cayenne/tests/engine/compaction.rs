@@ -93,6 +93,21 @@ async fn small_files_become_one_and_nothing_else_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trigger_ends_after_its_passes_and_leaves_other_files_in_place() {
+    let dir = TempDir::new().unwrap();
+    let mut options = eager();
+    (options.compaction.max_levels, options.compaction.max_files_per_pick) = (2, 2);
+    let partition = numbered(&dir, options, 10, 100).await;
+    let files = || Vec::from_iter(partition.pin(None).unwrap().data_files().iter().map(|file| file.id));
+    let before = files();
+    let report = partition.compact(&resources()).await.unwrap();
+    assert_eq!((report.passes, report.files_in, report.files_out), (2, 4, 2));
+    assert!(files().iter().filter(|id| before.contains(id)).count() >= 6);
+    assert_eq!(partition.compact(&resources()).await.unwrap().passes, 2, "work was left");
+    assert_eq!(ids(&partition, None).await, Vec::from_iter(0..1_000));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleted_rows_are_no_longer_stored() {
     let dir = TempDir::new().unwrap();
     let partition = numbered(&dir, eager(), 3, 1_000).await;

@@ -14,7 +14,7 @@ use cayenne::{
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, InListExpr, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, InListExpr, Literal};
 use datafusion::physical_plan::displayable;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -93,6 +93,38 @@ fn run_files(dir: &Path) -> BTreeSet<String> {
 
 fn text(value: &str) -> ScalarValue {
     ScalarValue::Utf8View(Some(value.to_owned()))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_says_why_it_uses_no_index() {
+    type Expr = Arc<dyn PhysicalExpr>;
+    let dir = TempDir::new().unwrap();
+    let schema = Arc::new(Schema::new(vec![Field::new("a", DataType::Int32, false)]));
+    let options = PartitionOptions { indexes: names(&[&["a"]]), ..PartitionOptions::default() };
+    let partition = Partition::create(dir.path(), identity(), Arc::clone(&schema), options).unwrap();
+    let values = Int32Array::from_iter_values(std::iter::repeat_n(1, 1_000_000).chain([2, 3]));
+    let batch = RecordBatch::try_new(Arc::clone(&schema), vec![Arc::new(values)]).unwrap();
+    put(&partition, WriteMode::Append, &[batch]).await;
+
+    let value = |value: ScalarValue| -> Expr { Arc::new(Literal::new(value)) };
+    let cast = |expr: Expr, to: DataType| -> Expr { Arc::new(CastExpr::new(expr, to, None)) };
+    let compare = |left: Expr, operator, right: Expr| -> Expr { Arc::new(BinaryExpr::new(left, operator, right)) };
+    let (a, narrow, wide) = (|| column(&schema, "a"), || value(2_i32.into()), || value(2_i64.into()));
+    let negated: Expr = Arc::new(InListExpr::try_new(a(), vec![narrow()], true, &schema).unwrap());
+    for (predicate, expected) in [
+        (compare(a(), Operator::Eq, cast(wide(), DataType::Int32)), "candidate_rows=1"),
+        (one_of(&schema, "a", &[2_i32.into(), 3_i32.into()]), "candidate_rows=2"),
+        (compare(cast(a(), DataType::Int64), Operator::Eq, wide()), "reason=no_key_pinned"),
+        (compare(a(), Operator::GtEq, narrow()), "reason=no_key_pinned"),
+        (negated, "reason=no_key_pinned"),
+        (one_of(&schema, "a", &[1_i32.into(), 2_i32.into()]), "reason=too_many_candidates"),
+        (compare(a(), Operator::Eq, wide()), "reason=value_not_indexable"),
+    ] {
+        let request = ScanRequest { predicates: vec![Arc::clone(&predicate)], ..ScanRequest::default() };
+        let plan = scan(&[partition.pin(None).unwrap()], &request).unwrap();
+        let plan = displayable(plan.as_ref()).indent(true).to_string();
+        assert!(plan.contains(expected), "{predicate}: {expected} is not in {plan}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -185,6 +185,23 @@ mod tests {
         assert_eq!(mirrors.sweep(&state, at(now)).len(), 1);
     }
 
+    #[tokio::test]
+    async fn only_a_poll_that_loaded_the_head_keeps_its_tag() {
+        let memory = std::sync::Arc::new(object_store::memory::InMemory::new());
+        let store = ancho_common::snapshot::SnapshotStore::bucket(memory, "p".into(), "memory".into());
+        store.write("head", "x".into()).await.unwrap();
+        let tag = store.read_versioned("head").await.unwrap().map(|(_, tag)| tag);
+        let (mut state, mut mirrors, mut now) = (ClusterState::default(), Mirrors::default(), Instant::now());
+        wait_for(&mut state, &spec("10s"));
+        let mut look = mirrors.sweep(&state, now).pop().unwrap();
+        for (found, is_sent) in [(Err(()), false), (Ok(tag), true), (Ok(None), false)] {
+            mirrors.ended(&look, found, now);
+            now += Duration::from_secs(10);
+            look = mirrors.sweep(&state, now).pop().unwrap();
+            assert_eq!(look.known.is_some(), is_sent);
+        }
+    }
+
     #[test]
     fn an_event_for_its_head_makes_a_mirror_due_also_during_a_check() {
         let yaml = "datasets: [{from: 's3://b/p/', name: t, \

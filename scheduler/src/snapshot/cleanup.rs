@@ -231,6 +231,16 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_pinned_snapshot_whose_objects_are_gone_stays_pinned() {
+        let (store, mut head, now) = three().await;
+        head.pin(Uuid::from_u128(1)).unwrap();
+        store.write(&names::head(FOLDER), head.encode().unwrap().into()).await.unwrap();
+        store.remove(&names::file(FOLDER, Uuid::from_u128(11))).await.unwrap();
+        clean(&store, FOLDER, now, GRACE).await.unwrap();
+        assert_eq!(head_of(&store, FOLDER).await.unwrap().unwrap(), head);
+    }
+
+    #[tokio::test]
     async fn snapshots_of_a_dropped_table_go_after_their_retention_unless_one_is_pinned() {
         let (store, mut head, now) = three().await;
         let mut state = ClusterState::default();

@@ -144,6 +144,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
+    use crate::snapshot::store::{Look, ObjectVersion};
 
     /// A store on an S3 server that answers with the status that `answer` gives.
     async fn store(answer: impl Fn(&Request) -> StatusCode + Clone + Send + Sync + 'static) -> SnapshotStore {
@@ -182,6 +183,18 @@ mod tests {
         for _ in 0..4 {
             store.write("head", "x".into()).await.unwrap();
         }
+    }
+
+    #[tokio::test]
+    async fn a_poll_sends_the_last_tag_and_gets_no_body() {
+        let store = store(|request| match request.headers().get("if-none-match") {
+            Some(tag) if tag == "\"1\"" => StatusCode::NOT_MODIFIED,
+            _ => StatusCode::FORBIDDEN,
+        })
+        .await;
+        let version = ObjectVersion(object_store::UpdateVersion { e_tag: Some("\"1\"".to_owned()), version: None });
+        assert_eq!(store.read_if_changed("head", Some(&version)).await.unwrap(), Look::Same);
+        assert!(store.read_if_changed("head", None).await.is_err(), "the server refuses other reads");
     }
 
     #[tokio::test]

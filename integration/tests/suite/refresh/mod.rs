@@ -8,6 +8,7 @@ mod indexes;
 mod lake;
 mod loads;
 mod mysql;
+mod outages;
 mod postgres;
 mod replication;
 mod scheduling;

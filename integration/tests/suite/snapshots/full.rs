@@ -1,5 +1,12 @@
-//! Snapshots in Azure's emulator, compaction before a snapshot, and a pin that finds no room. Only in `make test-full`.
-use ancho_integration::{client::first_column, cluster::processes::ProcessBuilder, run, turns};
+//! Snapshots in Azure's emulator, compaction before a snapshot, and pins that are refused. Only in `make test-full`.
+use ancho_integration::{
+    client::first_column,
+    cluster::processes::ProcessBuilder,
+    object_store::S3Server,
+    run,
+    store_proxy::{Fault, StoreProxy},
+    turns,
+};
 use anyhow::ensure;
 
 use super::{
@@ -82,6 +89,41 @@ fn a_snapshot_compacts_first_and_a_pin_without_room_leaves_the_live_rows_served(
         cluster.wait_ready().await?;
         fails(ancho(&cluster, &pin).await, "free")?;
         ensure!(rows(&client, "d").await? == 20);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn each_pin_probes_the_store_but_a_restore_does_not_and_a_restart_downloads_nothing() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let server = S3Server::start().await?;
+        let proxy = StoreProxy::start(&server.address()).await?;
+        let builder = ProcessBuilder::default().executors(1).partition_wait(PATIENCE);
+        let mut cluster = builder.s3(&server, &proxy.endpoint()).start().await?;
+        let client = cluster.client(0)?;
+        fill(&client, "t", 100, &format!(" WITH (snapshots_location = 's3://{}/p')", S3Server::BUCKET)).await?;
+        client.update("CREATE SNAPSHOT OF t").await?;
+        let id = first_column(&client.query("SELECT snapshot_id FROM system.snapshots").await?)?.concat();
+        let (pin, expected) = (format!("PIN SNAPSHOT '{id}' OF t"), contents(&client, "t").await?);
+        let head = async || server.read("p/v1/dataset=t/metadata.json").await;
+        let before = head().await?;
+
+        // The store has passed the probe before. The unpin would change nothing.
+        proxy.set(Fault::IgnoresConditions);
+        for sql in [pin.as_str(), "UNPIN SNAPSHOT OF t"] {
+            fails(client.update(sql).await, "does not keep the conditions")?;
+        }
+        ensure!(head().await? == before);
+        wipe(&mut cluster, 0).await?;
+        ensure!(contents(&client, "t").await? == expected);
+        proxy.set(Fault::None);
+        ensure!(client.update(&pin).await? == 100);
+
+        proxy.set(Fault::Down);
+        cluster.kill_executor(0)?;
+        cluster.start_executor(0)?;
+        ensure!(contents(&client, "t").await? == expected);
         cluster.stop().await
     });
 }

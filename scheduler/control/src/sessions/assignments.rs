@@ -360,11 +360,13 @@ mod tests {
         keyed.params.insert(DELETION_MODE.into(), "position".into());
         assert!(!by_key(&keyed));
 
+        keyed.params.clear();
         for (mode, interval) in [("full", Some("0")), ("append", None), ("changes", Some("10000"))] {
             let dataset = serde_json::json!({"definition": "", "from": "", "refresh_mode": mode});
             keyed.dataset = Some(serde_json::from_value(dataset).unwrap());
             let params: serde_json::Value = serde_json::from_str(&params_json(&keyed)).unwrap();
             assert_eq!(params[COMPACTION_INTERVAL].as_str(), interval, "{mode}");
+            assert_eq!(by_key(&keyed), mode == "changes", "{mode}");
             for trigger in ["cayenne_compaction_trigger_files", "cayenne_compaction_trigger_protected_snapshots"] {
                 assert_eq!(params[trigger].as_str(), (mode == "changes").then_some("4"), "{mode}");
             }

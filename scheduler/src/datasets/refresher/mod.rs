@@ -90,3 +90,22 @@ impl Specs {
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overwritten_file_is_retried_and_a_corrupt_one_is_not() {
+        for (error, expected) in [
+            (
+                Error::conflict("a.parquet was changed or removed while it was read"),
+                ("object_generation_changed", true),
+            ),
+            (Error::invalid("a.parquet cannot be read as Parquet: no footer"), ("parquet_decode", false)),
+            (Error::unavailable("no answer"), ("unavailable", true)),
+        ] {
+            assert_eq!((metrics::reason(&error), is_transient(&error)), expected, "{error}");
+        }
+    }
+}
