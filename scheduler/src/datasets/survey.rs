@@ -1,11 +1,11 @@
 //! What an append has received for a table with a key, found before its rows are compared with the stored ones.
-use ancho_common::error::Error;
+use ancho_common::{error::Error, exact::sum::checked_sum};
 use ancho_connectors::filters::TimeColumn;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
-    common::{Column, JoinType, ScalarValue},
-    functions_aggregate::expr_fn::{count, max, sum},
+    common::{JoinType, ScalarValue},
+    functions_aggregate::expr_fn::{count, max},
     functions_window::expr_fn::rank,
     logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
 };
@@ -63,6 +63,8 @@ impl Surveyor<'_> {
     ) -> PlanResult<Survey> {
         let (time, key) = (self.time, Vec::from_iter(self.key.iter().map(ident)));
         let number = |condition: Expr| cast(condition, DataType::Int64);
+        // Executors find functions by name, and their `sum` has another state than DataFusion's.
+        let sum = |values: Expr| checked_sum().call(vec![values]);
         let is_in_key = key.contains(&time.column());
         let key_and_time = key.iter().cloned().chain((!is_in_key).then(|| time.column()));
         let wanted = self.undeleted.map_or(lit(1_i64), |undeleted| number(undeleted.clone()));
@@ -77,8 +79,9 @@ impl Surveyor<'_> {
             older = is_older(time.value(), ident(STORED_TIME)).is_true();
             if among_themselves {
                 let place = rank().partition_by(key.clone()).order_by(vec![time.value().sort(false, false)]).build()?;
-                older = older.or(Expr::Column(Column::from_name(place.schema_name().to_string())).gt(lit(1_u64)));
+                let index = groups.schema().fields().len();
                 groups = groups.window([place])?;
+                older = older.or(Expr::from(groups.schema().qualified_field(index)).gt(lit(1_u64)));
             }
         }
         let totals = [
