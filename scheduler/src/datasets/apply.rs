@@ -230,6 +230,9 @@ impl<'a> Applier<'a> {
             Box::pin(append::check_columns(spec, source, &required, table)).await?;
         }
         let change = decided?;
+        if let Some(table) = former.filter(|_| change == Change::Replaced && stores_rows(spec)) {
+            tracing::info!(dataset = spec.name, reason = request.rebuild_reason(table), "rebuilding the dataset");
+        }
         if let Some(table) = former.filter(|_| change == Change::Replaced && !request.unserved) {
             self.keep_last(table, spec).await?;
         }

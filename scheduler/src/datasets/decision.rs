@@ -107,6 +107,22 @@ impl Request<'_> {
         })
     }
 
+    /// Why `table` is [replaced](Change::Replaced), for the log.
+    pub(super) fn rebuild_reason(&self, table: &Table) -> String {
+        let acceleration = &self.spec.acceleration;
+        let params = self.spec.table_params_for(self.columns);
+        let reasons = [
+            (acceleration.recreate, "it has `mode: file_create`"),
+            (table.primary_key != acceleration.primary_key, "`primary_key` changed"),
+            (table.partition_spec != acceleration.partition_spec(), "`partition_by` changed"),
+            (self.has_more_columns || mismatch(&table.schema.0, self.columns).is_some(), "its columns changed"),
+            (fixed_difference(&table.params, &params).is_some(), "a parameter changed that cannot change in place"),
+            (self.unserved, "a partition is unavailable"),
+        ];
+        let found = Vec::from_iter(reasons.into_iter().filter_map(|(holds, reason)| holds.then_some(reason)));
+        if found.is_empty() { "its mode changed".to_owned() } else { found.join("; ") }
+    }
+
     fn full_load(&self, dataset: &Dataset, same: bool) -> Change {
         let is_current = !self.refresh && !self.spec.follows_changes() && dataset.refreshed_at_ms.is_some();
         match same {
