@@ -24,6 +24,7 @@
 //! |---|---|
 //! | [`transfer`] | copies of versions and staged writes, for replicas and snapshots |
 //! | `scrub` | rereads files at a limited rate, to find corrupt ones |
+//! | `aggregate` | maintained aggregates: the partial aggregates of each data file, in memory |
 //! | `analyze` | merges the sketches and samples of files for the optimizer, and computes missing ones |
 //! | `compaction` | rewrites files and builds missing indexes |
 //! | `write` | stages and publishes writes, transactions and schema changes; replaces files |
@@ -45,6 +46,7 @@
 //! The crate knows nothing of other nodes. `OVERVIEW.md` beside this file's folder describes the layout, the
 //! write and read paths and what happens after a crash. Start reading at [`Partition`], then [`StagedWriter`], then [`scan`].
 
+mod aggregate;
 mod analyze;
 mod cache;
 mod compaction;
@@ -72,6 +74,7 @@ mod tests;
 pub mod transfer;
 mod write;
 
+pub use aggregate::{AggregateCache, AggregateRequest};
 pub use analyze::{StatisticsRequest, VersionStatistics};
 pub use ancho_types::is_key_type;
 pub use cache::{ReadCache, segments::SegmentStats};

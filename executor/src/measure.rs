@@ -31,6 +31,7 @@ pub(crate) async fn measure_engine(host: &PartitionHost, pool_bytes: usize) {
         ("compaction", host.compaction_bytes()),
         ("footer_cache_limit", footer_limit),
         ("lookup_index", host.index_bytes()),
+        ("maintained_aggregates", host.aggregate_bytes()),
         ("keys", host.key_bytes()),
     ];
     for (kind, bytes) in accounts {

@@ -15,6 +15,7 @@
 //! * [`reader`]: reads bytes from the partition directory, holding the pin, and leaves deleted rows out;
 //! * `memory`: charges what is decoded ahead to a pool;
 //! * [`row_ids`]: names the rows, for those who want to delete some;
+//! * [`selected`]: rows of one file by position, deleted or not;
 //! * [`source`]: the file source that shows all of this in `EXPLAIN`, with the help of `zones`;
 //! * [`table`]: a set of partitions as a DataFusion table.
 
@@ -33,6 +34,7 @@ pub(crate) mod mixed;
 pub(crate) mod prune;
 pub(crate) mod reader;
 pub(crate) mod row_ids;
+pub(crate) mod selected;
 pub(crate) mod source;
 pub(crate) mod split;
 pub(crate) mod table;

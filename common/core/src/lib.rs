@@ -44,6 +44,7 @@ pub mod walk;
 
 pub use ancho_types::digits;
 pub use ancho_types::key_filter;
+pub use ancho_types::measure;
 pub use ancho_types::sketch;
 
 pub use self::table_options::durability;

@@ -4,6 +4,7 @@
 
 pub mod digits;
 pub mod key_filter;
+pub mod measure;
 mod roles;
 pub mod sketch;
 mod storable;

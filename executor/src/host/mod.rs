@@ -3,6 +3,7 @@
 //!
 //! * [`assignment`] – what the schedulers say, checked on receipt
 //! * `adopt` – a copy takes its place
+//! * `aggregates` – scans of maintained aggregates
 //! * `columns` – columns here and those of the table
 //! * `follow` – a follower stages the primary's writes and takes over its files
 //! * `damage` – what is found damaged is replaced
@@ -27,6 +28,7 @@
 //! * `usage` – bytes on disk by kind
 //! * `sweep` – what is left behind goes: unassigned partitions, superseded versions
 mod adopt;
+mod aggregates;
 pub mod assigned;
 pub mod assignment;
 mod columns;
@@ -207,6 +209,7 @@ pub struct PartitionHost {
     hindered: watch::Sender<Arc<Vec<HinderedPartition>>>,
     /// Grows with every change that a waiting request may be waiting for.
     changes: watch::Sender<u64>,
+    aggregates: cayenne::AggregateCache,
     small_tables: ancho_common::plan::stable_scan::cache::SmallTableCache,
 }
 

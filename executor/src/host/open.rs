@@ -73,6 +73,7 @@ impl PartitionHost {
             executor_id: data_dir.executor_id(),
             dir,
             aside,
+            aggregates: super::aggregates::cache(&options.partitions),
             options,
             settings: Default::default(),
             storage,

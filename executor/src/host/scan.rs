@@ -4,7 +4,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Error, Result},
     plan::{
-        host::{LocalScan, ScanHost, StoredScan},
+        host::{LocalAggregate, LocalScan, ScanHost, StoredScan},
         join_filters::{IndexLookup, ScanFilter},
         stable_scan::cache::SmallTableCache,
     },
@@ -81,6 +81,10 @@ impl ScanHost for PartitionHost {
         }?;
         let schema = projected(&request.schema, request.projection.as_deref())?;
         Ok(wanted.complete(rows, schema, &pins))
+    }
+
+    async fn scan_aggregate(&self, request: LocalScan, aggregate: LocalAggregate) -> Result<Arc<dyn ExecutionPlan>> {
+        self.plan_aggregate(request, aggregate).await
     }
 
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -179,7 +183,7 @@ fn projected(schema: &SchemaRef, projection: Option<&[usize]>) -> Result<SchemaR
 }
 
 /// A plan made for other columns than the stored ones would read the wrong ones by index.
-fn check_columns(request: &LocalScan, pin: &PinnedVersion) -> Result<()> {
+pub(super) fn check_columns(request: &LocalScan, pin: &PinnedVersion) -> Result<()> {
     let (stored, wanted) = (pin.schema(), own_schema(&request.schema));
     let same = stored.fields().len() == wanted.fields().len()
         && stored

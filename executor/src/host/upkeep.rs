@@ -44,6 +44,7 @@ impl PartitionHost {
 
     /// Something was published in a partition.
     pub(super) fn note_written(&self, partition: &Partition) {
+        self.aggregates.written(partition);
         self.note_follower(partition);
         if let Some(runner) = self.compaction.read().as_ref() {
             runner.written(partition);

@@ -37,6 +37,7 @@ use super::{
 };
 use crate::{
     catalog::{
+        aggregates::PlannedAggregates,
         federation::{DatasetSources, Federation},
         loads::RunningLoads,
         time_travel::TimeTravel,
@@ -104,6 +105,7 @@ impl Sessions {
         let suspects = Arc::<Suspects>::default();
         config.set_extension(Arc::clone(&suspects));
         config.set_extension(Arc::new(parts.running.clone()));
+        config.set_extension(Arc::<PlannedAggregates>::default());
         let base = |colocate: bool| Self::base(config.clone(), parts, local(), colocate);
         Ok(Self {
             base: Arc::new(base(true)?),

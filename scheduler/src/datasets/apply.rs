@@ -269,6 +269,7 @@ impl<'a> Applier<'a> {
         schema: &SchemaRef,
         former: Option<&Arc<Table>>,
     ) -> Result<()> {
+        super::aggregates::check(self.engine, spec, schema)?;
         retention::check(self.engine, spec, schema)?;
         if spec.refresh().use_source_on_zero_results {
             retention::check(self.engine, spec, &source.files.schema())?;
@@ -349,6 +350,7 @@ impl<'a> Applier<'a> {
 
     /// Exchanges the parameters of a table, and with them the definition that they are from.
     pub(super) async fn adjust(&self, table: &Table, spec: &DatasetSpec, definition: Option<String>) -> Result<()> {
+        super::aggregates::check(self.engine, spec, &table.schema.0)?;
         let mut params = spec.table_params_for(&table.schema.0);
         indexes::keep(&mut params, table, spec);
         if let Some(command) = adjusted(table, params, definition)? {

@@ -14,6 +14,7 @@
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
 //! * `streams` – datasets that follow a change stream
 //! * [`reloading`] – datasets that lost a partition
+mod aggregates;
 mod append;
 pub mod apply;
 mod caching;

@@ -12,7 +12,7 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
-    catalog::{definition::stored_type, federation::check_stores_rows, object_name},
+    catalog::{aggregates::check_filters, definition::stored_type, federation::check_stores_rows, object_name},
     options::PlanOptions,
 };
 use datafusion::{
@@ -258,7 +258,7 @@ impl AlterTable {
             }
             Operation::ClusterBy(_) => return Err(Error::internal("clustering a table takes several steps")),
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
-            Operation::SetOptions(options) => return set_options(table, options),
+            Operation::SetOptions(options) => return set_options(session, table, options),
             Operation::AddIndex(columns) => return add_index(table, columns),
             Operation::AddColumn { column, if_not_exists } => {
                 check_options(column)?;
@@ -406,7 +406,7 @@ fn check_change(state: &ClusterState, table: &Table, change: &ColumnChange) -> R
     Ok(())
 }
 
-fn set_options(table: &Table, options: &[SqlOption]) -> Result<Option<Command>> {
+fn set_options(session: &SessionState, table: &Table, options: &[SqlOption]) -> Result<Option<Command>> {
     if table.dataset.is_some() {
         return Err(Error::unsupported(format!(
             "the parameters of table {} are those of its spec; apply that",
@@ -427,6 +427,7 @@ fn set_options(table: &Table, options: &[SqlOption]) -> Result<Option<Command>> 
             params.insert(name, value);
         }
     }
+    check_filters(session, &table.schema.0, &params)?;
     adjusted(table, params, None)
 }
 

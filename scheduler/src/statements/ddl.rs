@@ -87,6 +87,7 @@ pub async fn create_request(
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
+    ancho_planner::catalog::aggregates::check_filters(session, &table.schema.0, &table.params)?;
     Box::pin(declarations.add_to(session, &mut table)).await?;
     let table =
         NewTable { if_not_exists: create.if_not_exists, or_replace: create.or_replace, loading: has_query, ..table };

@@ -13,7 +13,7 @@ use crate::{
     duration,
     fields::{Fields, KeyPath, Problems, kind, scalar},
     partition::{PartitionSpec, hash::MAX_BUCKETS},
-    table_options::{TableOptions, durability},
+    table_options::{TableOptions, aggregates::MAINTAINED_AGGREGATES, durability},
     walk::walk_expressions,
 };
 
@@ -52,9 +52,6 @@ pub struct AccelerationSpec {
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How often they may look at most: each look asks the store.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &["maintained_aggregates"];
 
 impl AccelerationSpec {
     /// The partitioning with the newest hash.
@@ -148,6 +145,13 @@ impl AccelerationSpec {
         } else if declared.remote.is_some() && fields.get("indexes").is_some() {
             stored::set(&mut params, stored::INFER_INDEXES, Some("false"));
         }
+        match super::aggregates::read(&mut fields, problems) {
+            Some(_) if mode == CACHING_MODE => problems.warn(
+                &fields.path(MAINTAINED_AGGREGATES),
+                "it has no effect with `refresh_mode: caching`: responses are not stored",
+            ),
+            views => params.extend(views.map(|views| (MAINTAINED_AGGREGATES.to_owned(), views))),
+        }
         params.extend(read_durability(&mut fields, problems));
         check_write_mode(&mut fields, &params, problems);
         engine::check_on_conflict(&mut fields, problems);
@@ -168,7 +172,7 @@ impl AccelerationSpec {
         keys.filters(declared, mode);
         keys.ready_state(declared, mode);
         let retention = Retention::read(&mut keys, declared, mode);
-        fields.finish(NOT_YET, problems);
+        fields.finish(&[], problems);
         Some(Self {
             partition_by: partition_by.into_iter().map(|e| e.sql).collect(),
             primary_key,

@@ -32,6 +32,7 @@
 //! * [`retention`] – for how long rows are kept
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
+mod aggregates;
 pub mod dataset;
 mod engine;
 mod expression;

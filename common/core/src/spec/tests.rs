@@ -136,8 +136,8 @@ fn unknown_keys_are_refused_with_the_nearest_known_one() {
         only_problem(&with("description: x", "partiton_by: [k]")),
         "datasets[0].acceleration.partiton_by: unknown key; did you mean `partition_by`?"
     );
-    let text = only_problem(&with("description: x", "maintained_aggregates: []"));
-    assert!(text.contains("not offered"), "{text}");
+    let text = only_problem(&with("description: x", "maintained_aggregates: [{}]"));
+    assert!(text.starts_with("datasets[0].acceleration.maintained_aggregates[0].aggregates: missing"), "{text}");
     let text = only_problem(&with("description: x", "snapshots: on"));
     assert!(text.starts_with("datasets[0].acceleration.snapshots: `on` is not possible here"), "{text}");
     let text = only_problem(&with("description: x", "snapshots_trigger: stream_batches"));

@@ -1,6 +1,7 @@
 //! Validation of one option that a user gives.
 use super::{
     Group, INDEXES, OPTIONS, OptionSpec, TIME_COLUMN,
+    aggregates::MAINTAINED_AGGREGATES,
     durability::{DURABILITY, REPLICAS},
     moot,
     values::{Refused, Values},
@@ -57,7 +58,7 @@ fn unknown(key: &str) -> String {
     if key == TIME_COLUMN {
         return "it belongs to the dataset itself: write it beside `name`".to_owned();
     }
-    if [INDEXES, REPLICAS, DURABILITY].contains(&key) {
+    if [INDEXES, MAINTAINED_AGGREGATES, REPLICAS, DURABILITY].contains(&key) {
         return "it belongs to the acceleration itself: write it beside `params`".to_owned();
     }
     match nearest(key, params().map(|(name, _)| name).chain(moot::names())) {

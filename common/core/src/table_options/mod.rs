@@ -2,6 +2,7 @@
 //!
 //! A table stores its options as a map of strings; [`TableOptions::parse`] turns that into values. Validation, `ALTER TABLE`
 //! and `docs/table-options.md` all follow the declaration below.
+pub mod aggregates;
 mod check;
 pub mod durability;
 mod indexes;
@@ -14,22 +15,23 @@ mod values;
 
 use std::{collections::BTreeMap, time::Duration};
 
-pub use self::{
-    check::{check_param, check_table_option},
-    indexes::{index_list, parse_indexes},
-    reference::reference,
-};
 use self::{
+    aggregates::MAINTAINED_AGGREGATES,
     durability::{DURABILITY, Durability, REPLICAS},
     snapshots::{
         COMPACTION, CREATION, DEFAULT_RETENTION, MAX_SHRINK, MIN_KEEP, MODE, ON_FAILURE, OnFailure, RETENTION,
         SnapshotMode, THRESHOLD, TRIGGER, TriggerKind,
     },
     values::{
-        Choice, Columns, Custom,
+        Checked, Choice, Columns, Custom,
         Number::{AtLeast, AtMost},
         Values, Words,
     },
+};
+pub use self::{
+    check::{check_param, check_table_option},
+    indexes::{index_list, parse_indexes},
+    reference::reference,
 };
 
 /// The table option that datasets have as a key of their own.
@@ -144,6 +146,11 @@ table_options! {
     /// secondary indexes, each of up to 16 columns
     indexes: Vec<Vec<String>> = Vec::new(), "none";
     INDEXES, General, Allowed, Custom("`'a, (b, c)'`", parse_indexes);
+
+    /// [aggregates that are kept up to date](tables.md#maintained-aggregates), separated by `;`
+    maintained_aggregates: Option<String> = None, "none";
+    MAINTAINED_AGGREGATES, General, Allowed,
+    Checked("`'count(*), sum(a) WHERE b > 0 GROUP BY c'`", |text| aggregates::parse_views(text).map(drop));
 
     /// compaction sorts rows by these columns
     sort_columns: Vec<String> = Vec::new(), "none";
@@ -475,10 +482,10 @@ pub fn is_of_snapshots(name: &str) -> bool {
     name.starts_with("snapshots")
 }
 
-/// Whether an option of encoding or vacuuming is set that release 0.1.0 does not know.
+/// Whether an option of encoding, vacuuming or aggregates is set that release 0.1.0 does not know.
 #[must_use]
 pub fn has_new_tuning(params: &BTreeMap<String, String>) -> bool {
-    [DELTA_ENCODING, AUTO_VACUUM, VACUUM_PAGES].iter().any(|name| params.contains_key(*name))
+    [DELTA_ENCODING, AUTO_VACUUM, VACUUM_PAGES, MAINTAINED_AGGREGATES].iter().any(|name| params.contains_key(*name))
 }
 
 fn parse_column(text: &str) -> Result<String, String> {

@@ -154,6 +154,25 @@ impl<T> Values for Custom<T> {
     }
 }
 
+/// A format that costs too much to parse whenever the options are read: its description and its check.
+pub(super) struct Checked(pub(super) &'static str, pub(super) fn(&str) -> Result<(), String>);
+
+impl Checked {
+    pub(super) fn read(&self, text: &str) -> Result<Option<String>, String> {
+        Ok(Some(text.to_owned()))
+    }
+}
+
+impl Values for Checked {
+    fn check(&self, text: &str) -> Result<(), String> {
+        (self.1)(text)
+    }
+
+    fn describe(&self) -> String {
+        self.0.to_owned()
+    }
+}
+
 /// No value is allowed, for this reason.
 pub(super) struct Refused(pub(super) &'static str);
 

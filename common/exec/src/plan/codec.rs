@@ -24,6 +24,7 @@ use datafusion_proto::{
 use prost::Message;
 
 use super::{
+    aggregate_scan::AggregateScan,
     changes::{KeyRule, WriteForm},
     csv::WholeCsvSource,
     file_scan::FileScanExec,
@@ -60,10 +61,11 @@ const SMALL_TABLE: u8 = 15;
 const SALT: u8 = 17;
 const GROUP_TOP_N: u8 = 20;
 const SOURCE: u8 = 21;
+const AGGREGATE_SCAN: u8 = 24;
 
 /// What the first byte of a node says.
 #[cfg(test)]
-pub(super) const TAGS: [(&str, u8); 18] = [
+pub(super) const TAGS: [(&str, u8); 19] = [
     ("scan", SCAN),
     ("write", WRITE),
     ("turns", TURNS),
@@ -82,6 +84,7 @@ pub(super) const TAGS: [(&str, u8); 18] = [
     ("salt", SALT),
     ("group top-n", GROUP_TOP_N),
     ("source", SOURCE),
+    ("aggregate scan", AGGREGATE_SCAN),
 ];
 
 /// Encodes and decodes [`CayenneScanExec`], [`SnapshotScanExec`], [`FileScanExec`], [`PartitionWriteExec`],
@@ -109,7 +112,7 @@ impl AnchoCodec {
         bytes: &[u8],
         context: &TaskContext,
         converter: &dyn PhysicalProtoConverterExtension,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
+    ) -> Result<CayenneScanExec> {
         let node = v1::ScanNode::decode(bytes).map_err(malformed)?;
         let schema = schema::from_ipc(&node.schema)?;
         let projection = to_usize(&node.projection)?;
@@ -134,8 +137,7 @@ impl AnchoCodec {
             streams: to_usize(&[node.streams])?[0],
             bucketed: node.by_bucket.then(|| to_usize(&node.hash_columns)).transpose()?,
         };
-        let scan = CayenneScanExec::from_parts(TableId(node.table_id), node.table, schema, parts, self.host.clone())?;
-        Ok(Arc::new(scan))
+        CayenneScanExec::from_parts(TableId(node.table_id), node.table, schema, parts, self.host.clone())
     }
 }
 
@@ -341,7 +343,11 @@ impl PhysicalExtensionCodec for AnchoCodec {
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         match bytes.split_first() {
-            Some((&SCAN, rest)) => self.decode_scan(rest, context, converter),
+            Some((&SCAN, rest)) => Ok(Arc::new(self.decode_scan(rest, context, converter)?)),
+            Some((&AGGREGATE_SCAN, rest)) => {
+                let (aggregate, scan) = AggregateScan::decode(rest, context, converter)?;
+                Ok(Arc::new(self.decode_scan(&scan, context, converter)?.with_aggregate(aggregate)))
+            }
             Some((&SNAPSHOT, rest)) => decode_snapshot(rest),
             Some((&FILES, rest)) => Ok(Arc::new(FileScanExec::decode(rest)?)),
             Some((&SOURCE, rest)) => Ok(Arc::new(SourceScanExec::decode(rest)?)),
@@ -370,8 +376,13 @@ impl PhysicalExtensionCodec for AnchoCodec {
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<()> {
         if let Some(scan) = node.downcast_ref::<CayenneScanExec>() {
-            out.push(SCAN);
-            out.extend(encode_scan(scan, converter)?);
+            let bytes = encode_scan(scan, converter)?;
+            let (tag, bytes) = match scan.aggregate() {
+                Some(aggregate) => (AGGREGATE_SCAN, aggregate.encode(bytes, converter)?),
+                None => (SCAN, bytes),
+            };
+            out.push(tag);
+            out.extend(bytes);
         } else if let Some(scan) = node.downcast_ref::<SnapshotScanExec>() {
             out.push(SNAPSHOT);
             out.extend(encode_snapshot(scan)?);

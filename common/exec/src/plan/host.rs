@@ -2,8 +2,9 @@
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use ancho_core::{
-    error::Result,
+    error::{Error, Result},
     ids::{PartitionId, WriteId},
+    measure::Measure,
 };
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -61,6 +62,17 @@ pub struct LocalScan {
     pub stream_of: Option<Vec<usize>>,
 }
 
+/// The maintained aggregate that is wanted of the rows of a [`LocalScan`].
+#[derive(Debug, Clone)]
+pub struct LocalAggregate {
+    /// Columns of the table.
+    pub group_by: Vec<usize>,
+    /// What is wanted of each group.
+    pub measures: Vec<Measure>,
+    /// Equal only for scans whose predicates select the same rows.
+    pub filter_id: Vec<u8>,
+}
+
 /// A partition of a snapshot that is to be read.
 #[derive(Debug, Clone)]
 pub struct StoredScan {
@@ -104,6 +116,15 @@ pub trait ScanHost: Debug + Send + Sync {
         _cached: bool,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         self.scan(request).await
+    }
+
+    /// A plan for the groups of the scan's rows, with a column for each key and each measure. A group may occur in
+    /// several rows. The scan's projection and limit are ignored.
+    ///
+    /// # Errors
+    /// Those of [`scan`](Self::scan).
+    async fn scan_aggregate(&self, request: LocalScan, _aggregate: LocalAggregate) -> Result<Arc<dyn ExecutionPlan>> {
+        Err(Error::unsupported(format!("table {}: this host keeps no maintained aggregates", request.table)))
     }
 
     /// The rows of a partition of a snapshot: all of them, or an error.

@@ -44,7 +44,8 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::{
-    host::{HostExtension, LocalScan, ScanHost, ScanPartition},
+    aggregate_scan::{AggregateScan, Candidate},
+    host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition},
     join_filters::{IndexLookup, ScanFilter},
     pacing::pace,
 };
@@ -135,6 +136,10 @@ pub struct CayenneScanExec {
     /// Added by the joins above, where the task runs. They do not travel.
     join_filters: Arc<Mutex<Vec<ScanFilter>>>,
     index_lookups: Arc<Mutex<Vec<IndexLookup>>>,
+    /// The maintained aggregates that could stand in for its rows. They do not travel.
+    candidates: Arc<[Candidate]>,
+    /// If set, the source's schema is that of the aggregate's states.
+    aggregate: Option<Arc<AggregateScan>>,
 }
 
 /// The fields that travel; see [`CayenneScanExec::encode_parts`].
@@ -215,6 +220,8 @@ impl CayenneScanExec {
             ended: Arc::default(),
             join_filters: Arc::default(),
             index_lookups: Arc::default(),
+            candidates: Arc::default(),
+            aggregate: None,
         })
     }
 
@@ -247,6 +254,38 @@ impl CayenneScanExec {
         scan.variant = Some(Variant { slot: parts.slot, partitions: parts.partitions, stream_of: parts.stream_of });
         scan.host = host;
         Ok(scan)
+    }
+
+    /// The same scan, with the maintained aggregates whose filter is the query's.
+    #[must_use]
+    pub fn with_candidates(self, candidates: Vec<Candidate>) -> Self {
+        Self { candidates: candidates.into(), ..self }
+    }
+
+    /// The maintained aggregates that could stand in for its rows.
+    #[must_use]
+    pub fn candidates(&self) -> &[Candidate] {
+        if self.limit.is_some() { &[] } else { &self.candidates }
+    }
+
+    /// A planned scan of the same partitions that returns the states of an aggregate, in the columns of `schema`.
+    ///
+    /// # Errors
+    /// As [`try_new`](Self::try_new).
+    pub fn aggregated(&self, aggregate: AggregateScan, schema: SchemaRef) -> Result<Self> {
+        let statistics = Statistics { num_rows: self.source.statistics.num_rows, ..Statistics::new_unknown(&schema) };
+        let source = ScanSource { schema, layout: None, statistics, ..ScanSource::clone(&self.source) };
+        Ok(Self::try_new(Arc::new(source), None, None, self.streams)?.with_aggregate(aggregate))
+    }
+
+    pub(super) fn with_aggregate(self, aggregate: AggregateScan) -> Self {
+        Self { aggregate: Some(Arc::new(aggregate)), ..self }
+    }
+
+    /// The maintained aggregate whose states it returns instead of rows.
+    #[must_use]
+    pub fn aggregate(&self) -> Option<&Arc<AggregateScan>> {
+        self.aggregate.as_ref()
     }
 
     /// What travels of a variant; `None` if this is not one.
@@ -386,7 +425,7 @@ impl CayenneScanExec {
 
     /// The table's column behind an output column, if a join may filter on it.
     pub(super) fn filterable_column(&self, output: usize) -> Option<usize> {
-        let column = *self.projection.get(output)?;
+        let column = *self.projection.get(output).filter(|_| self.aggregate.is_none())?;
         (self.limit.is_none() && column < row_ids::own_columns(&self.source.schema)).then_some(column)
     }
 
@@ -424,13 +463,17 @@ impl CayenneScanExec {
     }
 
     fn request(&self, variant: &Variant, context: &TaskContext) -> LocalScan {
+        let (schema, predicates) = match &self.aggregate {
+            Some(aggregate) => (&aggregate.schema, &aggregate.predicates),
+            None => (&self.source.schema, &self.predicates),
+        };
         LocalScan {
             count_zones: context.session_config().options().explain.show_statistics,
             table: self.source.table.clone(),
-            schema: Arc::clone(&self.source.schema),
+            schema: Arc::clone(schema),
             partitions: variant.partitions.clone(),
             projection: Some(self.projection.clone()),
-            predicates: self.predicates.iter().map(|p| floats::for_storage(p, &self.source.schema)).collect(),
+            predicates: predicates.iter().map(|p| floats::for_storage(p, schema)).collect(),
             limit: self.limit,
             streams: self.streams,
             stream_of: variant.stream_of.clone(),
@@ -457,8 +500,9 @@ const READING: [&str; 16] = [
     "reads",
     "rows_by_key",
 ];
-/// Begin those that say which secondary index served, and what the index of the primary key did.
-const LOOKUPS: [&str; 2] = ["lookup_index", "key_lookup"];
+/// Begin those that say which secondary index served, what the index of the primary key did, and where the states of a
+/// maintained aggregate came from.
+const LOOKUPS: [&str; 3] = ["lookup_index", "key_lookup", "aggregate_"];
 
 /// Takes over what the leaves of the engine's plan say about reading.
 fn add_reading(plan: &dyn ExecutionPlan, metrics: &mut MetricsSet) {
@@ -495,7 +539,10 @@ impl DisplayAs for CayenneScanExec {
             write!(f, ", owners=[{}]", owners.join(", "))?;
         }
         let names: Vec<&str> = self.projection.iter().map(|i| self.source.schema.field(*i).name().as_str()).collect();
-        write!(f, ", projection=[{}]", names.join(", "))?;
+        match &self.aggregate {
+            Some(aggregate) => write!(f, ", maintained_aggregate=[{}]", aggregate.label)?,
+            None => write!(f, ", projection=[{}]", names.join(", "))?,
+        }
         if !self.predicates.is_empty() {
             let texts: Vec<String> = self.predicates.iter().map(ToString::to_string).collect();
             write!(f, ", predicate={}", texts.join(" AND "))?;
@@ -560,13 +607,25 @@ impl ExecutionPlan for CayenneScanExec {
         let lookups = self.index_lookups.lock().clone();
         let cached = context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(BLOCK_SCAN));
         let (opener, table) = (Arc::clone(&host), self.source.table.clone());
+        let aggregate = self.aggregate.clone();
+        let states = aggregate.clone().map(|aggregate| (aggregate, self.projection.clone(), self.schema()));
         let opened = async move {
-            let open = || async { pace(opener.scan_filtered(request, filters, lookups, cached).await?) };
+            let open = || async {
+                let Some(aggregate) = &aggregate else {
+                    return pace(opener.scan_filtered(request, filters, lookups, cached).await?);
+                };
+                let (group_by, measures) = (aggregate.group_by.clone(), aggregate.measures.clone());
+                let wanted = LocalAggregate { group_by, measures, filter_id: aggregate.filter_id(&context)? };
+                pace(opener.scan_aggregate(request, wanted).await?)
+            };
             let plan = local.get_or_try_init(open).await?;
             plan.execute(stream, context)
         };
         let rows = futures::stream::once(opened).try_flatten().map(move |batch| {
             let batch = batch.map_err(|error| host.failure(&table, error))?;
+            if let Some((aggregate, projection, schema)) = &states {
+                return aggregate.states(&batch, projection, schema);
+            }
             ::metrics::counter!("ancho_scan_rows_total").increment(batch.num_rows() as u64);
             Ok(batch)
         });
@@ -629,6 +688,7 @@ impl ExecutionPlan for CayenneScanExec {
             // when a row has been read.
             if datafusion::physical_expr_common::physical_expr::is_volatile(&filter.filter)
                 || self.names_rows(&filter.filter)
+                || self.aggregate.is_some()
             {
                 answers.push(PushedDown::No);
             } else {

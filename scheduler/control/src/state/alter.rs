@@ -10,7 +10,9 @@ use ancho_core::{
     spec::settings::{self, keeps_repeats},
     storable::is_cluster_type,
     table_options::{
-        Alter, CLUSTER_BY, INDEXES, OptionSpec, SORT_COLUMNS, TIME_COLUMN, TableOptions, index_list, is_of_snapshots,
+        Alter, CLUSTER_BY, INDEXES, OptionSpec, SORT_COLUMNS, TIME_COLUMN, TableOptions,
+        aggregates::{MAINTAINED_AGGREGATES, parse_views, view_list},
+        index_list, is_of_snapshots,
     },
 };
 use arrow::datatypes::SchemaRef;
@@ -20,6 +22,7 @@ use super::{
     apply::Applied,
     cluster::{ClusterState, ColumnSummary, CommitRecord, Schema, Table},
     command::Outcome,
+    layout::check_aggregates,
     statistics::empty_columns,
     writes::{KEEP_COMMITS, merged_columns},
 };
@@ -103,7 +106,21 @@ impl Table {
             }
             ColumnChange::Add { .. } | ColumnChange::Rename { .. } => {}
         }
-        change.apply(&self.schema.0).map_err(named)
+        let schema = change.apply(&self.schema.0).map_err(named)?;
+        self.check_aggregates_after(change, &schema).map_err(named)?;
+        Ok(schema)
+    }
+
+    /// Whether the maintained aggregates stay valid.
+    fn check_aggregates_after(&self, change: &ColumnChange, schema: &SchemaRef) -> Result<(), Error> {
+        let Some(declared) = self.params.get(MAINTAINED_AGGREGATES) else { return Ok(()) };
+        match change {
+            ColumnChange::Drop { name } if parse_views(declared).unwrap_or_default().iter().any(|v| v.uses(name)) => {
+                Err(Error::invalid(format!("column {name} is in {MAINTAINED_AGGREGATES}; change that first")))
+            }
+            ColumnChange::Rename { name, to } => check_aggregates(schema, Some(&renamed_views(declared, name, to))),
+            _ => check_aggregates(schema, Some(declared)),
+        }
     }
 
     /// The change that a commit of this id made.
@@ -127,7 +144,19 @@ impl Table {
             indexes.iter_mut().flatten().filter(|column| *column == name).for_each(|column| to.clone_into(column));
             self.params.insert(INDEXES.to_owned(), index_list(&indexes));
         }
+        if let Some(declared) = self.params.get_mut(MAINTAINED_AGGREGATES) {
+            *declared = renamed_views(declared, name, to);
+        }
     }
+}
+
+fn renamed_views(declared: &str, name: &str, to: &str) -> String {
+    let mut views = parse_views(declared).unwrap_or_default();
+    if !views.iter().any(|view| view.uses(name)) {
+        return declared.to_owned();
+    }
+    views.iter_mut().for_each(|view| view.rename(name, to));
+    view_list(&views)
 }
 
 fn indexed(options: &TableOptions, name: &str) -> bool {

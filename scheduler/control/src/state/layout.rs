@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use ancho_core::{
     error::Error,
     storable::{MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_sort_type},
-    table_options::{CLUSTER_BY, INDEXES, SORT_COLUMNS, TableOptions},
+    table_options::{
+        CLUSTER_BY, INDEXES, SORT_COLUMNS, TableOptions,
+        aggregates::{MAINTAINED_AGGREGATES, parse_views},
+    },
 };
 use arrow::datatypes::{DataType, Schema};
 
@@ -44,6 +47,17 @@ pub fn check_layout(table: &TableName, schema: &Schema, params: &BTreeMap<String
         for column in &columns {
             check_option_column(table, schema, (INDEXES, column), is_index_type, "name columns with single values")?;
         }
+    }
+    check_aggregates(schema, params.get(MAINTAINED_AGGREGATES)).map_err(|e| e.context(&format!("table {table}")))
+}
+
+/// Whether the columns of the maintained aggregates exist and have supported types.
+pub(super) fn check_aggregates(schema: &Schema, declared: Option<&String>) -> Result<(), Error> {
+    let Some(declared) = declared else { return Ok(()) };
+    let views =
+        parse_views(declared).map_err(|problem| Error::invalid(format!("{MAINTAINED_AGGREGATES}: {problem}")))?;
+    for (index, view) in views.iter().enumerate() {
+        view.bind(schema).map_err(|problem| Error::invalid(format!("{MAINTAINED_AGGREGATES}[{index}]: {problem}")))?;
     }
     Ok(())
 }

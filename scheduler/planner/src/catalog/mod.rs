@@ -1,4 +1,5 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
+pub mod aggregates;
 pub mod clustering;
 mod columns;
 mod comments;

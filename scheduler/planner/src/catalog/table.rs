@@ -17,11 +17,12 @@ use datafusion::{
     common::{ColumnStatistics, Constraints, ScalarValue, Statistics, stats::Precision},
     datasource::{TableProvider, TableType},
     error::{DataFusionError, Result},
+    execution::SessionState,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
-use super::scope::Scope;
+use super::{aggregates, scope::Scope};
 use crate::{
     distribute::{
         gather::GatherExec,
@@ -249,7 +250,9 @@ impl AnchoTable {
         }
         if scans.is_empty() || !source.partitions.is_empty() {
             let scan = CayenneScanExec::try_new(Arc::new(source), projection.cloned(), limit, topology.streams)?;
-            scans.push(Arc::new(scan));
+            let session = state.as_any().downcast_ref::<SessionState>().filter(|_| self.schema == self.table.schema.0);
+            let candidates = session.map(|session| aggregates::candidates(session, &self.table, filters));
+            scans.push(Arc::new(scan.with_candidates(candidates.unwrap_or_default())));
         }
         // The union of one scan is that scan.
         let scan = UnionExec::try_new(scans)?;

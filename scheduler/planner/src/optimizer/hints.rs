@@ -100,6 +100,7 @@ impl DisabledRules {
         *session.execution_props_mut() = properties;
         // For the cost-based phase, whose rules are not the session's.
         session.config_mut().set_extension(Arc::new(self.clone()));
+        session.config_mut().set_extension(Arc::new(crate::catalog::aggregates::Hinted));
         session.config_mut().set_extension(Arc::new(Switches::without(|name| self.contains(name))));
         Ok(session)
     }

@@ -14,6 +14,7 @@ use datafusion::{
 use super::{
     colocate::ColocateBuckets,
     join_distribution::SpreadJoins,
+    maintained::UseMaintainedAggregates,
     projections::PushProjections,
     pushdown::PushFilters,
     stages::{self, Switch},
@@ -25,7 +26,7 @@ type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 /// All rules; `colocate` says whether shuffles may be dropped where buckets meet.
 #[must_use]
 pub fn rules(colocate: bool) -> Vec<Rule> {
-    let mut rules: Vec<Rule> = vec![Arc::new(InsertBarriers)];
+    let mut rules: Vec<Rule> = vec![Arc::new(UseMaintainedAggregates), Arc::new(InsertBarriers)];
     for rule in PhysicalOptimizer::new().rules {
         match rule.name() {
             DISABLED_RULE => {}
@@ -68,8 +69,8 @@ mod tests {
     fn the_rules_that_ours_build_on_are_there_once() {
         let names = |colocate| rules(colocate).iter().map(|rule| rule.name().to_owned()).collect::<Vec<_>>();
         let engine = PhysicalOptimizer::new().rules.len();
-        assert_eq!(names(true).len(), engine + 12);
-        assert_eq!(names(false).len(), engine + 10);
+        assert_eq!(names(true).len(), engine + 13);
+        assert_eq!(names(false).len(), engine + 11);
         for ours in ["ancho_push_filters", "ancho_push_dynamic_filters", "ancho_spread_joins"] {
             assert_eq!(names(true).iter().filter(|name| *name == ours).count(), 1, "{ours}");
         }

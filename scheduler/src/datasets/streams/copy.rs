@@ -98,6 +98,7 @@ pub(super) async fn new_table(
         )));
     }
     let schema = columns::stored(&schema, key);
+    crate::datasets::aggregates::check(engine, spec, &schema)?;
     retention::check(engine, spec, &schema)?;
     let mut table = table_of(&keyed, TableName::public(&spec.name), schema, dataset_of(spec))?;
     Box::pin(indexes::infer(&mut table, spec, Some(&described))).await;

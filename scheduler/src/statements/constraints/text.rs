@@ -7,21 +7,11 @@ use ancho_common::{
     walk::walk_expressions_mut,
 };
 use ancho_sql::{parse::parse_query, passes::run_on_query};
-use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, Query, SetExpr, Value};
+use datafusion::logical_expr::sqlparser::ast::{Expr, Ident, Query, SetExpr};
 
 /// Text that parses as the same expression.
 pub(crate) fn to_sql(expr: &Expr) -> String {
-    let mut expr = expr.clone();
-    let _: ControlFlow<()> = walk_expressions_mut(&mut expr, |part| {
-        // The printer takes two quotes in a row, and one after a backslash, for escaped already.
-        if let Expr::Value(literal) = part
-            && let Value::SingleQuotedString(text) = &mut literal.value
-        {
-            *text = text.replace('\'', "''");
-        }
-        ControlFlow::Continue(())
-    });
-    expr.to_string()
+    ancho_common::table_options::aggregates::to_sql(expr.clone())
 }
 
 /// Reads what [`to_sql`] wrote.

@@ -106,7 +106,7 @@ impl SmallTableExec {
             Some(predicate) => predicate.exists(|part| Ok(!is_infallible(part)))?,
             None => false,
         };
-        if !immutable || has_row_ids || fallible || original.limit().is_some() {
+        if !immutable || has_row_ids || fallible || original.limit().is_some() || original.aggregate().is_some() {
             return Ok(None);
         }
         let filtered = predicate.iter().flat_map(collect_columns).map(|column| column.index());

@@ -1,0 +1,158 @@
+//! The maintained aggregates that a table declares, and which of them have the filter of a scan.
+//!
+//! A view's filter is planned like a query's `WHERE`, so that both are simplified alike. The match only decides whether a
+//! view is used: the scan's own predicates say which rows count.
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::TableId,
+    plan::aggregate_scan::Candidate,
+    table_options::aggregates::{MAINTAINED_AGGREGATES, parse_views},
+    workarounds::floats::canonicalize_keys,
+};
+use ancho_control::state::Table;
+use ancho_sql::{parse::parse_query, passes};
+use arrow::datatypes::{DataType, SchemaRef};
+use datafusion::{
+    common::tree_node::{TreeNode, TreeNodeRecursion},
+    execution::SessionState,
+    logical_expr::{
+        Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableSource, Volatility,
+        expr_rewriter::unnormalize_cols,
+        lit,
+        sqlparser::ast::{ExprWithAlias, SetExpr},
+        utils::split_conjunction,
+    },
+};
+use parking_lot::Mutex;
+
+use super::scope::Scope;
+
+/// With more, all are planned again.
+const MAX_TABLES: usize = 1024;
+
+/// The planned views of tables, shared by all sessions of a scheduler.
+#[derive(Debug, Default)]
+pub(crate) struct PlannedAggregates(Mutex<HashMap<(TableId, Option<Arc<str>>), Arc<Planned>>>);
+
+#[derive(Debug)]
+struct Planned {
+    declared: String,
+    schema: SchemaRef,
+    /// With the conjuncts of their filters.
+    views: Vec<(Candidate, Vec<Expr>)>,
+}
+
+impl Planned {
+    /// A view that cannot be planned is never used.
+    fn new(session: &SessionState, declared: &str, schema: &SchemaRef) -> Self {
+        let views = parse_views(declared).unwrap_or_default().into_iter().filter_map(|view| {
+            let conjuncts = match &view.filter {
+                Some(sql) => conjuncts(session, sql, schema).ok()??,
+                None => Vec::new(),
+            };
+            let (label, is_filtered) = (view.to_string(), !conjuncts.is_empty());
+            Some((Candidate { label, view: view.bind(schema).ok()?, is_filtered }, conjuncts))
+        });
+        Self { declared: declared.to_owned(), schema: Arc::clone(schema), views: views.collect() }
+    }
+}
+
+/// The table's views whose filter has exactly these conjuncts.
+pub(super) fn candidates(session: &SessionState, table: &Table, filters: &[Expr]) -> Vec<Candidate> {
+    let Some(declared) = table.params.get(MAINTAINED_AGGREGATES) else { return Vec::new() };
+    let (config, schema) = (session.config(), &table.schema.0);
+    let key = (table.id, config.get_extension::<Scope>().and_then(|scope| scope.time_zone.clone()));
+    let cache = config.get_extension::<PlannedAggregates>().unwrap_or_default();
+    let known = cache.0.lock().get(&key).cloned();
+    let planned = known.filter(|known| known.declared == *declared && known.schema == *schema).unwrap_or_else(|| {
+        let planned = Arc::new(Planned::new(session, declared, schema));
+        // A hint may have disabled the rules that simplify filters.
+        if config.get_extension::<Hinted>().is_none() {
+            let mut tables = cache.0.lock();
+            if tables.len() >= MAX_TABLES {
+                tables.clear();
+            }
+            tables.insert(key, Arc::clone(&planned));
+        }
+        planned
+    });
+    let wanted: Vec<&Expr> = filters.iter().flat_map(split_conjunction).collect();
+    let is_same = |own: &[Expr]| wanted.iter().all(|e| own.contains(e)) && own.iter().all(|e| wanted.contains(&e));
+    planned.views.iter().filter(|(_, own)| is_same(own)).map(|(candidate, _)| candidate.clone()).collect()
+}
+
+/// In a session whose statement has disabled some rules.
+#[derive(Debug)]
+pub(crate) struct Hinted;
+
+/// Checks the filters of the views that these table options declare.
+///
+/// # Errors
+/// `Invalid`, naming the view: its filter cannot be planned, is not boolean, or does not always give the same result.
+pub fn check_filters(session: &SessionState, schema: &SchemaRef, params: &BTreeMap<String, String>) -> Result<()> {
+    let Some(declared) = params.get(MAINTAINED_AGGREGATES) else { return Ok(()) };
+    for (index, view) in parse_views(declared).map_err(Error::invalid)?.iter().enumerate() {
+        let Some(sql) = &view.filter else { continue };
+        conjuncts(session, sql, schema).map_err(|error| {
+            Error::invalid(format!("{MAINTAINED_AGGREGATES}[{index}].filter_sql `{sql}`: {}", error.message))
+        })?;
+    }
+    Ok(())
+}
+
+/// The filters that a scan gets for this `WHERE`; `None` if no row can pass it.
+fn conjuncts(session: &SessionState, sql: &str, schema: &SchemaRef) -> Result<Option<Vec<Expr>>> {
+    let mut query = parse_query(&format!("SELECT 1 FROM t WHERE {sql}"))?;
+    passes::run_on_query(&mut query)?;
+    let expr = match query.body.as_mut() {
+        SetExpr::Select(select) => select.selection.take(),
+        _ => None,
+    };
+    let expr = expr.ok_or_else(|| Error::invalid("it is not a condition"))?;
+    let scan = LogicalPlanBuilder::scan("t", Arc::new(Columns(Arc::clone(schema))), None)?;
+    let filter = session.create_logical_expr_from_sql_expr(ExprWithAlias { expr, alias: None }, scan.schema())?;
+    if let Some(other) = filter.get_type(scan.schema().as_ref()).ok().filter(|found| *found != DataType::Boolean) {
+        return Err(Error::invalid(format!("it must be boolean, and is of type {other}")));
+    }
+    if filter.exists(|part| Ok(!is_fixed(part)))? {
+        return Err(Error::invalid("it must depend only on the row: now(), random() and aggregates are not supported"));
+    }
+    let plan = passes::run_on_plan(scan.filter(filter)?.project([lit(1_i64)])?.build()?)?;
+    let mut found = None;
+    canonicalize_keys(session.optimize(&plan)?)?.apply(|node| {
+        if let LogicalPlan::TableScan(scan) = node {
+            found = Some(unnormalize_cols(scan.filters.iter().flat_map(split_conjunction).cloned()));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
+}
+
+fn is_fixed(part: &Expr) -> bool {
+    match part {
+        Expr::ScalarFunction(call) => call.func.signature().volatility == Volatility::Immutable,
+        Expr::AggregateFunction(_) | Expr::WindowFunction(_) | Expr::Unnest(_) => false,
+        _ => true,
+    }
+}
+
+/// Stands in for a table, which may not exist yet.
+struct Columns(SchemaRef);
+
+impl TableSource for Columns {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.0)
+    }
+
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+}
