@@ -131,6 +131,11 @@ impl TableReads {
         self.partitions.contains(&partition)
     }
 
+    /// The partitions that were read.
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        self.partitions.iter().copied()
+    }
+
     /// The columns that were read.
     #[must_use]
     pub fn columns(&self) -> &BTreeSet<usize> {

@@ -18,7 +18,7 @@ use ancho_control::{
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
 use futures::future::{join, join_all};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::reservation::{Reserved, wait_for_others};
 use crate::write::Writer;
@@ -34,7 +34,7 @@ pub(crate) struct Validation<'a> {
     rounds: usize,
     /// How long the last round took.
     took: Duration,
-    _turn: Vec<OwnedMutexGuard<()>>,
+    _turn: Vec<OwnedSemaphorePermit>,
     reserved: Option<Reserved>,
 }
 
@@ -63,7 +63,8 @@ impl<'a> Validation<'a> {
                 queued.insert(part.partition);
             }
         }
-        let turn = writer.commit_queue.turn(queued).await;
+        let read: Vec<PartitionId> = tables.iter().flat_map(TableReads::partitions).collect();
+        let turn = writer.commit_queue.turn(&queued, &read).await;
         Self { writer, tables, written, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
     }
 
