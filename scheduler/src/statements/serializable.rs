@@ -21,6 +21,8 @@ use crate::{
 
 /// After so many runs whose reads were outdated, a statement reserves the tables that it reads.
 const RUNS_UNRESERVED: usize = 2;
+/// A statement that takes this long does so after one.
+const SLOW_RUN: Duration = Duration::from_secs(1);
 
 /// What the earlier runs of a statement leave to the next.
 #[derive(Default)]
@@ -74,8 +76,8 @@ impl QueryEngine {
     {
         let wanted = {
             let runs = runs.lock();
-            (runs.outdated >= RUNS_UNRESERVED && runs.reserved.is_none())
-                .then(|| (runs.reads.set.table_ids(), runs.took))
+            let unreserved = if runs.took >= SLOW_RUN { 1 } else { RUNS_UNRESERVED };
+            (runs.outdated >= unreserved && runs.reserved.is_none()).then(|| (runs.reads.set.table_ids(), runs.took))
         };
         if let Some((tables, took)) = wanted {
             let reserved = Box::pin(Reserved::take(self.node(), tables, took)).await;

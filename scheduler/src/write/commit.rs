@@ -14,7 +14,7 @@ use ancho_control::{
     sessions::wait_until,
     state::{ClusterState, Command, CommittedPart, Outcome, StagedPart, WriteRequest},
 };
-use ancho_frontend::caller::REQUEST_ID_HEADER;
+use ancho_frontend::caller::{Caller, REQUEST_ID_HEADER};
 use futures::future::join_all;
 use tokio::time::Instant;
 
@@ -45,11 +45,14 @@ impl Writer {
         mut parts: Vec<StagedPart>,
         (commit, keys): (&Commit<'_>, Option<&WrittenKeys>),
         staged: &mut Staged,
+        caller: &Caller,
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
         self.protect(&Calls::default(), target, &mut parts).await?;
         let of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
-        let mut validation = Box::pin(Validation::begin(self, &of_table, false)).await;
+        // It may wait for a reservation, which a timeout or KILL must be able to end.
+        let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, false).await) };
+        let mut validation = caller.unless_gone(Box::pin(turn)).await?;
         for _ in 0..MOST_REBASES {
             if validation.is_needed() {
                 let state = Box::pin(validation.next_state()).await?;
@@ -167,7 +170,7 @@ impl Writer {
             if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
                 drop(validation);
                 self.discard_transaction(own).await;
-                return Err(super::transaction::given_up(error));
+                return Box::pin(self.unless_repeated(request.as_ref(), error)).await;
             }
             let command = Command::CommitTransaction { parts: own.parts(), request: request.clone() };
             match propose(&self.node, self.positioned(validation.guard(command))).await {
@@ -199,6 +202,15 @@ impl Writer {
         }
         self.discard_transaction(own).await;
         Err(Error::conflict("other writes came between; the transaction changed nothing, run it again"))
+    }
+
+    /// Fails a transaction, unless the write that came between was another run of the same request.
+    async fn unless_repeated(&self, request: Option<&WriteRequest>, error: Error) -> Result<()> {
+        let state = self.node.state();
+        match request.and_then(|request| state.written.repeated(&request.id, request.statement).transpose()) {
+            Some(written) => self.node.confirm_repeated(written?).await,
+            None => Err(super::transaction::given_up(error)),
+        }
     }
 
     fn positioned(&self, commit: Command) -> Command {

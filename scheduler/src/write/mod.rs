@@ -434,7 +434,7 @@ impl Writer {
                     caller.unless_gone(self.seal_within((table, &own), target, (&sent, unsent), Some(keys))).await?
                 }
             };
-            self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged).await
+            self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged, caller).await
         };
         let rows = ancho_common::trace::Span::child("commit").run(Box::pin(committing)).await?;
         if commit.group.is_empty() && caller.may_repeat() && caller.returned().is_some() {
@@ -479,7 +479,7 @@ impl Writer {
         for part in &mut parts {
             part.base = full(part.partition).map(|p| p.version);
         }
-        self.commit(&target, &sent, parts, (&commit, None), &mut staged).await
+        self.commit(&target, &sent, parts, (&commit, None), &mut staged, caller).await
     }
 
     /// Brings the rows that a table had before it promised to keep them in an object store there, by a write without rows.
@@ -523,7 +523,7 @@ impl Writer {
         }
         let mut nothing = Staged::new(self, target);
         nothing.settle();
-        self.commit(target, &BTreeMap::new(), Vec::new(), (commit, None), &mut nothing).await
+        self.commit(target, &BTreeMap::new(), Vec::new(), (commit, None), &mut nothing, caller).await
     }
 }
 
