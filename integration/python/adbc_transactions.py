@@ -69,6 +69,26 @@ def conflicts():
     same(rows("SELECT v FROM x_t WHERE k = 1"), [(12,)], "two of three updates")
 
 
+def write_skew():
+    """A Flight SQL session option chooses the level, also for the transaction that the driver has begun already."""
+    rows("CREATE TABLE x_duty AS SELECT * FROM (VALUES (0, 1), (1, 1)) AS t(k, v)")
+    for level, left in [(None, 1), ("snapshot", 0)]:
+        rows("UPDATE x_duty SET v = 1")
+        with flightsql.connect(URL) as one, flightsql.connect(URL) as other:
+            for k, connection in enumerate([one, other]):
+                if level:
+                    option = "adbc.flight.sql.session.option.default_transaction_isolation"
+                    connection.adbc_connection.set_options(**{option: level})
+                of(connection, "SELECT assert(sum(v) >= 2) FROM x_duty")
+                execute(connection, "UPDATE x_duty SET v = 0 WHERE k = ?", (k,))
+            one.commit()
+            if level:
+                other.commit()
+            else:
+                fails(other.commit, "could not serialize access")
+        same(rows("SELECT sum(v) FROM x_duty"), [(left,)], f"the sum at level {level}")
+
+
 def errors_end_it():
     with flightsql.connect(URL) as connection:
         execute(connection, "DELETE FROM x_t")
@@ -83,4 +103,4 @@ def errors_end_it():
 
 
 if __name__ == "__main__":
-    run([commit_and_rollback, many_rows_of_parameters, conflicts, errors_end_it])
+    run([commit_and_rollback, many_rows_of_parameters, conflicts, write_skew, errors_end_it])

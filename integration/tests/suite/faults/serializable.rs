@@ -95,7 +95,7 @@ fn histories_have_no_dependency_cycle() {
         let _turn = turns::alone().await?;
         let mut cluster = cluster_of(3).schedulers(3).start().await?;
         let clients = (0..3).map(|n| cluster.client(n)).collect::<anyhow::Result<Vec<_>>>()?;
-        let layout = "PARTITION BY (bucket(3, k)) WITH (replicas = 2)";
+        let layout = "WITH (replicas = 2) PARTITION BY (bucket(3, k))";
         let (workload, created) = Workload::create(&clients[0], "t", "PRIMARY KEY", layout).await?;
         let load = Load { workload, clients, committed: AtomicUsize::new(0), stop: AtomicBool::new(false) };
         let workers: Vec<_> = (0..CLIENTS).map(|index| work(&load, index)).collect();

@@ -41,6 +41,8 @@ fn it_sees_one_state_and_its_own_changes() {
         let before = rows_of(&client, "t").await?;
 
         let open = client.begin().await?;
+        // A serializable one would not commit after the writes of others below.
+        open.update("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
         ensure!(number(&open, "SELECT count(*) FROM t").await? == 100);
         // Others write, and it does not see them: not in tables that it has read, nor in those that it has not.
         client.update("INSERT INTO t VALUES (1000, 1)").await?;

@@ -154,7 +154,7 @@ fn histories_have_cycles_only_under_snapshot_isolation() {
         let client = cluster.client()?;
         let count = gate::pick(24, 300);
         for (table, key, layout) in [
-            ("keyed", "PRIMARY KEY", "PARTITION BY (bucket(2, k)) WITH (replicas = 2)"),
+            ("keyed", "PRIMARY KEY", "WITH (replicas = 2) PARTITION BY (bucket(2, k))"),
             ("grouped", "", "PARTITION BY (g)"),
         ] {
             let workload = Workload::create(&client, table, key, layout).await?;

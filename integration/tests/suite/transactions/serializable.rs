@@ -66,7 +66,7 @@ fn write_skew_needs_snapshot_isolation() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(2).start().await?;
         let client = cluster.client()?;
-        client.update("CREATE TABLE t (k BIGINT, v BIGINT) PARTITION BY (bucket(2, k)) WITH (replicas = 2)").await?;
+        client.update("CREATE TABLE t (k BIGINT, v BIGINT) WITH (replicas = 2) PARTITION BY (bucket(2, k))").await?;
         client.update("INSERT INTO t VALUES (0, 1), (1, 1)").await?;
         ensure!(level(&client).await? == "serializable");
         ensure!(!skews(&client, None).await?);
@@ -96,6 +96,13 @@ fn write_skew_needs_snapshot_isolation() {
             ensure!(status == 200 && body.contains(shown), "{begin}: {status}: {body}");
             ensure!(first_column(&client.query(&script).await?)? == [shown], "{begin}");
         }
+        // Whichever comes second fails its gate, or its commit if they overlap.
+        client.update("UPDATE t SET v = 1").await?;
+        let leave = |k| format!("BEGIN; SELECT assert(sum(v) >= 2) FROM t; UPDATE t SET v = 0 WHERE k = {k}; COMMIT");
+        let mut replies = try_join_all([post(&at, &leave(0)), post(&at, &leave(1))]).await?;
+        replies.sort();
+        ensure!(replies[0].0 == 200 && [400, 409].contains(&replies[1].0), "{replies:?}");
+        ensure!(number(&client, "SELECT sum(v) FROM t").await? == 1);
         refused(client.update("BEGIN READ ONLY; SELECT 1; COMMIT").await, ErrorKind::Unsupported, "mode")?;
         cluster.stop().await
     });
@@ -126,6 +133,17 @@ fn one_flight_sql_statement_from_begin_to_commit() {
             named.update("BEGIN; UPDATE t SET v = v + 1; COMMIT").await?;
         }
         ensure!(number(&client, "SELECT sum(v) FROM t").await? == 4);
+
+        // A retry that overlaps the first run is answered like it, although that has changed its rows.
+        let named = client.clone().with_header("x-ancho-request-id", "overlapping")?;
+        let runs = [named.begin().await?, named.begin().await?];
+        for open in &runs {
+            open.update("UPDATE t SET v = v + 1").await?;
+        }
+        for open in &runs {
+            open.commit().await?;
+        }
+        ensure!(number(&client, "SELECT sum(v) FROM t").await? == 6);
         cluster.stop().await
     });
 }
@@ -142,6 +160,7 @@ fn every_way_of_reading_is_validated() {
             "INSERT INTO t SELECT value, 0, 'row ' || value FROM generate_series(1, 9) AS g(value)",
             "CREATE TABLE facts (k BIGINT, d BIGINT) PARTITION BY (bucket(2, d))",
             "INSERT INTO facts SELECT value % 9, value FROM generate_series(1, 5000) AS g(value)",
+            "CREATE INDEX ON t (name)",
             "CREATE VIEW low AS SELECT k, v FROM t WHERE k < 3",
         ];
         run_all(&client, &tables).await?;
@@ -152,7 +171,9 @@ fn every_way_of_reading_is_validated() {
             ("SELECT v FROM t WHERE k % 10 = 1 OR upper(name) LIKE '% 2'", true),
             ("SELECT (SELECT v FROM t WHERE k IN (1, 2) ORDER BY k LIMIT 1)", true),
             ("SELECT sum(v) FROM low", true),
+            ("SELECT v FROM t WHERE name = 'row 1'", true),
             ("SELECT max(v) FROM t", false),
+            ("SELECT sum(v) FROM t JOIN (VALUES ('row 1'), ('row 2')) AS wanted(name) USING (name)", false),
             ("SELECT sum(t.v) FROM facts f JOIN t ON f.k = t.k", false),
             (
                 "WITH s AS (SELECT v, count(*) n FROM t GROUP BY v) SELECT count(*) FROM s a JOIN s b ON a.n = b.v",
@@ -179,7 +200,7 @@ fn every_way_of_reading_is_validated() {
         ensure!(
             !commits(&client, "SELECT k FROM t WHERE 10 / (v + 5) > 1", &["INSERT INTO t VALUES (12, -5, '')"]).await?
         );
-        ensure!(number(&client, "SELECT count(*) FROM log").await? == 6, "only commits leave a row");
+        ensure!(number(&client, "SELECT count(*) FROM log").await? == 7, "only commits leave a row");
 
         let reader = client.begin().await?;
         reader.query("SELECT * FROM t").await?;
@@ -259,11 +280,13 @@ fn statements_outside_a_transaction_are_serializable() {
         ensure!(try_join_all(leaving).await?.iter().sum::<i64>() == 2);
         ensure!(number(client, "SELECT sum(v) FROM duty").await? == 1);
 
-        // Inserts without pause, through other schedulers, do not starve a statement that reads the whole table.
+        // Inserts without pause, through other schedulers, do not starve statements that read the whole table.
+        client.update("CREATE TABLE copied (n BIGINT)").await?;
         let stop = AtomicBool::new(false);
         let inserting: Vec<_> = clients[1..].iter().map(|client| insert_until(client, &stop)).collect();
         let updating = async {
-            let updated = run_all(client, &["UPDATE numbers SET n = n + 100 WHERE n < 100"; 2]).await;
+            let copy = "INSERT INTO copied SELECT count(*) FROM numbers";
+            let updated = run_all(client, &["UPDATE numbers SET n = n + 100 WHERE n < 100", copy]).await;
             stop.store(true, Ordering::Relaxed);
             updated
         };
@@ -271,6 +294,7 @@ fn statements_outside_a_transaction_are_serializable() {
         updated?;
         ensure!(number(client, "SELECT count(*) FROM numbers").await? == 9 + inserted?.iter().sum::<i64>());
         ensure!(number(client, "SELECT count(*) FROM numbers WHERE n > 100").await? == 9);
+        ensure!(number(client, "SELECT count(*) FROM copied WHERE n >= 9").await? == 1);
         cluster.stop().await
     });
 }
@@ -303,6 +327,26 @@ fn disjoint_keys_of_one_partition_never_conflict() {
         client.update("INSERT INTO t SELECT value, 0 FROM generate_series(0, 99) AS g(value)").await?;
         try_join_all((0..8).map(|k| increment(&client, k, 4)).collect::<Vec<_>>()).await?;
         ensure!(number(&client, "SELECT sum(v) FROM t").await? == 32);
+
+        let statements = [
+            "INSERT INTO t VALUES (200, 1) ON CONFLICT (k) DO UPDATE SET v = t.v + 1",
+            "INSERT INTO t VALUES (10, 1), (201, 1) ON CONFLICT DO NOTHING",
+            "INSERT INTO t VALUES (11, 1), (202, 1)",
+            "MERGE INTO t USING (VALUES (12), (203)) AS s(k) ON t.k = s.k \
+             WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT (k, v) VALUES (s.k, 1)",
+            "UPDATE t SET v = 1 WHERE k BETWEEN 20 AND 29",
+            "DELETE FROM t WHERE k IN (30, 31)",
+        ];
+        let mut transactions = Vec::new();
+        for sql in statements {
+            let open = client.begin().await?;
+            open.update(sql).await.context(sql)?;
+            transactions.push((sql, open));
+        }
+        for (sql, open) in transactions.into_iter().rev() {
+            open.commit().await.context(sql)?;
+        }
+        ensure!(number(&client, "SELECT sum(v) FROM t").await? == 47);
         cluster.stop().await
     });
 }
