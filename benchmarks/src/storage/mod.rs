@@ -7,9 +7,12 @@
 
 mod bench;
 mod cluster;
+mod clustering;
+mod index_joins;
 mod lookups;
 pub(crate) mod peer;
 mod report;
+mod scan_metrics;
 mod scrub;
 mod sections;
 pub(crate) mod tables;

@@ -33,4 +33,14 @@ pub const SECTIONS: &[Section] = &[
         about: "Scans while the scrub reads at its default rate, beside scans without it",
         run: |bench| Box::pin(super::scrub::run(bench)),
     },
+    Section {
+        name: "index-joins",
+        about: "Joins of 100 keys with a large table by secondary index, beside a scan",
+        run: |bench| Box::pin(super::index_joins::run(bench)),
+    },
+    Section {
+        name: "clustering",
+        about: "The bytes that a query reads after following the clustering advice, beside those before",
+        run: |bench| Box::pin(super::clustering::run(bench)),
+    },
 ];
