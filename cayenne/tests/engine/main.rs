@@ -15,6 +15,7 @@ mod gate;
 mod get;
 mod harness;
 mod in_memory;
+mod join_lookups;
 mod key_speed;
 mod key_types;
 mod keyed;

@@ -394,3 +394,17 @@ async fn footers_are_read_once_and_the_cache_is_bounded() {
     assert_eq!(cache.len() as u64, partition.summary().files);
     assert_eq!(cache.limit_bytes(), 1 << 20);
 }
+
+/// Vortex prunes by casting the column's bounds, and a file this small has none.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cast_of_a_not_null_column_is_compared_in_a_file_without_bounds() {
+    let numbers: ArrayRef = Arc::new(Int32Array::from(vec![1, 2, 3]));
+    let batch = RecordBatch::try_from_iter_with_nullable([("n", numbers, false)]).unwrap();
+    let dir = TempDir::new().unwrap();
+    let partition = create(dir.path(), batch.schema());
+    put(&partition, WriteMode::Append, std::slice::from_ref(&batch)).await;
+    let (ours, memory) = sessions(vec![partition], vec![batch], 1);
+    for condition in ["n < 5000000000", "n > 1 AND n > -5000000000", "n = 2 OR n > 5000000000"] {
+        same(&ours, &memory, &format!("SELECT n FROM t WHERE {condition}")).await;
+    }
+}

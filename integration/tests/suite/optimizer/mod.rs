@@ -1,4 +1,6 @@
 //! What the optimizer's rules save, in rows between operators, with each rule on and off.
+mod clustering;
+mod index_joins;
 mod join_filters;
 mod join_order;
 mod plan_cache;

@@ -145,6 +145,8 @@ fn a_user_reads_and_sees_only_what_was_granted() {
             "GRANT SELECT ON private TO ann",
         ];
         expect(&ann, &allowed, &denied).await?;
+        cluster.admin.query("SELECT * FROM private").await?;
+        assert_eq!(column(&ann, "SELECT table_name FROM system.clustering_advice").await?, ["notes"]);
         for listing in ["information_schema.tables WHERE table_schema = 'public'", "system.tables", "system.grants"] {
             assert_eq!(column(&ann, &format!("SELECT table_name FROM {listing}")).await?, ["notes"], "{listing}");
         }

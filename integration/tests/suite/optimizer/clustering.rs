@@ -1,0 +1,121 @@
+//! `system.clustering_advice`, and `ALTER TABLE … CLUSTER BY`, which follows it.
+use ancho_common::error::ErrorKind;
+use ancho_integration::{
+    Client,
+    client::{first_column, single_integer, sorted_rows},
+    cluster::in_process::ClusterBuilder,
+    run, turns,
+};
+use anyhow::{Context, ensure};
+
+use super::{SCAN, analyzed_without, metric_in};
+
+/// Its name must be quoted.
+const TABLE: &str = r#""My ""readings""""#;
+
+/// The given columns of the one row with this table name.
+async fn advice(client: &Client, table: &str, columns: &str) -> anyhow::Result<Vec<String>> {
+    let sql = format!("SELECT {columns} FROM system.clustering_advice WHERE table_name = '{table}'");
+    sorted_rows(&client.query(&sql).await?)?.pop().with_context(|| format!("{table} has no advice"))
+}
+
+async fn pruned_zones(client: &Client, sql: &str) -> anyhow::Result<u64> {
+    let plan = analyzed_without(client, "", sql, "distributed_plan_with_metrics").await?;
+    metric_in(&plan, SCAN, "zones_pruned")
+}
+
+#[test]
+fn the_advice_sums_the_filters_of_all_schedulers_and_its_statement_makes_scans_skip() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().schedulers(3).executors(1).start().await?;
+        let clients = cluster.clients()?;
+        let (client, name) = (&clients[0], r#"My "readings""#);
+        let columns = r#"id BIGINT, "Sensor" BIGINT, v BIGINT"#;
+        client.update(&format!("CREATE TABLE {TABLE} ({columns}) WITH (sort_columns = 'id')")).await?;
+        client
+            .update(&format!("INSERT INTO {TABLE} SELECT value, value % 100, value % 997 FROM range(0, 50000)"))
+            .await?;
+        let count = |condition: &str| format!("SELECT count(*) FROM {TABLE} WHERE {condition}");
+
+        client.query(&count("v > 10")).await?;
+        let found = advice(client, name, "scans, cluster_by, statement").await?;
+        ensure!(found == ["1", "NULL", "NULL"], "a wide range is no reason to cluster: {found:?}");
+        // The same text twice on each scheduler: a cached plan counts too.
+        let hot = count(r#""Sensor" = 7"#);
+        for client in clients.iter().chain(&clients) {
+            ensure!(single_integer(&client.query(&hot).await?)? == 500);
+        }
+        client.query(&count("v BETWEEN 5 AND 9")).await?;
+        let found = advice(&clients[1], name, "scans, filtered_columns, cluster_by, statement, note").await?;
+        ensure!(found[..4] == ["8", "Sensor (6), v (1)", "Sensor", "NULL"], "{found:?}");
+        ensure!(found[4].contains("sort_columns is set"), "{found:?}");
+
+        client.update(&format!("ALTER TABLE {TABLE} SET (cayenne_sort_columns_origin = 'inferred')")).await?;
+        let statement = advice(&clients[2], name, "statement").await?.remove(0);
+        ensure!(statement == format!(r#"ALTER TABLE "public".{TABLE} CLUSTER BY ("Sensor")"#), "{statement}");
+        ensure!(pruned_zones(client, &hot).await? == 0);
+        clients[2].update(&statement).await?;
+        let pruned = pruned_zones(client, &hot).await?;
+        ensure!(pruned >= 5, "{pruned} of 7 zones are skipped");
+        let rows = sorted_rows(&client.query(&format!("SELECT count(*), sum(id) FROM {TABLE}")).await?)?;
+        ensure!(rows == [["50000", "1249975000"]] && single_integer(&client.query(&hot).await?)? == 500, "{rows:?}");
+        let definition = first_column(&client.query(&format!("SHOW CREATE TABLE {TABLE}")).await?)?.join("");
+        ensure!(definition.contains("CLUSTER BY") && !definition.contains("sort_columns"), "{definition}");
+        let found = advice(client, name, "statement, note").await?;
+        ensure!(found[0] == "NULL" && found[1].contains("already"), "{found:?}");
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn no_statement_is_advised_or_accepted_where_clustering_cannot_help() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let sources = tempfile::tempdir()?;
+        let path = sources.path().join("d.csv");
+        std::fs::write(&path, "k,v\n3,1\n1,2\n2,3\n")?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        for sql in [
+            "CREATE TABLE t (region INT, code INT, v INT, tags INT[]) WITH (indexes = 'code') PARTITION BY (region)",
+            "INSERT INTO t SELECT value % 2, value, value, NULL FROM range(0, 100)",
+        ] {
+            client.update(sql).await?;
+        }
+        for condition in ["region = 1", "code = 5 AND v = 5", "v = 5"] {
+            client.query(&format!("SELECT sum(v) FROM t WHERE {condition}")).await?;
+        }
+        let found = advice(&client, "t", "filtered_columns, statement, note").await?;
+        ensure!(found[..2] == ["v (1)", "NULL"] && found[2].contains("too small"), "{found:?}");
+        client.update("ALTER TABLE t DROP COLUMN v").await?;
+        ensure!(advice(&client, "t", "filtered_columns").await? == ["NULL"]);
+
+        let spec = |origin: &str| {
+            format!(
+                "datasets:\n  - from: file://{}\n    name: d\n    params: {{file_format: csv}}\n    acceleration:\n      \
+                 enabled: true\n      params: {{cayenne_sort_columns: k, cayenne_sort_columns_origin: {origin}}}\n",
+                path.display()
+            )
+        };
+        let refusal = client.apply(&spec("guessed")).await.err().context("an unknown origin is accepted")?.to_string();
+        ensure!(refusal.contains("params.cayenne_sort_columns_origin"), "{refusal}");
+        client.apply(&spec("inferred")).await?;
+        let order = first_column(&client.query("SELECT k FROM d").await?)?;
+        ensure!(order == ["3", "1", "2"], "a load does not sort by inferred columns: {order:?}");
+
+        for (sql, kind, reason) in [
+            ("ALTER TABLE t CLUSTER BY (nothing)", ErrorKind::Invalid, "nothing"),
+            ("ALTER TABLE t CLUSTER BY (tags)", ErrorKind::Invalid, "tags"),
+            ("ALTER TABLE t CLUSTER BY (code + 1)", ErrorKind::Invalid, "CLUSTER BY"),
+            ("ALTER TABLE nothing CLUSTER BY (code)", ErrorKind::NotFound, "nothing"),
+            ("ALTER TABLE d CLUSTER BY (k)", ErrorKind::Unsupported, "spec"),
+        ] {
+            let result = client.update(sql).await;
+            let is_refused = result.as_ref().is_err_and(|f| f.kind() == kind && f.error.message.contains(reason));
+            ensure!(is_refused, "{sql}: {result:?}, not {kind:?} with {reason:?}");
+        }
+        client.update("ALTER TABLE IF EXISTS nothing CLUSTER BY (code)").await?;
+        cluster.stop().await
+    });
+}
