@@ -22,42 +22,45 @@ const SMALL_FILES: usize = 32;
 const TARGETS_PER_PASS: u64 = 4;
 
 impl Partition {
-    /// Rewrites those of these local files that should not go cold as they are: small ones, those in the tail, and those
-    /// that are not in the table's row order yet. The new files are as old as their newest input.
+    /// Rewrites those of these local files that should not go cold as they are: those far from `target_bytes`, those in the
+    /// tail, and those that are not in the table's row order yet. The new files are as old as their newest input.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
     pub async fn compact_for_offload(
         &self,
         files: &[Uuid],
+        target_bytes: u64,
         resources: &CompactionResources,
     ) -> Result<CompactionReport> {
         let mut left: HashSet<Uuid> = files.iter().copied().collect();
         let pick = |pin: &PinnedVersion, facts: &[FileFacts], table: TableFacts| {
             let is_unsorted = |at: usize| table.ordered && !facts[at].settled;
+            let gains_alone = |at: usize| is_unsorted(at) || facts[at].bytes / 2 > target_bytes;
             let (mut picked, mut bytes) = (Vec::new(), 0);
             for (at, entry) in pin.files().iter().enumerate() {
-                if bytes < table.target_bytes.saturating_mul(TARGETS_PER_PASS)
+                if bytes < target_bytes.saturating_mul(TARGETS_PER_PASS)
                     && left.remove(&entry.file.id)
                     && !facts[at].busy
                     && entry.file.cold().is_none()
-                    && (is_unsorted(at) || entry.file.in_tail || facts[at].bytes < table.target_bytes / 4)
+                    && (gains_alone(at) || entry.file.in_tail || facts[at].bytes < target_bytes / 4)
                 {
                     picked.push(at);
                     bytes += facts[at].bytes;
                 }
             }
-            let gains = picked.len() > 1 || picked.iter().any(|at| is_unsorted(*at));
+            let gains = picked.len() > 1 || picked.iter().any(|at| gains_alone(*at));
             gains.then_some(Pick { files: picked, trigger: CompactionTrigger::Age })
         };
-        self.rewrite_picks(resources, pick).await
+        self.rewrite_picks(Some(target_bytes), resources, pick).await
     }
 
-    /// One pass over cold files, if half of one is deleted or many are small. Its output is local.
+    /// One pass over cold files, if half of one is deleted or many are small. Its output is local, so
+    /// files count as small by the lesser of `target_bytes` and the size of local files.
     ///
     /// # Errors
     /// As [`compact`](Self::compact), and [`Error::ColdUnavailable`].
-    pub async fn compact_cold(&self, resources: &CompactionResources) -> Result<CompactionReport> {
+    pub async fn compact_cold(&self, target_bytes: u64, resources: &CompactionResources) -> Result<CompactionReport> {
         let options = CompactionOptions {
             trigger_deleted_share: DELETED_SHARE,
             trigger_files: SMALL_FILES,
@@ -73,10 +76,10 @@ impl Partition {
                 .map(|(facts, entry)| FileFacts { busy: facts.busy || entry.file.cold().is_none(), ..facts.clone() });
             let facts: Vec<FileFacts> = only_cold.collect();
             // Not keyless: that would add small files to every pick.
-            let table = TableFacts { keyless: false, ..table };
+            let table = TableFacts { keyless: false, target_bytes: table.target_bytes.min(target_bytes), ..table };
             if std::mem::take(&mut is_first) { policy::pick(&facts, table, &options) } else { None }
         };
-        self.rewrite_picks(resources, pick).await
+        self.rewrite_picks(None, resources, pick).await
     }
 
     /// Rewrites each cold file that has deleted rows, and uploads its replacement before the next is downloaded.
@@ -95,7 +98,7 @@ impl Partition {
                 let at = pin.files().iter().position(|entry| entry.file.id == id).filter(|at| !facts[*at].busy)?;
                 Some(Pick { files: vec![at], trigger: CompactionTrigger::Asked })
             };
-            report.add(&self.rewrite_picks(resources, pick).await?);
+            report.add(&self.rewrite_picks(None, resources, pick).await?);
             let written_ms = crate::format::layout::written_ms(id);
             for file in self.tier_files() {
                 if file.written_ms == written_ms && !before.contains(&file.id) {
@@ -109,6 +112,7 @@ impl Partition {
     /// Rewrites what `pick` chooses until it chooses nothing. A pass that meets a write is not repeated.
     async fn rewrite_picks(
         &self,
+        target_bytes: Option<u64>,
         resources: &CompactionResources,
         mut pick: impl FnMut(&PinnedVersion, &[FileFacts], TableFacts) -> Option<Pick>,
     ) -> Result<CompactionReport> {
@@ -117,7 +121,7 @@ impl Partition {
         while !self.inner.tuning().follows {
             let pin = self.pin(None)?;
             let Some(chosen) = pick(&pin, &self.file_facts(&pin), self.table_facts()) else { break };
-            match self.rewrite(&pin, &chosen, resources).await {
+            match self.rewrite(&pin, &chosen, target_bytes, resources).await {
                 Ok(done) => report.add(&done),
                 Err(Error::FilesChanged { .. }) => report.conflicts += 1,
                 Err(error) => return Err(error),

@@ -132,7 +132,7 @@ impl Partition {
                 return Ok(false);
             };
             self.inner.step(Step::CompactionPicked)?;
-            match self.rewrite(&pin, &chosen, resources).await {
+            match self.rewrite(&pin, &chosen, None, resources).await {
                 Ok(done) => {
                     report.add(&done);
                     return Ok(true);
@@ -152,11 +152,12 @@ impl Partition {
         &self,
         pin: &PinnedVersion,
         pick: &Pick,
+        target_file_bytes: Option<u64>,
         resources: &CompactionResources,
     ) -> Result<CompactionReport> {
         let mut rows = BATCH_ROWS;
         loop {
-            match self.rewrite_in_batches(pin, pick, resources, rows).await {
+            match self.rewrite_in_batches(pin, pick, target_file_bytes, resources, rows).await {
                 Err(Error::DataFusion(error)) if is_short_of_memory(&error) && rows > FEWEST_BATCH_ROWS => {
                     tracing::debug!(partition = %self.inner.place, %error, "compaction begins again with smaller batches");
                     rows /= 8;
@@ -170,6 +171,7 @@ impl Partition {
         &self,
         pin: &PinnedVersion,
         pick: &Pick,
+        target_file_bytes: Option<u64>,
         resources: &CompactionResources,
         batch_rows: usize,
     ) -> Result<CompactionReport> {
@@ -179,7 +181,8 @@ impl Partition {
         let mut stored = DataSummary::empty(schema.columns());
         picked.iter().for_each(|entry| stored.merge(entry.summary()));
         let options = self.inner.tuning();
-        let writing = WriteOptions { compression: options.compaction.compression, ..WriteOptions::default() };
+        let writing =
+            WriteOptions { compression: options.compaction.compression, target_file_bytes, ..WriteOptions::default() };
         // Before sorting takes what is left. The pool of writers is not for this.
         let _memory = encoder_memory::reserve_rewriting(
             resources.memory_pool(),

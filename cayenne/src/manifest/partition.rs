@@ -246,6 +246,28 @@ impl PartitionManifest {
         Self { format: FORMAT, ..self }
     }
 
+    /// Manifests of about `bytes` each, at least one, that together have the rows of this one. If there are several, they
+    /// have no indexes.
+    #[must_use]
+    pub fn split(mut self, bytes: u64) -> Vec<Self> {
+        if self.bytes <= bytes {
+            return vec![self];
+        }
+        let files = std::mem::take(&mut self.files);
+        let empty = Self { runs: Vec::new(), rows: 0, bytes: 0, ..self };
+        let (mut parts, mut part) = (Vec::new(), empty.clone());
+        for file in files {
+            if !part.files.is_empty() && part.bytes.saturating_add(file.bytes) > bytes {
+                parts.push(std::mem::replace(&mut part, empty.clone()));
+            }
+            part.rows += file.live_rows();
+            part.bytes += file.bytes;
+            part.files.push(file);
+        }
+        parts.push(part);
+        parts.into_iter().map(|part| Self { format: format_of(&part.files), ..part }).collect()
+    }
+
     /// The columns of the version.
     ///
     /// # Errors

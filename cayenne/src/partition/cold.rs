@@ -168,6 +168,11 @@ impl Inner {
     }
 }
 
+/// Whether a directory that is not open seems to be a partition with cold files. Blocks.
+pub fn has_cold_files(dir: &Path) -> bool {
+    dir.join(layout::METASTORE).exists() && dir.join(layout::COLD).exists()
+}
+
 /// Bytes of a cold file, checked against its block checksums.
 pub(crate) async fn read(inner: &Inner, file: &DataFile, cold: &Cold, range: Range<u64>) -> Result<Bytes, ColdFailure> {
     if range.is_empty() {
