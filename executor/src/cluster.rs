@@ -6,11 +6,21 @@ use parking_lot::RwLock;
 /// Written by the session, read by whatever stores data or calls a scheduler.
 #[derive(Debug, Default)]
 pub(crate) struct KnownCluster {
+    id: RwLock<Option<String>>,
     version: RwLock<ClusterVersion>,
     schedulers: RwLock<Vec<String>>,
 }
 
 impl KnownCluster {
+    /// Known before the first assignment.
+    pub(crate) fn id(&self) -> Option<String> {
+        self.id.read().clone()
+    }
+
+    pub(crate) fn set_id(&self, id: &str) {
+        *self.id.write() = Some(id.to_owned());
+    }
+
     /// Version 1 until a leader reports another. It arrives before any assignment that depends on it.
     pub(crate) fn version(&self) -> ClusterVersion {
         *self.version.read()

@@ -191,6 +191,7 @@ impl Executor {
             tokio::spawn(Arc::clone(&running.host).replace_damaged()),
             tokio::spawn(Arc::clone(&running.scrubber).run()),
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
+            tokio::spawn(Arc::clone(&running.host).tier_tables()),
             tokio::spawn(Arc::clone(&running.host).follow_assignments(assignments)),
             tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
             tokio::spawn(measure::follow(
@@ -221,6 +222,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    running.host.serve_cold_usage(&calls);
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());

@@ -28,6 +28,7 @@
 //! | | `resources` | divides memory and disk between queries and partitions |
 //! | host | [`host`] | the partitions: assigned, loaded, published, pinned, scanned |
 //! | object store | `snapshots` | uploads, journals, restores and snapshot reads |
+//! | | `cold_store` | the bucket of a cold tier |
 //! | peers | `fetch` | fetches partitions and files from other executors |
 //! | local resources | [`identity`] | the data directory: who this is, which cluster it belongs to, one process at a time |
 //! | | `disk`, `server`, `failpoint` | disk space, the gRPC listener, fault injection |
@@ -47,6 +48,7 @@ pub mod session;
 pub mod worker;
 
 mod cluster;
+mod cold_store;
 mod disk;
 #[cfg(debug_assertions)]
 mod failpoint;

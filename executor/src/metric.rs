@@ -14,6 +14,9 @@
 //! | `ancho_executor_journal_bytes_total` | counter | | bytes that went into journals in the object store |
 //! | `ancho_executor_restored_bytes_total` | counter | | bytes of data files that came from the object store |
 //! | `ancho_executor_restores_total` | counter | `outcome` | attempts to restore a partition: from the `newest` manifest, from a `fallback`, or `failed` |
+//! | `cayenne_cold_transfer_bytes_total` | counter | `direction` | bytes of each `upload` to a cold tier and each `download` from one |
+//! | `cayenne_cold_tiering_failures_total` | counter | `table` | failures of the background work on a cold tier |
+//! | `cayenne_tier_bytes` | gauge | `executor`, `table`, `tier` | data files of a table with a cold tier: `local` and `cold` |
 //! | `cayenne_segment_cache_reads_total` | counter | `outcome` | reads of data files: a `hit` or a `miss` of the cache |
 //! | `ancho_scan_rows_total` | counter | | rows that came out of them |
 //! | `cayenne_data_dir_bytes` | gauge | `executor`, `kind` | bytes on disk: `data`, `metastore`, `aside` |
@@ -46,6 +49,9 @@ pub(crate) const REPLICATED_BYTES: &str = "ancho_executor_replicated_bytes_total
 pub(crate) const JOURNAL_BYTES: &str = "ancho_executor_journal_bytes_total";
 pub(crate) const RESTORED_BYTES: &str = "ancho_executor_restored_bytes_total";
 pub(crate) const RESTORES: &str = "ancho_executor_restores_total";
+pub(crate) const COLD_TRANSFERS: &str = "cayenne_cold_transfer_bytes_total";
+pub(crate) const COLD_FAILURES: &str = "cayenne_cold_tiering_failures_total";
+pub(crate) const TIER_BYTES: &str = "cayenne_tier_bytes";
 pub(crate) const SEGMENT_READS: &str = "cayenne_segment_cache_reads_total";
 const SUPERSEDED: &str = "dataset_acceleration_rows_superseded";
 pub(crate) const DATA_DIR_BYTES: &str = "cayenne_data_dir_bytes";
@@ -79,6 +85,9 @@ pub(crate) fn describe() {
     describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes that went into journals in the object store");
     describe_counter!(RESTORED_BYTES, Unit::Bytes, "Bytes of data files that came from the object store");
     describe_counter!(RESTORES, "Attempts to restore a partition, by how they ended");
+    describe_counter!(COLD_TRANSFERS, Unit::Bytes, "Bytes uploaded to and downloaded from cold tiers");
+    describe_counter!(COLD_FAILURES, "Failures of the background work on a cold tier");
+    describe_gauge!(TIER_BYTES, Unit::Bytes, "Bytes of data files of a table with a cold tier, by where they are");
     describe_counter!(SEGMENT_READS, "Reads of data files, by whether the cache had them");
     describe_counter!(SUPERSEDED, "Rows that were received and not kept, since another row of their key counts more");
     describe_gauge!(DATA_DIR_BYTES, Unit::Bytes, "Bytes on disk, by kind");

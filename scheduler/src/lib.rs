@@ -18,6 +18,7 @@
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
 //! * `queries`, `admission` – which statements run, and which may
+//! * `cold_tier` – deletes the objects of cold tiers that nobody uses
 //! * `scrub` – sources of repairs for the executors, and their findings
 //! * `health` – what probes and Prometheus see of the cluster
 //! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
@@ -30,6 +31,7 @@ mod admission;
 mod audit;
 pub mod authentication;
 mod authorization;
+mod cold_tier;
 mod compat;
 mod context;
 mod datasets;

@@ -275,6 +275,11 @@ impl Scheduler {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
+        let cleaning = stop.clone().run_until_cancelled_owned(crate::cold_tier::run(node.clone(), channels.clone()));
+        tasks.push(tokio::spawn(async move {
+            cleaning.await;
+        }));
+
         let mut engine = QueryEngine::new(
             node.clone(),
             sessions,

@@ -4,6 +4,7 @@
 pub mod alter;
 pub mod calendar;
 pub mod clock;
+pub mod cold_tier;
 pub mod compute;
 pub mod convert;
 pub mod csv;

@@ -83,7 +83,7 @@ impl TransferService {
         let stored =
             self.host.reached(partition, request.epoch, request.version, optional_id(&request.write_id)?).await?;
         let pin = stored.pin(request.exact.then_some(request.version)).map_err(exported)?;
-        if pin.files_digest().to_string() == request.unless_files {
+        if pin.placement_digest().to_string() == request.unless_files {
             return Ok((Uuid::nil(), Bytes::new()));
         }
         let manifest = pin.export_with_indexes().await.map_err(exported)?;
@@ -125,6 +125,7 @@ impl TransferService {
         }
         read.await.inspect_err(|_| self.host.report_damage()).map_err(|error| match error.kind() {
             _ if cayenne::is_out_of_descriptors(&error) => out_of_descriptors(&format!("reading file {file}"), &error),
+            _ if cayenne::is_cold_unavailable(&error) => Error::unavailable(error.to_string()),
             io::ErrorKind::NotFound | io::ErrorKind::InvalidData => Error::corrupt(format!("file {file}: {error}")),
             _ => Error::internal(format!("reading file {file}: {error}")),
         })

@@ -210,6 +210,11 @@ impl Copies {
         Some(copy)
     }
 
+    /// The partitions of which it has a copy, whole or not. Blocks.
+    pub(crate) fn on_disk(&self) -> std::io::Result<Vec<PartitionId>> {
+        self.inner.shelf.partitions()
+    }
+
     /// Whether the last round of a copy has failed.
     pub(crate) fn fails(&self, id: PartitionId) -> bool {
         self.inner.running.lock().get(&id).is_some_and(|running| !running.state.lock().fault.is_empty())

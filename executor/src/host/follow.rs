@@ -108,7 +108,7 @@ impl PartitionHost {
     pub(crate) fn has_other_files(&self, theirs: &FollowedFiles) -> bool {
         let held = self.slot(PartitionId(theirs.partition_id)).filter(|slot| slot.epoch() == Some(theirs.epoch));
         let Some(partition) = held.and_then(|slot| slot.partition().ok()) else { return false };
-        !partition.pin(Some(theirs.version)).is_ok_and(|pin| pin.files_digest().as_bytes()[..] == theirs.digest[..])
+        !partition.pin(Some(theirs.version)).is_ok_and(|pin| pin.placement_digest().as_bytes()[..] == theirs.digest[..])
     }
 
     /// Makes the files here those of the primary. They are fetched while writes go on; only the swap holds versions up.
@@ -165,7 +165,7 @@ impl PartitionHost {
             version: pin.version(),
             write_id: slot.write_of(pin.version()).map(|id| id.to_string()).unwrap_or_default(),
             exact: true,
-            unless_files: pin.files_digest().to_string(),
+            unless_files: pin.placement_digest().to_string(),
             staged_write_id: String::new(),
         };
         let (json, peer) = Peer::ask(self.copies.channels(), primary.url, request).await?;
@@ -174,7 +174,9 @@ impl PartitionHost {
         }
         let manifest = PartitionManifest::decode(&json).map_err(not_aligned)?;
         alignment.fetch(&manifest, Arc::new(peer), &self.copies.install_options()).await.map_err(not_aligned)?;
-        Ok(Some(manifest))
+        // If they only differed in which are cold, nothing is left to swap.
+        let digest = manifest.files.iter().fold(0, |sum: u128, file| sum.wrapping_add(file.id.as_u128()));
+        Ok((digest != pin.files_digest().as_u128()).then_some(manifest))
     }
 }
 
@@ -182,7 +184,7 @@ impl PartitionHost {
 fn followed_files(slot: &Slot) -> Option<(String, FollowedFiles)> {
     let (url, epoch) = slot.primary()?;
     let pin = slot.fit_partition().ok()?.pin(None).ok()?;
-    let digest = pin.files_digest().as_bytes().iter().copied().collect();
+    let digest = pin.placement_digest().as_bytes().iter().copied().collect();
     Some((url, FollowedFiles { partition_id: slot.id.0, epoch, version: pin.version(), digest }))
 }
 

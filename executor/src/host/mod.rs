@@ -4,6 +4,7 @@
 //! * [`assignment`] – what the schedulers say, checked on receipt
 //! * `adopt` – a copy takes its place
 //! * `aggregates` – scans of maintained aggregates
+//! * `cold` – old files go to the cold tier
 //! * `columns` – columns here and those of the table
 //! * `follow` – a follower stages the primary's writes and takes over its files
 //! * `damage` – what is found damaged is replaced
@@ -31,6 +32,7 @@ mod adopt;
 mod aggregates;
 pub mod assigned;
 pub mod assignment;
+mod cold;
 mod columns;
 mod damage;
 mod deferred_scan;
@@ -182,6 +184,7 @@ pub struct PartitionHost {
     aside: PathBuf,
     options: HostOptions,
     settings: table_settings::KnownSettings,
+    cold_tiers: cold::ColdTiers,
     storage: crate::storage_class::StorageClass,
     lease: Arc<Lease>,
     cluster: Arc<crate::cluster::KnownCluster>,

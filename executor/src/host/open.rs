@@ -76,6 +76,7 @@ impl PartitionHost {
             aggregates: super::aggregates::cache(&options.partitions),
             options,
             settings: Default::default(),
+            cold_tiers: Default::default(),
             storage,
             lease,
             cluster: Arc::default(),

@@ -68,6 +68,7 @@ impl PartitionHost {
         guard.count(&partitions, &gone);
         if !gone.is_empty() {
             self.settings.retain(|table| guard.shares.holds(table));
+            self.cold_tiers.retain(|table| guard.shares.holds(table));
         }
         let (copies, keep) = self.copies_for(partitions.iter().chain(&guard.unsettled));
         self.copies.follow(copies, keep).await;
@@ -209,6 +210,7 @@ impl PartitionHost {
         let _work = slot.work.lock().await;
         slot.assign(assignment.clone());
         if assignment.duty == Duty::Leave {
+            self.attach_cold_tier(&slot.partition()?, &assignment);
             return self.hold_on(slot).await;
         }
         self.adopt_copy(slot, &assignment).await?;
@@ -228,6 +230,7 @@ impl PartitionHost {
             partition.retire();
             partition = self.create(slot, &assignment).await?;
         }
+        self.attach_cold_tier(&partition, &assignment);
         if let Some(newest) = publish::advance(slot, &partition, slot.committed(), None).await? {
             self.note_written(&partition);
             newest.sync_later();

@@ -94,6 +94,7 @@ impl PartitionHost {
             dir: slot.dir.clone(),
             aside: self.aside_of(slot),
             options: self.options.partitions.clone(),
+            cold_tier: self.cold_tier(assignment.table_id),
         };
         let (host, hindered) = (Arc::downgrade(self), Arc::clone(slot));
         let tell = move |hindrance: Error| {

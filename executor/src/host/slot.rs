@@ -121,6 +121,10 @@ impl Slot {
         self.state.lock().assignment.clone()
     }
 
+    pub(super) fn table(&self) -> Option<ancho_common::ids::TableId> {
+        self.state.lock().assignment.as_ref().map(|assignment| assignment.table_id)
+    }
+
     /// The URL of the primary that it follows, and the epoch.
     pub(super) fn primary(&self) -> Option<(String, u64)> {
         let state = self.state.lock();

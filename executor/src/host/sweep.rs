@@ -48,7 +48,7 @@ impl PartitionHost {
     /// Bytes on disk of all current versions.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
-        self.all_slots().iter().filter_map(|slot| slot.partition().ok()).map(|p| p.summary().bytes).sum()
+        self.all_slots().iter().filter_map(|slot| slot.partition().ok()).map(|p| p.local_bytes()).sum()
     }
 
     /// Closes every partition, although plans that nobody runs any more may still hold it: the directory can be opened again

@@ -16,7 +16,9 @@ impl PartitionHost {
         let partitions = shares.of_table(assignment.table_id);
         let key_share = self.options.key_memory_bytes / shares.keyed().max(1);
         let tuning = assignment.tuning.for_partition(&self.options.partitions, partitions, key_share);
-        let tuning = cayenne::Tuning { follows: assignment.primary.is_some(), ..tuning };
+        let default_bytes = self.default_file_bytes(assignment.table_id, partitions);
+        let target_file_bytes = assignment.tuning.target_file_bytes.unwrap_or(default_bytes);
+        let tuning = cayenne::Tuning { follows: assignment.primary.is_some(), target_file_bytes, ..tuning };
         if *partition.tuning() != tuning
             && let Err(error) = partition.tune(tuning)
         {

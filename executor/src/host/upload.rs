@@ -38,7 +38,8 @@ impl PartitionHost {
             return Err(Error::unsupported("a dataset with `mode: memory` has no snapshots; give it `mode: file`"));
         }
         let _one = self.snapshots().upload_turn(pin.summary().bytes).await?;
-        let mut manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
+        let manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
+        let mut manifest = manifest.without_cold_files();
         let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {
             Some(former) => files_of(&store, &former).await,
             None => BTreeSet::new(),
@@ -86,6 +87,6 @@ impl PartitionHost {
             folder,
         };
         let (manifest, files) = self.export_staged(id, epoch, write).await?;
-        uploader.append(write, &manifest, &files, least_version).await
+        uploader.append(write, &manifest.without_cold_files(), &files, least_version).await
     }
 }

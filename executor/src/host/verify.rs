@@ -60,12 +60,14 @@ async fn verify_one(partition: &Partition) -> proto::VerifiedPartition {
         partition: identity.partition.clone(),
         ..proto::VerifiedPartition::default()
     };
+    let cold = partition.probe_cold_files().await.unwrap_or_default();
+    let cold: Vec<String> = cold.iter().map(ToString::to_string).collect();
     match partition.verify().await {
         Ok(report) => proto::VerifiedPartition {
             files: report.files,
             bytes: report.bytes,
             deletion_vectors: report.vectors,
-            problems: report.damaged.into_iter().map(|damaged| damaged.problem).collect(),
+            problems: report.damaged.into_iter().map(|damaged| damaged.problem).chain(cold).collect(),
             ..of_identity
         },
         Err(error) => proto::VerifiedPartition { problems: vec![error.to_string()], ..of_identity },

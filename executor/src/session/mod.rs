@@ -194,6 +194,7 @@ impl Session {
         }
         self.data_dir.join(&welcome.cluster_id)?;
         self.hello.cluster_id.clone_from(&welcome.cluster_id);
+        self.links.cluster.set_id(&welcome.cluster_id);
         self.learn_schedulers(url, &welcome.scheduler_urls);
         self.urls.welcomed();
         self.lineage = Default::default();

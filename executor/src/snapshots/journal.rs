@@ -133,7 +133,7 @@ impl Uploader {
     async fn checkpoint(&self) -> Result<Arc<Checkpoint>> {
         let begun = Instant::now();
         let pin = self.partition.pin(None).map_err(not_exported)?;
-        let manifest = pin.export().await.map_err(not_exported)?;
+        let manifest = pin.export().await.map_err(not_exported)?.without_cold_files();
         let files: BTreeSet<Uuid> = manifest.files.iter().map(|file| file.id).collect();
         let mut there = match &self.committed {
             Some(committed) => files_of(&self.store, committed).await,

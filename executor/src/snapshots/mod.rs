@@ -1,10 +1,12 @@
 //! Partitions go into an object store, and come back from it.
 //!
 //! * `upload` – a partition at a version becomes a manifest and data files in the store
+//! * `download` – a cold file passes through the disk on its way there
 //! * `journal` – each write goes there before its commit, where the table promises that; `replay`: and comes back
 //! * `source` – data files of a store, for an installation
 //! * `restore` – the installation of a partition whose rows are not on this disk; `turns`: in which order
 //! * `read` – the rows of a snapshot for a statement; `stored`: whether they are what it says
+mod download;
 mod journal;
 mod read;
 mod replay;

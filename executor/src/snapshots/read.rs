@@ -1,5 +1,5 @@
-//! The rows of a partition of a snapshot, for a statement: the partition is installed in a directory of its own, so that all of
-//! it is checked before a row comes out, and goes with the last row.
+//! The rows of a partition of a snapshot, for a statement: the partition is installed in a directory of its own, so that each
+//! file is checked before a row of it comes out, and goes with the last row.
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -13,17 +13,21 @@ use ancho_common::{
     plan::host::StoredScan,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
-use cayenne::{Partition, PartitionManifest, PartitionOptions, ScanRequest};
+use cayenne::{FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
 use datafusion::{
     error::DataFusionError,
     execution::{RecordBatchStream, SendableRecordBatchStream, TaskContext},
+    physical_plan::stream::RecordBatchStreamAdapter,
 };
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
 use super::{Snapshots, source::from_store, stored::check_part};
 use crate::storage::{failure, from_storage};
+
+/// A larger partition passes through the disk in parts, since it may not fit.
+const PART_BYTES: u64 = 256 << 20;
 
 impl Snapshots {
     /// See [`ScanHost::read_snapshot`].
@@ -38,17 +42,54 @@ impl Snapshots {
         let bytes = source.store.read_checked(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
         check_part(&request, &manifest)?;
-        let install = self.install_options();
-        let mut copy = Scratch { dir: self.scratch.join(Uuid::new_v4().to_string()), partition: None, _permit: permit };
-        let doing = format!("reading a snapshot of table {}", request.table);
-        let installed = Partition::install(&copy.dir, &manifest, source, options.clone(), &install).await;
-        let partition = installed.map_err(|e| from_store(&doing, e))?;
+        let reader = Arc::new(PartReader {
+            scratch: self.scratch.clone(),
+            source,
+            options: options.clone(),
+            install: self.install_options(),
+            scan: ScanRequest { projection: Some(request.projection.clone()), streams: 1, ..ScanRequest::default() },
+            context,
+            doing: format!("reading a snapshot of table {}", request.table),
+        });
+        let mut parts = manifest.split(PART_BYTES).into_iter();
+        let first = parts.next().ok_or_else(|| Error::internal("a manifest has no parts"))?;
+        let first = Arc::clone(&reader).open(first).await?;
+        let schema = first.schema();
+        let others = stream::iter(parts).then(move |part| Arc::clone(&reader).open(part));
+        let others = others.map_err(DataFusionError::from).try_flatten();
+        let rows = Box::pin(RecordBatchStreamAdapter::new(schema, first.chain(others)));
+        Ok(Box::pin(StoredRows { rows, expected: request.part.rows, seen: 0, request, _permit: permit }))
+    }
+}
+
+/// Installs and scans parts of one partition.
+struct PartReader {
+    scratch: PathBuf,
+    source: Arc<dyn FileSource>,
+    options: PartitionOptions,
+    install: InstallOptions,
+    scan: ScanRequest,
+    context: Arc<TaskContext>,
+    doing: String,
+}
+
+impl PartReader {
+    async fn open(self: Arc<Self>, part: PartitionManifest) -> Result<SendableRecordBatchStream> {
+        let mut copy = Scratch { dir: self.scratch.join(Uuid::new_v4().to_string()), partition: None };
+        let source = Arc::clone(&self.source);
+        let installed = Partition::install(&copy.dir, &part, source, self.options.clone(), &self.install).await;
+        let partition = installed.map_err(|e| from_store(&self.doing, e))?;
         copy.partition = Some(partition.clone());
-        let pin = partition.pin(None).map_err(|e| from_storage(&doing, e))?;
-        let scan = ScanRequest { projection: Some(request.projection.clone()), streams: 1, ..ScanRequest::default() };
-        let plan = cayenne::scan(&[pin], &scan).map_err(|e| from_storage(&doing, e))?;
-        let rows = plan.execute(0, context)?;
-        Ok(Box::pin(StoredRows { rows, expected: request.part.rows, seen: 0, request, _copy: copy }))
+        let pin = partition.pin(None).map_err(|e| from_storage(&self.doing, e))?;
+        let plan = cayenne::scan(&[pin], &self.scan).map_err(|e| from_storage(&self.doing, e))?;
+        let rows = plan.execute(0, Arc::clone(&self.context))?;
+        let schema = rows.schema();
+        let rows = rows.map(move |batch| {
+            // The directory lives as long as the stream.
+            let _copy = &copy;
+            batch
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
     }
 }
 
@@ -56,7 +97,6 @@ impl Snapshots {
 struct Scratch {
     dir: PathBuf,
     partition: Option<Partition>,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl Drop for Scratch {
@@ -75,12 +115,11 @@ impl Drop for Scratch {
 
 /// The rows, counted: an end before the last one is an error.
 struct StoredRows {
-    // First: it reads what the copy holds.
     rows: SendableRecordBatchStream,
     expected: u64,
     seen: u64,
     request: StoredScan,
-    _copy: Scratch,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Stream for StoredRows {

@@ -51,6 +51,8 @@ pub(crate) struct Wanted {
     /// Where a metastore goes that is in the way.
     pub(crate) aside: PathBuf,
     pub(crate) options: PartitionOptions,
+    /// Takes the files that do not fit on the disk.
+    pub(crate) cold_tier: Option<Arc<cayenne::ColdTier>>,
 }
 
 #[derive(Debug)]
@@ -192,7 +194,7 @@ impl Job {
         start: &proto::PartitionSnapshot,
         object: &StoredObject,
     ) -> Result<Partition> {
-        let Wanted { partition, snapshot, dir, aside, options, .. } = &self.wanted;
+        let Wanted { partition, snapshot, dir, aside, options, cold_tier, .. } = &self.wanted;
         let failed = |e| from_store("restoring a partition", e);
         let source = snapshots.files(&start.location, &start.folder)?;
         let manifest = PartitionManifest::decode(&source.store.read_checked(object).await?).map_err(failed)?;
@@ -204,7 +206,14 @@ impl Job {
         }
         let install = InstallOptions { progress: Arc::clone(&self.progress), ..snapshots.install_options() };
         cayenne::set_metastore_aside(dir, aside).map_err(failed)?;
-        let installed = Partition::install(dir, &manifest, source, options.clone(), &install).await.map_err(failed)?;
+        let installed = match cold_tier.clone() {
+            Some(tier) => {
+                Box::pin(Partition::install_with_cold_tier(dir, &manifest, source, options.clone(), &install, tier))
+                    .await
+            }
+            None => Partition::install(dir, &manifest, source, options.clone(), &install).await,
+        };
+        let installed = installed.map_err(failed)?;
         let journal = snapshots.files(&snapshot.location, &snapshot.folder)?;
         let replayed = replay(&installed, &start.journal, &journal, &snapshots.install_options()).await;
         let rows = installed.summary().rows;

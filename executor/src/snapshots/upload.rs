@@ -10,6 +10,7 @@ use cayenne::{FileSource, LARGEST_TAIL_FILE, ManifestFile, PartitionManifest};
 use futures::{TryStreamExt, stream};
 use uuid::Uuid;
 
+use super::download::Download;
 use crate::storage::{from_storage, out_of_descriptors};
 
 /// Files of a partition that are on their way at a time.
@@ -26,23 +27,34 @@ pub(crate) async fn upload_files(
         let object =
             StoredObject { key: names::file(folder, file.id), bytes: file.bytes, sha256: file.sha256.to_string() };
         if file.bytes > LARGEST_TAIL_FILE {
-            store.write_file(&object, dir.join(file.name())).await?;
+            let written = store.write_file(&object, dir.join(file.name())).await;
+            // Asked afterwards, since it may go cold at any time.
+            if written.is_err() && source.is_cold(file) {
+                let download = Download::of(source, dir, file).await?;
+                store.write_file(&object, download.0.clone()).await?;
+            } else {
+                written?;
+            }
         } else {
             // It may have no file of its own.
-            let read = source.read(file, 0..file.bytes).await;
-            let bytes = read.map_err(|e| {
-                let doing = format!("reading data file {}", file.name());
-                match cayenne::is_out_of_descriptors(&e) {
-                    true => out_of_descriptors(&doing, &e),
-                    false => Error::corrupt(format!("{doing}: {e}")),
-                }
-            })?;
+            let bytes = source.read(file, 0..file.bytes).await.map_err(|e| unreadable(file, &e))?;
             object.check(&bytes).map_err(|e| e.context(&format!("data file {} is damaged", file.name())))?;
             store.write(&object.key, bytes).await?;
         }
         arrived(store, &object).await
     };
     stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(FILES_IN_FLIGHT, upload).await
+}
+
+pub(super) fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {
+    let doing = format!("reading data file {}", file.name());
+    if cayenne::is_out_of_descriptors(error) {
+        out_of_descriptors(&doing, error)
+    } else if cayenne::is_cold_unavailable(error) {
+        Error::unavailable(error.to_string())
+    } else {
+        Error::corrupt(format!("{doing}: {error}"))
+    }
 }
 
 /// Brings the runs of indexes that are not `there` beside the data files, and answers how many and their bytes. One that fails

@@ -21,6 +21,8 @@ pub(crate) fn from_storage(doing: &str, error: cayenne::Error) -> Error {
     }
     let kind = match &error {
         full if full.is_disk_full() => ErrorKind::Exhausted,
+        outage if cayenne::is_cold_unavailable(outage) => ErrorKind::Unavailable,
+        E::ColdFileCorrupt { .. } => ErrorKind::Corrupt,
         E::MemoryBound { .. } => {
             let help = "raise cayenne_memory_limit_mb, or use `mode: file`; rows that are deleted give their room back \
                         when the versions that have them expire";
@@ -63,6 +65,9 @@ pub(crate) fn failure(table: &str, error: DataFusionError) -> DataFusionError {
 pub(crate) fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(Error) -> Error) -> DataFusionError {
     if cayenne::is_out_of_descriptors(&error) {
         return out_of_descriptors(&format!("reading table {table}"), &error).into();
+    }
+    if cayenne::is_cold_unavailable(&error) {
+        return Error::unavailable(format!("reading table {table}: {}", error.find_root())).into();
     }
     match error {
         DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {

@@ -6,7 +6,7 @@ use ancho_common::{
     identity::Role,
     snapshot::SnapshotLocation,
     spec::{ClusterSpec, settings::snapshot_location, source::Location},
-    table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS},
+    table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
 use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
 
@@ -38,8 +38,12 @@ impl QueryEngine {
         Ok(())
     }
 
-    /// Checks the options that say where snapshots and journals go, if they change.
+    /// Checks the options that say where snapshots, journals and cold files go, if they change.
     async fn check_table_options(&self, old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Result<()> {
+        let of_cold_tier = old.keys().chain(new.keys()).find(|key| names_store(key) && old.get(*key) != new.get(*key));
+        if let Some(option) = of_cold_tier {
+            self.access(&self.node().state())?.require_role(Role::Admin, &format!("table option {option}"))?;
+        }
         let changed = [SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS].into_iter().find(|key| old.get(*key) != new.get(*key));
         let Some(option) = changed else { return Ok(()) };
         let what = format!("table option {option}");

@@ -406,6 +406,8 @@ fn request(
 fn set_of(id: Uuid, cluster_id: &str, table: &Table, partitions: Vec<SetPartition>, epoch: u64) -> SnapshotSet {
     let ipc = schema::to_ipc(&table.schema.0);
     let params = table.params.iter().filter(|(name, _)| !is_of_snapshots(name));
+    // Another cluster that loads the snapshot has its own storage.
+    let params = params.filter(|(name, _)| !ancho_common::table_options::cold::is_of_cold_tier(name));
     let params = params.filter(|(name, _)| name.as_str() != ancho_control::state::CONSTRAINTS);
     SnapshotSet {
         format: FORMAT,

@@ -108,17 +108,18 @@ impl SnapshotLocation {
             }
             Location::Remote(_) => Err(Error::invalid(format!("{self} cannot hold snapshots"))),
             Location::File(path) => Ok(SnapshotStore::folder(PathBuf::from(path), self.to_string())),
-            Location::S3 { bucket, key } => {
-                let builder = bucket_builder(bucket, &self.s3)?;
-                let retry = retry_config(request_timeout(&builder));
-                let client = with_single_deletes(builder.with_retry(retry)).build();
-                let client =
-                    client.map_err(|e| Error::invalid(format!("{self} cannot be reached as configured: {e}")))?;
-                let prefix = Path::parse(key).map_err(|e| Error::invalid(format!("{self}: {e}")))?;
-                Ok(SnapshotStore::bucket(Arc::new(client), prefix, self.to_string()))
-            }
+            Location::S3 { bucket, key } => open_bucket(bucket_builder(bucket, &self.s3)?, key, self.to_string()),
         }
     }
+}
+
+/// The objects below a prefix of an S3 bucket; `place` names it in errors.
+pub(crate) fn open_bucket(builder: AmazonS3Builder, prefix: &str, place: String) -> Result<SnapshotStore> {
+    let retry = retry_config(request_timeout(&builder));
+    let client = with_single_deletes(builder.with_retry(retry)).build();
+    let client = client.map_err(|e| Error::invalid(format!("{place} cannot be reached as configured: {e}")))?;
+    let prefix = Path::parse(prefix).map_err(|e| Error::invalid(format!("{place}: {e}")))?;
+    Ok(SnapshotStore::bucket(Arc::new(client), prefix, place))
 }
 
 fn request_timeout(builder: &AmazonS3Builder) -> Duration {

@@ -172,6 +172,7 @@ impl DatasetSpec {
             || acceleration.params.keys().any(|name| stored::is_new(name))
             || acceleration.params.contains_key(crate::table_options::SORT_COLUMNS_ORIGIN)
             || acceleration.params.contains_key(crate::table_options::aggregates::MAINTAINED_AGGREGATES)
+            || acceleration.params.keys().any(|name| crate::table_options::cold::is_of_cold_tier(name))
             || [CACHING_MODE, DISABLED_MODE].contains(&mode)
             || (acceleration.refresh_check_interval.is_some() && mode != SNAPSHOT_MODE)
             || (self.time_column.is_some() && !uses_time && mode != SNAPSHOT_MODE)

@@ -89,7 +89,8 @@ fn read_metastore(params: &mut Fields<'_>, problems: &mut Problems) -> Params {
 
 /// The parameters without effect: those that are moot, and those that belong to a dataset.
 fn check_moot_params(params: &mut Fields<'_>, problems: &mut Problems) {
-    for name in moot::names().chain(storage_options().filter(|name| !name.starts_with(METASTORE_PREFIX))) {
+    let of_datasets = storage_options().filter(|name| !name.starts_with(METASTORE_PREFIX));
+    for name in moot::names().chain(of_datasets.filter(|name| moot::names().all(|moot| moot != *name))) {
         let Some((path, text)) = params.scalar(name, problems) else { continue };
         let misplaced = || "it has no effect here: write it in `acceleration.params` of a dataset".to_owned();
         match moot::notice(name, &text).unwrap_or_else(|| check_param(name, &text).map(|()| misplaced())) {

@@ -8,6 +8,7 @@ pub use crate::table_options::{
     UnsupportedTypeAction, check_param, check_table_option, index_list, is_of_snapshots, parse_indexes,
 };
 use crate::{
+    cold_tier,
     fields::{KeyPath, Problems, kind, scalar},
     snapshot::SnapshotLocation,
     table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, moot, snapshots::SnapshotPolicy},
@@ -60,6 +61,7 @@ pub fn contradictions(params: &BTreeMap<String, String>) -> Vec<(&'static str, S
         .chain(unbounded)
         .chain(snapshot_location(params).err())
         .chain(durability::problem(params))
+        .chain(cold_tier::problems(params))
         .collect()
 }
 
@@ -131,6 +133,12 @@ pub(super) fn read(
             Err(message) => problems.add(&path, message),
         }
         given.insert(key, text.trim().to_owned());
+    }
+    for (name, notice) in cold_tier::unused(&given) {
+        given.remove(name);
+        if params.remove(name).is_some() {
+            problems.warn(&path.key(name), notice);
+        }
     }
     for (name, message) in contradictions(&given) {
         problems.add(&path.key(name), message);

@@ -14,9 +14,6 @@ const RENAMED_CLUSTERING: &str = "this parameter is withdrawn: write `cayenne_cl
 /// Parameters that the format knows. They are refused rather than ignored; a wrong value is reported first.
 const UNSUPPORTED: &[(&str, &dyn Values)] = &[("cayenne_datalake_clustering_columns", &Refused(RENAMED_CLUSTERING))];
 
-/// Families of parameters that the format knows and Ancho does not offer yet.
-const NOT_YET: [&str; 2] = ["cayenne_s3_", "cayenne_datalake_"];
-
 /// Whether a table may have this engine parameter with this value.
 ///
 /// # Errors
@@ -52,9 +49,6 @@ fn params() -> impl Iterator<Item = (&'static str, &'static dyn Values)> {
 }
 
 fn unknown(key: &str) -> String {
-    if NOT_YET.iter().any(|family| key.starts_with(family)) {
-        return NOT_OFFERED.to_owned();
-    }
     if key == TIME_COLUMN {
         return "it belongs to the dataset itself: write it beside `name`".to_owned();
     }

@@ -4,6 +4,7 @@
 //! and `docs/table-options.md` all follow the declaration below.
 pub mod aggregates;
 mod check;
+pub mod cold;
 pub mod durability;
 mod indexes;
 pub(crate) mod moot;
@@ -17,6 +18,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use self::{
     aggregates::MAINTAINED_AGGREGATES,
+    cold::{EXPRESS_PATH, LOCATION as COLD_LOCATION},
     durability::{DURABILITY, Durability, REPLICAS},
     snapshots::{
         COMPACTION, CREATION, DEFAULT_RETENTION, MAX_SHRINK, MIN_KEEP, MODE, ON_FAILURE, OnFailure, RETENTION,
@@ -74,6 +76,13 @@ const AUTO_VACUUM: &str = "cayenne_metastore_auto_vacuum";
 const VACUUM_PAGES: &str = "cayenne_metastore_incremental_vacuum_pages";
 
 const AUTO: &[&str] = &["auto"];
+const BOOLEAN: Words<bool> = Words(&[("true", true), ("false", false)]);
+const BY_KEY: Words<bool> = Words(&[("iam_role", false), ("key", true)]);
+const KEY_ID: Custom<String> = Custom("text, or `${env:NAME}`", parse_string);
+const SECRET: Custom<String> = Custom("`${env:NAME}`", parse_string);
+const REGION: Custom<String> = Custom("a region", cold::parse_region);
+const ENDPOINT: Custom<String> = Custom("a URL", cold::parse_endpoint);
+const TIMEOUT: Custom<Duration> = Custom("a duration", cold::parse_timeout);
 
 /// Declares the fields of [`TableOptions`] and the rows of `OPTIONS`. An entry is its description, then
 /// `field: Type = default, "default as documented"; name | alias, Group, Alter, values;`.
@@ -275,6 +284,106 @@ table_options! {
     /// pages that one garbage collection gives back; 0 is none
     metastore_vacuum_pages: u64 = 256;
     VACUUM_PAGES, Storage, Allowed, AtMost(1 << 20, AUTO);
+
+    /// old data files move to this [cold tier](cold-tier.md); it can be added to a table later
+    cold_location: Option<String> = None, "none";
+    COLD_LOCATION, Storage, Fixed, Custom("`s3://bucket/prefix`", cold::parse_location);
+
+    /// the oldest files go cold when the table has this many bytes on an executor; 0 is no limit
+    warm_max_bytes: u64 = 0, "16 times the size of cold files, if neither limit is set";
+    "cayenne_datalake_warm_max_bytes", Storage, Allowed, AtLeast(0, &[]);
+
+    /// the same for the number of files
+    warm_max_files: u64 = 0;
+    "cayenne_datalake_warm_max_files", Storage, Allowed, AtLeast(0, &[]);
+
+    /// files that go cold together are merged or split to about this size
+    cold_file_size_mb: Option<u64> = None, "512";
+    "cayenne_datalake_target_file_size_mb", Storage, Allowed, AtLeast(1, AUTO);
+
+    /// how often the two limits are checked
+    cold_check_interval_ms: u64 = 60000;
+    "cayenne_datalake_tiering_check_interval_ms", Storage, Allowed, AtLeast(1, &[]);
+
+    /// how often unused cold files are looked for; they are deleted when they are found twice in a row
+    cold_gc_interval_ms: u64 = 300000;
+    "cayenne_datalake_gc_interval_ms", Storage, Allowed, AtLeast(1, &[]);
+
+    /// credentials for the cold tier: those of the environment or the machine, or a key
+    cold_by_key: Option<bool> = None, "`key` if one is set, else `iam_role`";
+    "cayenne_datalake_s3_auth", Storage, Allowed, BY_KEY;
+
+    /// the access key ID
+    cold_key: Option<String> = None, "none";
+    "cayenne_datalake_s3_key", Storage, Allowed, KEY_ID;
+
+    /// the secret access key
+    cold_secret: Option<String> = None, "none";
+    "cayenne_datalake_s3_secret", Storage, Allowed, SECRET;
+
+    /// the token of temporary credentials
+    cold_session_token: Option<String> = None, "none";
+    "cayenne_datalake_s3_session_token", Storage, Allowed, SECRET;
+
+    /// the region of the bucket
+    cold_region: Option<String> = None, "`AWS_REGION`, else `us-east-1`";
+    "cayenne_datalake_s3_region", Storage, Allowed, REGION;
+
+    /// the URL of an S3-compatible server
+    cold_endpoint: Option<String> = None, "AWS";
+    "cayenne_datalake_s3_endpoint", Storage, Allowed, ENDPOINT;
+
+    /// allow plain HTTP; an `http://` endpoint implies it
+    cold_allow_http: bool = false, "`false`";
+    "cayenne_datalake_s3_allow_http", Storage, Allowed, BOOLEAN;
+
+    /// the time limit of one request
+    cold_timeout: Duration = Duration::from_secs(120), "`2m`";
+    "cayenne_datalake_s3_client_timeout", Storage, Allowed, TIMEOUT;
+
+    /// leave the body of an upload out of its signature
+    cold_unsigned_payload: bool = true, "`true`";
+    "cayenne_datalake_s3_unsigned_payload", Storage, Allowed, BOOLEAN;
+
+    /// all data files move to this [S3 Express bucket](cold-tier.md#s3-express-one-zone); it can be added later
+    express_path: Option<String> = None, "none";
+    EXPRESS_PATH, Storage, Fixed, Custom("`s3://name--zone--x-s3/prefix`", cold::parse_express_path);
+
+    /// credentials for S3 Express: those of the environment or the machine, or a key
+    express_by_key: Option<bool> = None, "`key` if one is set, else `iam_role`";
+    "cayenne_s3_auth", Storage, Allowed, BY_KEY;
+
+    /// the access key ID
+    express_key: Option<String> = None, "none";
+    "cayenne_s3_key", Storage, Allowed, KEY_ID;
+
+    /// the secret access key
+    express_secret: Option<String> = None, "none";
+    "cayenne_s3_secret", Storage, Allowed, SECRET;
+
+    /// the token of temporary credentials
+    express_session_token: Option<String> = None, "none";
+    "cayenne_s3_session_token", Storage, Allowed, SECRET;
+
+    /// the region of the bucket
+    express_region: Option<String> = None, "that of the zone";
+    "cayenne_s3_region", Storage, Allowed, REGION;
+
+    /// the URL of an S3-compatible server
+    express_endpoint: Option<String> = None, "AWS";
+    "cayenne_s3_endpoint", Storage, Allowed, ENDPOINT;
+
+    /// allow plain HTTP; an `http://` endpoint implies it
+    express_allow_http: bool = false, "`false`";
+    "cayenne_s3_allow_http", Storage, Allowed, BOOLEAN;
+
+    /// the time limit of one request
+    express_timeout: Duration = Duration::from_secs(120), "`2m`";
+    "cayenne_s3_client_timeout", Storage, Allowed, TIMEOUT;
+
+    /// leave the body of an upload out of its signature
+    express_unsigned_payload: bool = true, "`true`";
+    "cayenne_s3_unsigned_payload", Storage, Allowed, BOOLEAN;
 
     /// where snapshots and journals go
     snapshots_location: Option<String> = None, "the cluster's";
@@ -482,10 +591,11 @@ pub fn is_of_snapshots(name: &str) -> bool {
     name.starts_with("snapshots")
 }
 
-/// Whether an option of encoding, vacuuming or aggregates is set that release 0.1.0 does not know.
+/// Whether an option of encoding, vacuuming, aggregates or the cold tier is set that release 0.1.0 does not know.
 #[must_use]
 pub fn has_new_tuning(params: &BTreeMap<String, String>) -> bool {
     [DELTA_ENCODING, AUTO_VACUUM, VACUUM_PAGES, MAINTAINED_AGGREGATES].iter().any(|name| params.contains_key(*name))
+        || params.keys().any(|name| cold::is_of_cold_tier(name))
 }
 
 fn parse_column(text: &str) -> Result<String, String> {

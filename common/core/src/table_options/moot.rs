@@ -1,7 +1,7 @@
 //! Parameters of the spec format that have nothing to control in Ancho. A spec may have them, so that it loads unchanged:
 //! the value is checked, `ancho apply` says why it has no effect, and it is not stored. SQL refuses them with that reason.
 use super::{
-    AUTO,
+    AUTO, cold,
     values::{
         Columns, Custom,
         Number::{AtLeast, AtMost},
@@ -48,11 +48,16 @@ const OF_DATASET: &[Moot] = &[
     ),
     ("cayenne_metadata_dir", &LOCAL_PATH, "each partition has its own metastore, next to its data files"),
     (
+        "cayenne_s3_zone_ids",
+        &Custom("zone IDs", cold::check_zones),
+        "buckets are not created automatically; create a directory bucket and name it in `cayenne_file_path`",
+    ),
+    (
         "cayenne_shard_key_columns",
         &Columns,
         "`partition_by` decides where a row is stored, and `sort_columns` gives files disjoint ranges",
     ),
-    ("cayenne_upload_concurrency", &AtLeast(1, AUTO), "writes go to local disk, and do not wait for uploads"),
+    ("cayenne_upload_concurrency", &AtLeast(1, AUTO), "files are written to local disk, and uploaded one at a time"),
 ];
 
 /// Of `runtime.params`.
@@ -85,6 +90,9 @@ pub(crate) const MEMORY_TIER_BYTES: &str = "cayenne_cdc_mem_tier_max_bytes";
 
 /// The notice for a moot parameter of either scope, or what is wrong with its value. `None` for any other name.
 pub(crate) fn notice(name: &str, value: &str) -> Option<Result<String, String>> {
+    if name == cold::EXPRESS_PATH && value.trim().starts_with("s3://") {
+        return None;
+    }
     let (_, values, reason) = OF_DATASET.iter().chain(OF_RUNTIME).find(|(known, ..)| *known == name)?;
     Some(values.check(value.trim()).map(|()| format!("it has no effect: {reason}")))
 }

@@ -40,6 +40,7 @@ const SCHEDULER: &[&str] = &[
     "temporary",
     "queries",
     "admission",
+    "cold_tier",
     "scrub",
     "health",
     "peers",

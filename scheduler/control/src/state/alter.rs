@@ -49,7 +49,8 @@ pub fn fixed_difference<'a>(a: &'a BTreeMap<String, String>, b: &'a BTreeMap<Str
     let changeable = |name: &str| match OptionSpec::find(name).map(|option| option.alter) {
         Some(Alter::Allowed) => true,
         Some(Alter::OnlyOff) => !detects_again,
-        Some(Alter::Fixed) => false,
+        // A cold tier can be added. Once files are there, it cannot be changed or removed.
+        Some(Alter::Fixed) => ancho_core::table_options::cold::is_location(name) && !a.contains_key(name),
         None => is_of_snapshots(name),
     };
     let differs = |name: &&String| a.get(*name) != b.get(*name) && !changeable(name);

@@ -141,6 +141,10 @@ impl ClusterState {
                 self.snapshots.dropped.remove(&table);
                 Ok(Outcome::Done)
             }
+            Command::ForgetColdTier { table } => {
+                self.dropped_cold_tiers.remove(&table);
+                Ok(Outcome::Done)
+            }
             Command::NoteTrouble { name, trouble } => self.note_trouble(&name, trouble),
             Command::AwaitDataset { name, dataset } => self.await_dataset(name, dataset),
             Command::Named { request, command } => self.define_once(request, *command, now_ms),

@@ -70,6 +70,9 @@ pub struct ClusterState {
     /// Tables whose other writers are asked to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,
+    /// The cold tier's options of dropped tables, until their objects are deleted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,
 }
 
 // Not for all maps: a second `PartialEq` keeps `map == iterator.collect()` from being inferred.

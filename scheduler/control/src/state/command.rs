@@ -273,6 +273,11 @@ pub enum Command {
         /// Which.
         table: TableId,
     },
+    /// The cold files of a table that was dropped have been deleted.
+    ForgetColdTier {
+        /// Which.
+        table: TableId,
+    },
     /// Notes why a dataset could not be loaded, or that it could.
     NoteTrouble {
         /// Its name.

@@ -12,6 +12,7 @@ pub mod alter;
 mod apply;
 mod catalog;
 mod changes;
+mod cold;
 mod comments;
 mod commit_log;
 mod constraints;

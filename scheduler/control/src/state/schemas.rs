@@ -9,7 +9,7 @@ use ancho_core::{
     error::{Error, Result},
     ids::TableId,
     release::ClusterVersion,
-    table_options::is_of_snapshots,
+    table_options::{cold::is_location, is_of_snapshots},
 };
 use serde::{Deserialize, Serialize};
 
@@ -285,7 +285,8 @@ pub(super) fn check_temporary_options(name: &TableName, params: &BTreeMap<String
         return Ok(());
     }
     let journaled = Durability::of(params, false) == Durability::ObjectStore;
-    match params.keys().map(String::as_str).find(|key| is_of_snapshots(key)).or(journaled.then_some(DURABILITY)) {
+    let stored = params.keys().map(String::as_str).find(|key| is_of_snapshots(key) || is_location(key));
+    match stored.or(journaled.then_some(DURABILITY)) {
         None => Ok(()),
         Some(option) => Err(Error::invalid(format!(
             "table option {option}: temporary table {} is never kept in an object store",

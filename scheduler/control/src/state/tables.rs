@@ -490,6 +490,7 @@ impl ClusterState {
                 self.moves.remove(id);
             }
             self.snapshots.forget(&table);
+            self.note_dropped_cold_tier(&table);
             self.forget_comments(id);
             self.positions.remove(&id);
         }

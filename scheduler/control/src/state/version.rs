@@ -61,6 +61,7 @@ impl Command {
             | Self::Grants(_)
             | Self::ChangeLoaded { .. }
             | Self::DropEmptyPartitions { .. }
+            | Self::ForgetColdTier { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }

@@ -1,0 +1,75 @@
+//! The cold tiers of the tables that have partitions here. Primaries upload files; followers learn of that when they align.
+//!
+//! * `choice` – which files go; pure
+//! * `tiering` – the background work
+//! * `usage` – which objects must not be deleted
+mod choice;
+mod tiering;
+mod usage;
+
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_common::{
+    cold_tier::{self, ColdSettings},
+    ids::TableId,
+    table_options::TableOptions,
+};
+use cayenne::{ColdTier, Partition};
+use parking_lot::Mutex;
+
+use super::{Assignment, PartitionHost};
+use crate::cold_store::Bucket;
+
+/// By table.
+#[derive(Debug, Default)]
+pub(super) struct ColdTiers(Mutex<HashMap<TableId, Arc<TableTier>>>);
+
+#[derive(Debug)]
+struct TableTier {
+    /// What it was made from.
+    options: Arc<TableOptions>,
+    settings: ColdSettings,
+    tier: Arc<ColdTier>,
+}
+
+impl ColdTiers {
+    /// Forgets all other tables. Their open partitions can still be read.
+    pub(super) fn retain(&self, is_held: impl Fn(TableId) -> bool) {
+        self.0.lock().retain(|table, _| is_held(*table));
+    }
+}
+
+impl PartitionHost {
+    /// The cold tier of a table, if it has one.
+    pub(super) fn cold_tier(&self, table: TableId) -> Option<Arc<ColdTier>> {
+        self.table_tier(table).map(|known| Arc::clone(&known.tier))
+    }
+
+    /// Lets a partition reach its cold files, which publishing a write may need.
+    pub(super) fn attach_cold_tier(&self, partition: &Partition, assignment: &Assignment) {
+        if let Some(tier) = self.cold_tier(assignment.table_id) {
+            partition.set_cold_tier(tier);
+        }
+    }
+
+    /// The default size of a table's files, of which several must fit into a partition's share of the local limit.
+    pub(super) fn default_file_bytes(&self, table: TableId, partitions: usize) -> u64 {
+        let limit = self.table_tier(table).and_then(|known| known.settings.local_bytes);
+        choice::file_bytes(self.options.partitions.target_file_bytes, limit, partitions)
+    }
+
+    fn table_tier(&self, table: TableId) -> Option<Arc<TableTier>> {
+        let options = self.settings.options(table);
+        let mut tiers = self.cold_tiers.0.lock();
+        if let Some(known) = tiers.get(&table).filter(|known| Arc::ptr_eq(&known.options, &options)) {
+            return Some(Arc::clone(known));
+        }
+        // The schedulers have checked the options.
+        let settings = ColdSettings::of(&options).ok()??;
+        let folder = cold_tier::folder(&self.cluster.id()?, table);
+        let tier = ColdTier::new(Arc::new(Bucket::open(&settings.location)), folder, settings.unpublished_bytes());
+        let made = Arc::new(TableTier { options, settings, tier });
+        tiers.insert(table, Arc::clone(&made));
+        Some(made)
+    }
+}

@@ -1,0 +1,53 @@
+//! Tells the leader which objects of a cold tier this executor may still read.
+use std::{collections::BTreeSet, fs, sync::Arc};
+
+use ancho_common::{
+    cold_tier::{ColdUsage, USAGE_CALL},
+    error::{Error, Result},
+    ids::PartitionId,
+    node_calls::{NodeCalls, decode, encode},
+};
+
+use crate::host::{PartitionHost, slot::Store};
+
+impl PartitionHost {
+    /// Answers [`USAGE_CALL`].
+    pub(crate) fn serve_cold_usage(self: &Arc<Self>, calls: &NodeCalls) {
+        let host = Arc::clone(self);
+        calls.serve(USAGE_CALL, move |body| {
+            let host = Arc::clone(&host);
+            Box::pin(async move {
+                let folders: Vec<String> = decode(&body)?;
+                let listing = tokio::task::spawn_blocking(move || host.cold_usage(&folders));
+                encode(&listing.await.map_err(|e| Error::internal(format!("listing cold files: {e}")))??)
+            })
+        });
+    }
+
+    /// Blocks.
+    fn cold_usage(&self, folders: &[String]) -> Result<ColdUsage> {
+        // Before and after, for a partition that is opened or closed meanwhile.
+        let mut unknown = self.unopened()?;
+        let keys = folders.iter().flat_map(|folder| cayenne::cold_keys_in_use(&format!("{folder}/"))).collect();
+        unknown.extend(self.unopened()?);
+        Ok(ColdUsage { keys, unknown })
+    }
+
+    /// The partitions whose cold files are not known here: copies, those that cannot be opened, and those set aside.
+    fn unopened(&self) -> Result<BTreeSet<PartitionId>> {
+        // Before its first assignments it does not know what it lacks, and once it stops it closes everything.
+        if self.applied.lock().is_none() {
+            return Err(Error::unavailable(format!("executor {} has no assignments yet", self.executor_id)));
+        }
+        let unreadable = |e: std::io::Error| Error::unavailable(format!("listing partitions: {e}"));
+        let mut found = BTreeSet::from_iter(self.copies.on_disk().map_err(unreadable)?);
+        let closed = self.all_slots().into_iter().filter(|slot| !matches!(slot.store(), Store::Open(_)));
+        found.extend(closed.map(|slot| slot.id));
+        for entry in fs::read_dir(&self.aside).map_err(unreadable)? {
+            let entry = entry.map_err(unreadable)?;
+            let id = entry.file_name().to_str().and_then(|name| name.split_once('-')?.0.parse().ok());
+            found.extend(id.filter(|_| cayenne::has_cold_files(&entry.path())).map(PartitionId));
+        }
+        self.check_lease().map(|()| found)
+    }
+}

@@ -1,0 +1,149 @@
+//! Deletes the objects of cold tiers that nobody uses. The leader lists a table's folder, then asks every executor what it
+//! holds, and deletes what is unused in two such sweeps in a row.
+//!
+//! An executor holds a key from before its upload, and every upload has a new key. So an object that was listed before the
+//! question and is in no answer will never be used again. Snapshots and journals have their own copies.
+mod unused;
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::{Duration, Instant},
+};
+
+use ancho_common::{
+    cold_tier::{ColdSettings, ColdUsage, USAGE_CALL},
+    error::Result,
+    ids::TableId,
+    node_calls::{self, decode, encode},
+    plan::channels::Channels,
+    snapshot::SnapshotStore,
+};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{ClusterState, Command},
+};
+use futures::future::try_join_all;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::unused::Answers;
+
+const TICK: Duration = Duration::from_millis(250);
+
+/// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Objects that are deleted at a time.
+const AT_ONCE: usize = 16;
+
+const DELETED: &str = "ancho_cold_objects_deleted_total";
+const FAILURES: &str = "ancho_cold_cleanup_failures_total";
+
+enum Cleanup {
+    /// The last sweep ended then, and found these objects unused.
+    Waiting(Instant, BTreeSet<String>),
+    Sweeping(AbortOnDropHandle<BTreeSet<String>>),
+}
+
+/// Cleans up for as long as it is polled. Each table has its own task, so a store that hangs delays no other.
+pub(crate) async fn run(node: RaftNode, channels: Channels) {
+    metrics::describe_counter!(DELETED, "Unused objects that were deleted from cold tiers");
+    metrics::describe_counter!(FAILURES, "Clean-ups of a cold tier that failed");
+    let mut cleanups: HashMap<TableId, Cleanup> = HashMap::new();
+    loop {
+        tokio::time::sleep(TICK).await;
+        let mut former = std::mem::take(&mut cleanups);
+        if !node.leadership().borrow().is_leader {
+            continue;
+        }
+        let tiers: Vec<(TableId, ColdSettings)> = node.state().cold_tiers().collect();
+        for (table, settings) in tiers {
+            let next = match former.remove(&table) {
+                None => Cleanup::Waiting(Instant::now(), BTreeSet::new()),
+                Some(Cleanup::Sweeping(task)) if task.is_finished() => {
+                    Cleanup::Waiting(Instant::now(), task.await.unwrap_or_default())
+                }
+                Some(Cleanup::Waiting(since, earlier)) if since.elapsed() >= settings.gc_interval => {
+                    let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings, earlier };
+                    Cleanup::Sweeping(AbortOnDropHandle::new(tokio::spawn(sweep.run())))
+                }
+                Some(unchanged) => unchanged,
+            };
+            cleanups.insert(table, next);
+        }
+    }
+}
+
+struct Sweep {
+    node: RaftNode,
+    channels: Channels,
+    table: TableId,
+    settings: ColdSettings,
+    /// What the sweep before found unused.
+    earlier: BTreeSet<String>,
+}
+
+impl Sweep {
+    /// Returns the objects that are unused and still there.
+    async fn run(self) -> BTreeSet<String> {
+        self.sweep().await.unwrap_or_else(|error| {
+            tracing::warn!(table = %self.table, %error, "unused objects of a cold tier stay for now");
+            metrics::counter!(FAILURES).increment(1);
+            BTreeSet::new()
+        })
+    }
+
+    async fn sweep(&self) -> Result<BTreeSet<String>> {
+        let store = self.settings.location.open()?;
+        let folders = self.node.state().cold_folders(self.table);
+        let mut listed = Vec::new();
+        for folder in &folders {
+            listed.extend(store.list(folder).await?.into_iter().map(|object| object.key));
+        }
+        let objects = unused::objects(&folders, &listed);
+        let before = self.node.linearizable().await?;
+        let is_dropped = !before.tables.contains_key(&self.table);
+        if objects.is_empty() && !is_dropped {
+            return Ok(BTreeSet::new());
+        }
+        let answers = self.ask_executors(&before, &folders).await?;
+        if objects.is_empty() && answers.usage.keys.is_empty() {
+            Box::pin(propose(&self.node, Command::ForgetColdTier { table: self.table })).await?;
+            return Ok(BTreeSet::new());
+        }
+        let after = self.node.linearizable().await?;
+        let found = unused::among(&objects, &answers, self.table, &before, &after);
+        let due: Vec<String> = found.intersection(&self.earlier).cloned().collect();
+        if !due.is_empty() {
+            Box::pin(self.node.check_before_cleanup()).await?;
+            delete(&store, &due).await?;
+        }
+        Ok(&found - &self.earlier)
+    }
+
+    /// Fails unless every executor that is up answers: any of them may have a reader.
+    async fn ask_executors(&self, state: &ClusterState, folders: &[String]) -> Result<Answers> {
+        let (request, mut answers, mut calls) = (encode(&folders)?, Answers::default(), Vec::new());
+        for executor in state.live_executors() {
+            answers.executors.insert(executor.id.clone());
+            calls.push(node_calls::call(self.channels.get(&executor.url)?, USAGE_CALL, request.clone(), TIMEOUT));
+        }
+        for body in try_join_all(calls).await? {
+            let usage: ColdUsage = decode(&body)?;
+            answers.usage.keys.extend(usage.keys);
+            answers.usage.unknown.extend(usage.unknown);
+        }
+        Ok(answers)
+    }
+}
+
+async fn delete(store: &SnapshotStore, keys: &[String]) -> Result<()> {
+    for some in keys.chunks(AT_ONCE) {
+        let mut deletes = Vec::new();
+        for key in some {
+            deletes.push(store.remove(key));
+        }
+        try_join_all(deletes).await?;
+        metrics::counter!(DELETED).increment(some.len() as u64);
+    }
+    Ok(())
+}
