@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 
 use super::{
     retry::{until_alone, until_served},
-    write::{WriteKind, Writer, asked_by, check_not_streamed, scheduler_name},
+    write::{WriteKind, Writer, asked_by, check_takes_writes, scheduler_name},
 };
 use crate::{
     audit::AuditLog,
@@ -143,6 +143,11 @@ impl QueryEngine {
     /// The same, for one request.
     pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
         Self { request: request.clone(), permit: Arc::default(), ..self.clone() }
+    }
+
+    /// The same, for what the cluster does itself on behalf of a request.
+    pub(crate) fn as_cluster(&self) -> Self {
+        Self { within: None, ..self.for_request(&RequestContext::default()) }
     }
 
     /// What the request's user and session change about the meaning of a statement.
@@ -303,7 +308,7 @@ impl QueryEngine {
         kind: WriteKind<'_>,
         caller: &Caller,
     ) -> PlanResult<u64> {
-        check_not_streamed(table)?;
+        check_takes_writes(table, kind)?;
         let mut written = if let Some(transaction) = &self.within {
             let staged = transaction.staged();
             let write = self.writer.write_within(attempt, (state, table), input, kind, caller, &staged).await;

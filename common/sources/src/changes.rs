@@ -47,13 +47,15 @@ pub struct Changes {
     pub unchanged: Vec<Unchanged>,
 }
 
-/// An item of a change stream. `Changes` and `Truncate` belong to the next `Commit`.
+/// An item of a change stream. `Changes`, `Truncate` and `Receipt` belong to the next `Commit`.
 #[derive(Debug, Clone)]
 pub enum Event {
     /// At most a few MiB; a large transaction has many.
     Changes(Changes),
     /// All rows are deleted.
     Truncate,
+    /// The transaction is one of this subscriber's own, and has this [receipt](crate::writes::Receipt).
+    Receipt(crate::writes::Receipt),
     /// Ends one or more whole source transactions. Without changes, it reports that the stream has come this far.
     /// In a [`ChangeSource::group`] it ends at most one with changes, so that all streams can stop at the same place.
     Commit {

@@ -20,6 +20,7 @@ mod postgres;
 mod sql;
 pub mod table;
 pub mod tls;
+pub mod writes;
 
 use std::sync::Arc;
 
@@ -100,6 +101,20 @@ pub fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
         #[allow(unreachable_patterns, reason = "it depends on the features")]
         RemoteKind::Postgres | RemoteKind::Debezium => Err(not_built(remote)),
         _ => Err(Error::unsupported(format!("`refresh_mode: changes` is not supported for {}", remote.from))),
+    }
+}
+
+/// A connection for writing to a source table.
+///
+/// # Errors
+/// The source cannot be reached, lacks the table, or takes no writes.
+pub async fn writer(remote: &Remote) -> Result<Box<dyn writes::SourceWriter>> {
+    match remote.kind {
+        #[cfg(feature = "postgres")]
+        RemoteKind::Postgres => Box::pin(postgres::write::open(remote)).await,
+        #[allow(unreachable_patterns, reason = "it depends on the features")]
+        RemoteKind::Postgres => Err(not_built(remote)),
+        _ => Err(Error::unsupported(format!("writes to {} are not supported", remote.from))),
     }
 }
 

@@ -38,7 +38,10 @@ pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
             "error_message": format!("Not served: {why}"),
         }))
     });
-    let tables = state.listed().filter(|table| !table.name.is_pinned_copy()).map(|table| standing(&state, table));
+    let tables = state
+        .listed()
+        .filter(|table| !table.name.is_pinned_copy() && table.name.outbox_owner().is_none())
+        .map(|table| standing(&state, table));
     let mut all: Vec<Value> = tables.chain(waiting).collect();
     let mut fields = status::fields(engine, &state);
     for entry in &mut all {

@@ -55,6 +55,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
             (None, _) => vec![Need::Role(Role::Write, "an index that does not exist")],
         },
         Statement::Optimize { name } | Statement::Analyze { name: Some(name) } => vec![on(Privilege::Alter, name)?],
+        Statement::DiscardPending(name) => vec![on(Privilege::Alter, name)?, on(Privilege::Delete, name)?],
         Statement::Analyze { name: None } => vec![Need::Role(Role::Write, "ANALYZE of all tables")],
         // Snapshots are filed under a table's name, and include those of former tables of that name.
         Statement::Snapshot(statement) => vec![Need::Role(Role::Write, statement.name())],
@@ -81,6 +82,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
         Statement::CreateTable(_) | Statement::DropTable { .. } | Statement::AlterTable(_) | Statement::Catalog(_) => {
             Some(DDL)
         }
+        Statement::DiscardPending(_) => Some(DDL),
         Statement::Snapshot(_) => Some("snapshot"),
         Statement::Grant(_) => Some("grant"),
         Statement::User(_) => Some("user"),

@@ -14,7 +14,11 @@ impl QueryEngine {
         self.attempts(|state, attempt| async move {
             let tables = match name {
                 Some(name) => vec![existing(&state, name)?],
-                None => state.listed().filter(|t| t.load.is_none() && !t.name.is_pinned_copy()).cloned().collect(),
+                None => state
+                    .listed()
+                    .filter(|t| t.load.is_none() && !t.name.is_pinned_copy() && t.name.outbox_owner().is_none())
+                    .cloned()
+                    .collect(),
             };
             for table in &tables {
                 // Queries read the pinned copy of a table that has one.

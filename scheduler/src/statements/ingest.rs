@@ -1,7 +1,10 @@
 //! Rows that a client sends for a table: brought into the table's columns, and routed to the owners from here.
 use std::collections::BTreeMap;
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    spec::Writes,
+};
 use ancho_control::state::{ClusterState, NewTable, Table, TableName};
 use ancho_frontend::{
     caller::Caller,
@@ -60,6 +63,9 @@ impl QueryEngine {
         });
         let (state, table, attempt) = ready.await?;
         check_layout(&table, &layout)?;
+        if table.writes() == Writes::Through {
+            return Box::pin(self.ingest_through(&table, ingest.rows, caller)).await;
+        }
         let rows = Box::pin(defaults::complete_stream(attempt.session(), &table, ingest.rows)).await?;
         self.append_stream((&state, &table), rows, caller).await
     }

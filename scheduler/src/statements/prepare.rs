@@ -99,7 +99,7 @@ impl QueryEngine {
                     dml::Planned::Changes(form, query) => {
                         let rows = with_typed_parameters(attempt.logical(of_query(query)?, None).await?, &table)?;
                         let (kind, returning) = (WriteKind::Change(form), change.returning(&table)?);
-                        let write = Write { table, rows, kind, first_of: Vec::new(), returning };
+                        let write = Write { table, rows, kind, first_of: Vec::new(), returning, named: Vec::new() };
                         Box::pin(write.announce(&attempt)).await?
                     }
                 }
@@ -108,6 +108,7 @@ impl QueryEngine {
             | Statement::Catalog(_)
             | Statement::DropTable { .. }
             | Statement::Kill(_)
+            | Statement::DiscardPending(_)
             | Statement::Optimize { .. }
             | Statement::Analyze { .. }
             | Statement::Snapshot(_)

@@ -75,6 +75,8 @@ pub enum Statement {
     Grant(GrantStatement),
     /// `KILL QUERY`, with the ID.
     Kill(String),
+    /// `DISCARD PENDING WRITES OF …`, with the dataset as written.
+    DiscardPending(ast::ObjectName),
     /// `ANALYZE [[TABLE] …]`.
     Analyze {
         /// Table, as written; all tables without one.
@@ -112,6 +114,9 @@ impl Statement {
         }
         if let Some(id) = super::kill::parse(&sql) {
             return id.map(Self::Kill);
+        }
+        if let Some(name) = super::discard::parse(&sql, names) {
+            return name.map(Self::DiscardPending);
         }
         if let Some(statement) = SnapshotStatement::parse(&sql) {
             return statement?.qualified(names).map(Self::Snapshot);
@@ -285,6 +290,7 @@ impl Statement {
             | Self::Catalog(_)
             | Self::DropTable { .. }
             | Self::Kill(_)
+            | Self::DiscardPending(_)
             | Self::Optimize { .. }
             | Self::Analyze { .. }
             | Self::AlterTable(_)

@@ -70,6 +70,11 @@ impl QueryEngine {
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,
             Statement::Kill(id) => Box::pin(self.kill(&id)).await,
+            Statement::DiscardPending(name) => {
+                let name = &object_name(&name)?;
+                let discard = async |engine: Self| engine.discard_pending(name).await;
+                Box::pin(self.at_once("DISCARD PENDING WRITES", discard)).await
+            }
             Statement::Optimize { name } => {
                 let name = &object_name(&name)?;
                 let rewrite = async |engine: Self| {
@@ -138,6 +143,7 @@ impl QueryEngine {
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> Result<u64> {
+        Box::pin(self.catch_up_with_source(&change.table()?, caller)).await?;
         self.statement_attempts(|state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
@@ -153,7 +159,8 @@ impl QueryEngine {
                     let plan = attempt.logical(of_query(query)?, parameters).await?;
                     let rows = result_types::resolve(plan, attempt.session())?;
                     let returning = change.returning(&table)?;
-                    let write = Write { table, rows, kind: WriteKind::Change(form), first_of: Vec::new(), returning };
+                    let kind = WriteKind::Change(form);
+                    let write = Write { table, rows, kind, first_of: Vec::new(), returning, named: Vec::new() };
                     self.run_write(&attempt, &state, write, parameters, caller).await
                 }
             }

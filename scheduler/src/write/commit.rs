@@ -49,7 +49,9 @@ impl Writer {
     ) -> Result<u64> {
         staged.touch(sent.values().flat_map(|sent| self.holders(target, &sent.route)));
         self.protect(&Calls::default(), target, &mut parts).await?;
-        let of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
+        let entries = commit.entries.as_ref().map(OwnWrite::transaction_parts).unwrap_or_default();
+        let mut of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
+        of_table.extend(entries.iter().map(|part| (part.table, &part.staged)));
         // It may wait for a reservation, which a timeout or KILL must be able to end.
         let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, false).await) };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
@@ -83,9 +85,16 @@ impl Writer {
             }
             // From here on a caller that goes away must not take back what may be committed.
             staged.settle();
-            let outdated = match propose(&self.node, self.positioned(validation.guard(command))).await {
+            let mut command = self.positioned(validation.guard(command));
+            if !entries.is_empty() {
+                command = Command::WithOutbox { command: Box::new(command), parts: entries.clone() };
+            }
+            let outdated = match propose(&self.node, command).await {
                 Ok(Outcome::Committed { parts }) => {
                     drop(validation);
+                    if let Some(write) = &commit.entries {
+                        Box::pin(self.publish_behind(&write.target, &write.sent, &parts)).await;
+                    }
                     if commit.group.is_empty() {
                         self.publish(target, sent, &parts).await;
                     } else {
@@ -156,6 +165,18 @@ impl Writer {
     /// # Errors
     /// As [`write`](Self::write). What was not committed is discarded.
     pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: Option<WriteRequest>) -> Result<()> {
+        for entries in own.take_entries() {
+            match Box::pin(self.seal_entries(entries)).await {
+                Ok((write, mut staged)) => {
+                    staged.settle();
+                    own.push(write);
+                }
+                Err(error) => {
+                    self.discard_transaction(own).await;
+                    return Err(super::transaction::given_up(error));
+                }
+            }
+        }
         let calls = Calls::default();
         let protecting: Vec<_> =
             own.iter_mut().map(|write| self.protect(&calls, &write.target, &mut write.parts)).collect();

@@ -24,6 +24,7 @@ use super::{
     WriteKind, Writer,
     expressions::{Evaluator, INPUT, of_one_row},
     keys::SeenKeys,
+    outbox::Entries,
     unique::{WrittenKeys, enforced},
 };
 
@@ -78,20 +79,23 @@ pub(super) struct Guard {
     seen: Vec<(String, Vec<String>, SeenKeys)>,
     /// Of any other write: they are compared with the stored rows once they are staged.
     pub(super) keys: Option<WrittenKeys>,
+    /// Of a write that is delivered to a source later.
+    pub(super) entries: Option<Entries>,
 }
 
 impl Writer {
     /// The guard of a write; `None` if the table has nothing to enforce.
     pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
+        let entries = Entries::of(table, kind)?;
+        let mut guard = Guard { table: table.name.to_string(), checks: None, seen: Vec::new(), keys: None, entries };
         if constraints.is_empty() {
-            return Ok(None);
+            return Ok(guard.entries.is_some().then_some(guard));
         }
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
-        let checks = Box::pin(Checks::new(&session, table, &constraints)).await?;
+        guard.checks = Box::pin(Checks::new(&session, table, &constraints)).await?;
         let unique = enforced(table, &constraints);
-        let mut guard = Guard { table: table.name.to_string(), checks, seen: Vec::new(), keys: None };
         if kind.overwrites() || kind.fills() {
             for (name, columns) in unique {
                 let pool = &session.runtime_env().memory_pool;
@@ -101,7 +105,8 @@ impl Writer {
         } else if !unique.is_empty() {
             guard.keys = Some(WrittenKeys::new(unique));
         }
-        Ok((guard.checks.is_some() || !guard.seen.is_empty() || guard.keys.is_some()).then_some(guard))
+        let enforces = guard.checks.is_some() || !guard.seen.is_empty() || guard.keys.is_some();
+        Ok((enforces || guard.entries.is_some()).then_some(guard))
     }
 
     /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.

@@ -16,7 +16,7 @@ use arrow::{
 
 /// Brings batches of other columns into those of a table, by name.
 #[derive(Debug)]
-pub(super) struct Fitting {
+pub(crate) struct Fitting {
     schema: SchemaRef,
     /// For each column of the table, the column of the batches; none is NULL.
     sources: Vec<Option<usize>>,
@@ -29,7 +29,7 @@ impl Fitting {
     ///
     /// # Errors
     /// `Invalid` for a column that the table does not have, or that must have a value and is missing.
-    pub(super) fn new(table: &str, given: &Schema, wanted: &SchemaRef) -> Result<Self> {
+    pub(crate) fn new(table: &str, given: &Schema, wanted: &SchemaRef) -> Result<Self> {
         let (given, columns) = (names(given), names(wanted));
         let sources = match_names(&given, &columns);
         if let Some((_, name)) = given.iter().enumerate().find(|(index, _)| !sources.contains(&Some(*index))) {
@@ -52,7 +52,7 @@ impl Fitting {
     ///
     /// # Errors
     /// `Invalid` for a value that does not fit its column; names the column and the row, counted from 1.
-    pub(super) fn fit(&self, batch: &RecordBatch) -> Result<RecordBatch> {
+    pub(crate) fn fit(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let first_row = self.rows.fetch_add(batch.num_rows(), Ordering::Relaxed) + 1;
         let columns = self
             .sources

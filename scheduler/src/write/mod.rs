@@ -9,12 +9,13 @@ mod calls;
 mod commit;
 mod constraints;
 pub(crate) mod expressions;
-mod fitting;
+pub(crate) mod fitting;
 pub(crate) mod keys;
 mod literal;
 pub mod load;
 mod new_partitions;
 pub mod optimize;
+pub(crate) mod outbox;
 mod owners;
 pub(crate) mod progress;
 mod protect;
@@ -51,6 +52,7 @@ use ancho_planner::{
 };
 use ancho_proto::v1::TransactionPart;
 use datafusion::{execution::SendableRecordBatchStream, logical_expr::LogicalPlan};
+use futures::future::join;
 use tokio::sync::Semaphore;
 
 use self::{
@@ -65,7 +67,7 @@ use self::{
 };
 
 pub(super) use self::target::planned;
-pub(crate) use self::target::{check_not_streamed, in_columns, routes};
+pub(crate) use self::target::{check_takes_writes, in_columns, routes};
 pub(crate) use self::{commit::unknown_outcome, small::GroupError};
 
 /// What kind of write it is.
@@ -129,11 +131,13 @@ struct Commit<'a> {
     request: WriteRequest,
     /// All requests of a group of small inserts, which is answered before it is published. Empty for any other write.
     group: Vec<WriteRequest>,
+    /// What it adds to the outbox of a dataset with write-back.
+    entries: Option<OwnWrite>,
 }
 
 impl<'a> Commit<'a> {
     fn new(kind: WriteKind<'a>, request: WriteRequest) -> Self {
-        Self { kind, based_on: None, request, group: Vec::new() }
+        Self { kind, based_on: None, request, group: Vec::new(), entries: None }
     }
 }
 
@@ -349,7 +353,7 @@ impl Writer {
         (table, own): (&Table, &StagedWrites),
         caller: &Caller,
     ) -> Result<Option<OwnWrite>> {
-        let Sent { target, mut staged, rows: sent, unsent, keys } = sent;
+        let Sent { target, mut staged, rows: sent, unsent, keys, entries } = sent;
         staged.touch(sent.values().map(|s| s.route.url.clone()));
         if sent.is_empty() {
             staged.settle();
@@ -359,7 +363,7 @@ impl Writer {
         // Some owners may have sealed: what the transaction had staged there cannot be had back.
         let parts = parts.map_err(self::transaction::given_up)?;
         staged.settle();
-        Ok(Some(OwnWrite { target, sent, parts, keys }))
+        Ok(Some(OwnWrite { target, sent, parts, keys, entries }))
     }
 
     /// Seals a write so that queries can read it on top of the versions in `table`, and verifies its unique keys.
@@ -390,12 +394,12 @@ impl Writer {
         commit: impl FnOnce(u64) -> Commit<'a>,
         caller: &Caller,
     ) -> Result<u64> {
-        let Sent { target, mut staged, rows: mut sent, unsent, keys } = sent;
+        let Sent { target, mut staged, rows: mut sent, unsent, keys, entries } = sent;
         let target = target.as_ref();
         // Deleting rows makes no duplicate.
         let keys = keys.filter(|_| target.form != WriteForm::Deletes);
         let rows = sent.values().map(|s| s.rows + s.removed).sum();
-        let commit = commit(rows);
+        let mut commit = commit(rows);
         if commit.kind.overwrites() {
             // Partitions without new rows become empty with the same commit.
             for route in &target.routes {
@@ -427,13 +431,22 @@ impl Writer {
             return self.found_nothing(target, &commit, caller).await;
         }
         let committing = async {
-            let parts = match &keys {
-                None => caller.unless_gone(self.seal(target, &sent, unsent, None)).await?,
-                Some(keys) => {
-                    let own = StagedWrites::new();
-                    caller.unless_gone(self.seal_within((table, &own), target, (&sent, unsent), Some(keys))).await?
+            let sealing = async {
+                match &keys {
+                    None => self.seal(target, &sent, unsent, None).await,
+                    Some(keys) => {
+                        self.seal_within((table, &StagedWrites::new()), target, (&sent, unsent), Some(keys)).await
+                    }
                 }
             };
+            // Not `try_join`: a seal that is dropped halfway could outlast its discard.
+            let both = async { Ok::<_, Error>(join(Box::pin(sealing), self.prepare_entries(entries)).await) };
+            let (parts, entries) = caller.unless_gone(both).await?;
+            let parts = parts?;
+            if let Some((write, guard)) = entries? {
+                staged.attach(guard);
+                commit.entries = Some(write);
+            }
             self.commit(target, &sent, parts, (&commit, keys.as_ref()), &mut staged, caller).await
         };
         let rows = ancho_common::trace::Span::child("commit").run(Box::pin(committing)).await?;
@@ -501,7 +514,8 @@ impl Writer {
         let routes = target.routes.iter().filter(|route| lacks(&route.partition));
         let rows = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
         let staged = Staged::new(self, &target);
-        let sent = Sent { staged, target: Arc::new(target), rows, unsent: UnsentRows::new(), keys: None };
+        let sent =
+            Sent { staged, target: Arc::new(target), rows, unsent: UnsentRows::new(), keys: None, entries: None };
         let commit = |rows| Commit::new(kind, asked_by(&caller, rows));
         self.end(table, sent, commit, &caller).await.map(drop)
     }

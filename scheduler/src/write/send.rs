@@ -24,7 +24,9 @@ use super::{
     assigner::LocalAssigner,
     constraints::Guard,
     fitting::Fitting,
-    literal, scheduler_name,
+    literal,
+    outbox::{Entries, deleted_rows},
+    scheduler_name,
     staged::Staged,
     target::{check_writable, fitted, staging},
     unique::WrittenKeys,
@@ -40,6 +42,8 @@ pub(super) struct Sent {
     pub(super) unsent: UnsentRows,
     /// What is still to be compared with the stored rows, if the table has unique constraints.
     pub(super) keys: Option<WrittenKeys>,
+    /// The keys to deliver, if the table has write-back.
+    pub(super) entries: Option<Entries>,
 }
 
 /// How this scheduler sends rows.
@@ -168,7 +172,8 @@ impl Writer {
                 table.check_copies(partition)?;
             }
         }
-        Ok(Sent { target, staged, rows, unsent, keys: guard.and_then(|guard| guard.keys) })
+        let (keys, entries) = guard.map_or((None, None), |guard| (guard.keys, guard.entries));
+        Ok(Sent { target, staged, rows, unsent, keys, entries })
     }
 
     /// Lets the tasks of a plan send its rows.
@@ -214,6 +219,7 @@ impl Writer {
                     let added = fitting.fit(&added)?;
                     if let Some(guard) = guard.as_mut() {
                         guard.admit(&added)?;
+                        guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
                     }
                     router.push(&added).await?;
                 }
@@ -221,6 +227,9 @@ impl Writer {
                     router.delete(&names, true).await?;
                 }
                 if let Some(names) = changes.removed {
+                    if let Some(entries) = guard.as_mut().and_then(|guard| guard.entries.as_mut()) {
+                        entries.add(&deleted_rows(&target.schema, &batch)?, true)?;
+                    }
                     router.delete(&names, false).await?;
                 }
             }

@@ -18,16 +18,29 @@ pub(super) struct Staged {
     /// The executors that have parts of it; `None` until the senders have said so.
     urls: Option<BTreeSet<String>>,
     settled: bool,
+    /// A write that commits with this one, or not at all.
+    attached: Option<Box<Staged>>,
 }
 
 impl Staged {
     pub(super) fn new(writer: &Writer, target: &WriteTarget) -> Self {
-        Self { writer: writer.clone(), write_id: target.write_id, table: target.table_id, urls: None, settled: false }
+        Self {
+            writer: writer.clone(),
+            write_id: target.write_id,
+            table: target.table_id,
+            urls: None,
+            settled: false,
+            attached: None,
+        }
     }
 
     /// Notes executors that have parts. The first call names all that rows were sent to.
     pub(super) fn touch(&mut self, urls: impl Iterator<Item = String>) {
         self.urls.get_or_insert_default().extend(urls);
+    }
+
+    pub(super) fn attach(&mut self, other: Self) {
+        self.attached = Some(Box::new(other));
     }
 
     pub(super) fn settle(&mut self) {
@@ -51,6 +64,9 @@ fn possible_receivers(state: &ClusterState, table: TableId) -> BTreeSet<String> 
 impl Drop for Staged {
     fn drop(&mut self) {
         if self.settled {
+            if let Some(attached) = &mut self.attached {
+                attached.settle();
+            }
             return;
         }
         let (writer, write_id) = (self.writer.clone(), self.write_id);

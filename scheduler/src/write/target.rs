@@ -6,6 +6,7 @@ use ancho_common::{
     functions::uuids::cast_to_uuid,
     ids::{TableId, WriteId},
     plan::{changes::WriteForm, router::Route, write::WriteTarget},
+    spec::Writes,
     text_types::TextType,
 };
 use ancho_control::{
@@ -32,7 +33,7 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
     }
     // Retention deletes too, so a DELETE is refused where statements write.
     if matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(WriteForm::Changes)) {
-        check_not_streamed(table)?;
+        check_takes_writes(table, kind)?;
     }
     if state.pinned_copy(table).is_some()
         && matches!(kind, WriteKind::Append | WriteKind::Overwrite | WriteKind::Change(_))
@@ -50,19 +51,32 @@ pub(super) fn target(state: &ClusterState, table: &Table, kind: WriteKind<'_>) -
     Ok(Arc::new(target_with(table, kind, routes)))
 }
 
-/// Refuses a statement that writes to a dataset that follows a change stream: no later change would undo the write.
+/// Refuses a statement's write to the stored rows of a dataset that is read-only, or whose source would miss it.
 ///
 /// # Errors
 /// `Unsupported`, saying what to do.
-pub(crate) fn check_not_streamed(table: &Table) -> Result<()> {
-    match table.dataset.as_ref().filter(|_| table.is_streamed()) {
-        None => Ok(()),
-        Some(dataset) => Err(Error::unsupported(format!(
-            "dataset {0} follows the changes of {1} and is read-only; write to the source, or copy it: \
-             CREATE TABLE … AS SELECT * FROM {0}",
-            table.name, dataset.from
-        ))),
-    }
+pub(crate) fn check_takes_writes(table: &Table, kind: WriteKind<'_>) -> Result<()> {
+    let Some(dataset) = &table.dataset else { return Ok(()) };
+    let (name, from) = (&table.name, &dataset.from);
+    let text = match (table.writes(), kind) {
+        (Writes::Refused, _) => return Err(table.access_denied()),
+        // No later change would undo the write.
+        (Writes::Default, _) if table.is_streamed() => format!(
+            "dataset {name} follows the changes of {from} and is read-only; write to the source, set `access: read_write` \
+             or a `write_mode`, or copy it: CREATE TABLE … AS SELECT * FROM {name}"
+        ),
+        (Writes::Default, _) => return Ok(()),
+        (_, WriteKind::Overwrite) => {
+            format!(
+                "replacing all rows of dataset {name} is not supported with its `write_mode`; use DELETE and INSERT"
+            )
+        }
+        (Writes::Through, _) | (Writes::Back, WriteKind::Change(WriteForm::Deletes)) => {
+            format!("this statement is not supported on dataset {name}, which writes to {from}")
+        }
+        _ => return Ok(()),
+    };
+    Err(Error::unsupported(text))
 }
 
 pub(super) fn target_with(table: &Table, kind: WriteKind<'_>, routes: Vec<Route>) -> WriteTarget {

@@ -153,7 +153,7 @@ impl AccelerationSpec {
             views => params.extend(views.map(|views| (MAINTAINED_AGGREGATES.to_owned(), views))),
         }
         params.extend(read_durability(&mut fields, problems));
-        check_write_mode(&mut fields, &params, problems);
+        super::writes::check_mode(&mut fields, &params, problems);
         engine::check_on_conflict(&mut fields, problems);
         let snapshots = snapshots::read_options(&mut fields, declared, mode, &mut params, problems);
         if in_memory {
@@ -229,16 +229,6 @@ fn check_needs_no_disk(
             &fields.path("mode"),
             format!("`memory` cannot be combined with {what}: write `file`, or remove that"),
         );
-    }
-}
-
-fn check_write_mode(fields: &mut Fields<'_>, params: &BTreeMap<String, String>, problems: &mut Problems) {
-    let Some((path, mode)) = fields.text("write_mode", problems) else { return };
-    if mode != "acceleration" {
-        problems
-            .add(&path, format!("`{mode}` is not possible: statements never write to a source; write `acceleration`"));
-    } else if settings::keeps_repeats(params) {
-        problems.warn(&path, "with `pk_conflict_detection: none`, an INSERT of a stored key adds a second row");
     }
 }
 

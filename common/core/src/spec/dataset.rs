@@ -52,16 +52,8 @@ const MAX_NAME: usize = 200;
 const SYNC_ALL_COLUMNS: &str = "sync_all_columns";
 
 /// Keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &[
-    "access",
-    "dependsOn",
-    "embeddings",
-    "full_text_search",
-    "has_metadata_table",
-    "invalid_type_action",
-    "replication",
-    "vectors",
-];
+const NOT_YET: &[&str] =
+    &["dependsOn", "embeddings", "full_text_search", "has_metadata_table", "invalid_type_action", "vectors"];
 
 impl DatasetSpec {
     /// The definition as one line of JSON with its keys in a fixed order.
@@ -269,6 +261,7 @@ impl DatasetSpec {
         let settings = acceleration.as_mut().unwrap_or(&mut stand_in);
         check_needs(&fields, &declared, settings, problems);
         complete(&mut fields, &declared, runtime, settings, problems);
+        super::writes::read(&mut fields, &declared, settings, problems);
         if follows {
             match runtime.snapshots.followed(&mut settings.snapshots) {
                 Ok(location) => source = Some(location.as_source()),

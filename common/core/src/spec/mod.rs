@@ -30,6 +30,7 @@
 //! * `snapshots` – where snapshots of tables go
 //! * [`source`] – where its rows come from, in which format
 //! * [`retention`] – for how long rows are kept
+//! * `writes` – where the writes of statements go
 //! * [`secret`] – texts that may stand for environment variables
 pub mod acceleration;
 mod aggregates;
@@ -51,6 +52,7 @@ mod statements;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod writes;
 mod yaml;
 
 use std::collections::BTreeMap;
@@ -66,6 +68,7 @@ pub use self::{
     dataset::DatasetSpec,
     refresh::{Caching, LAST_MODIFIED, ReadyState, RefreshOptions, RefreshSql, Schedule, TimeFormat},
     runtime::environment_notices,
+    writes::Writes,
 };
 pub use crate::{
     fields::SpecError,

@@ -13,6 +13,7 @@ pub(crate) mod replication;
 mod table;
 mod types;
 mod values;
+pub(crate) mod write;
 
 use std::sync::Arc;
 

@@ -111,6 +111,7 @@ impl Subscription {
                     lines.extend(std::mem::take(&mut open).then(|| "Commit".to_owned()));
                     self.position = position;
                 }
+                Event::Receipt(receipt) => panic!("{}: {receipt:?}", self.name),
                 Event::SchemaChanged { detail } => panic!("{}: {detail}", self.name),
             }
         }

@@ -83,6 +83,7 @@ impl Need {
             | Command::WithPositions { command, .. }
             | Command::WithReads { command, .. }
             | Command::Owned { command, .. }
+            | Command::WithOutbox { command, .. }
             | Command::CommitGroup { command, .. }
             | Command::InRefresh { command, .. } => Self::of(state, command),
             Command::CommitWrite { table, .. } if journaled(table) => Self::Required,
@@ -99,6 +100,7 @@ impl Need {
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }
+            | Command::DiscardPending { .. }
             | Command::Users(_)
             | Command::Grants(_)
             | Command::AcceptLoss { .. }

@@ -257,6 +257,7 @@ impl ClusterState {
                 table.name
             )));
         }
+        self.change_write_mode(id, definition.as_deref())?;
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished while it was altered")));
         };

@@ -153,6 +153,8 @@ impl ClusterState {
             Command::WithReads { command, reads } => self.commit_with_reads(*command, &reads, now_ms),
             Command::Reserve { holder, tables, length_ms } => self.reserve(holder, &tables, length_ms, now_ms),
             Command::SetPositions { positions } => self.set_positions(positions),
+            Command::WithOutbox { command, parts } => self.commit_with_outbox(*command, parts, now_ms),
+            Command::DiscardPending { table } => self.discard_pending(table),
             Command::Subscribe { subscriber, dataset, source } => {
                 self.subscriptions.insert(subscriber, Subscription { dataset, source });
                 Ok(Outcome::Done)

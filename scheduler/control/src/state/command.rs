@@ -349,6 +349,18 @@ pub enum Command {
         /// `Conflict` unless each expects the stored position.
         positions: Vec<PositionUpdate>,
     },
+    /// Commits a write and adds the keys that it wrote to the outbox of its dataset, both or neither.
+    WithOutbox {
+        /// The commit.
+        command: Box<Command>,
+        /// Of the outbox. They only add rows.
+        parts: Vec<TransactionPart>,
+    },
+    /// Gives up the writes of a dataset that its source has not confirmed.
+    DiscardPending {
+        /// The dataset's table.
+        table: TableId,
+    },
     /// Records a subscription at a source, before it is made there.
     Subscribe {
         /// Its name at the source.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ancho_core::{
     error::Error,
     snapshot::policy::OnFailure,
-    spec::{DatasetSpec, acceleration::CHANGES_MODE},
+    spec::{DatasetSpec, Writes, acceleration::CHANGES_MODE},
 };
 
 use super::{
@@ -78,7 +78,7 @@ impl Table {
         self.load.is_none()
             && (self.is_published_elsewhere()
                 || self.is_in_memory()
-                || self.is_streamed()
+                || (self.is_streamed() && self.writes() != Writes::Local)
                 || (self.dataset.as_ref().is_some_and(as_loaded) && may()))
     }
 }

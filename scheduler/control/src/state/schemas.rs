@@ -26,7 +26,7 @@ use super::{
 pub const TEMPORARY_SCHEMA: &str = "pg_temp";
 const PUBLIC: &str = "public";
 /// Schemas of tables that the cluster makes for itself. They need no entry.
-const INTERNAL: [&str; 2] = ["pinned", "recovered"];
+const INTERNAL: [&str; 3] = ["pinned", "recovered", super::outbox::OUTBOX_SCHEMA];
 const MAX_SCHEMAS: usize = 10_000;
 
 /// Schemas, views and comments.

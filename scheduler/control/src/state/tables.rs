@@ -217,6 +217,7 @@ impl ClusterState {
     pub(super) fn create_table(&mut self, new: NewTable) -> Applied {
         new.check()?;
         self.check_table_name(&new.name)?;
+        self.check_creation(&new)?;
         let connects = new.dataset.is_some() && self.awaited(&new.name).is_some_and(Awaited::is_remote);
         if !connects && new.dataset.as_ref().is_none_or(|dataset| dataset.refresh_mode != SNAPSHOT_MODE) {
             self.check_not_awaited(&new.name)?;
@@ -274,6 +275,9 @@ impl ClusterState {
 
     pub(super) fn drop_table(&mut self, name: &TableName, if_exists: bool) -> Applied {
         self.check_no_view(name)?;
+        if let Some(table) = self.table(name) {
+            self.check_delivered(name.outbox_owner().unwrap_or(table.id), "dropped")?;
+        }
         let awaited = self.awaited(name).is_some();
         if name.schema == "public" {
             self.awaited.remove(&name.table);
@@ -457,7 +461,8 @@ impl ClusterState {
         });
         // What a snapshot has of it is of another past than the new one's.
         self.snapshots.distrust(id);
-        self.positions.remove(&table.id);
+        // Without its outbox, a dataset would keep rows that its source never gets.
+        self.positions.remove(&table.name.outbox_owner().unwrap_or(table.id));
         self.tables.insert(table.id, table);
         self.moves.remove(&id);
         self.forget_loaded(id);
@@ -492,6 +497,7 @@ impl ClusterState {
             self.snapshots.forget(&table);
             self.note_dropped_cold_tier(&table);
             self.forget_comments(id);
+            self.remove_outbox(id);
             self.positions.remove(&id);
         }
     }

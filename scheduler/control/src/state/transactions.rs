@@ -79,6 +79,9 @@ impl ClusterState {
                     table.name, staged.partition
                 )));
             }
+            if let Some(owner) = table.name.outbox_owner().filter(|_| staged.rows > 0) {
+                self.check_takes_entries(owner)?;
+            }
             behind.extend(outdated(table, staged));
         }
         let closing: Vec<PartitionId> = seen.iter().copied().filter(|id| self.is_closing(*id)).collect();
@@ -116,8 +119,8 @@ impl ClusterState {
 
     fn names_of(&self, parts: &[TransactionPart]) -> String {
         let tables: BTreeSet<TableId> = parts.iter().map(|part| part.table).collect();
-        let names: Vec<String> =
-            tables.iter().filter_map(|id| self.tables.get(id)).map(|table| table.name.to_string()).collect();
+        let names = tables.iter().filter_map(|id| self.tables.get(id)).map(|table| &table.name);
+        let names: Vec<String> = names.filter(|name| name.outbox_owner().is_none()).map(ToString::to_string).collect();
         names.join(", ")
     }
 

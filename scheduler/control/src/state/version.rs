@@ -50,12 +50,14 @@ impl Command {
             Self::WithPositions { command, .. }
             | Self::WithReads { command, .. }
             | Self::InRefresh { command, .. }
+            | Self::WithOutbox { command, .. }
             | Self::Owned { command, .. }
             | Self::CommitGroup { command, .. } => command.since().max(ClusterVersion::V2),
             Self::SetPositions { .. }
             | Self::Reserve { .. }
             | Self::Subscribe { .. }
             | Self::Unsubscribe { .. }
+            | Self::DiscardPending { .. }
             | Self::Refresh { .. }
             | Self::Users(_)
             | Self::Grants(_)

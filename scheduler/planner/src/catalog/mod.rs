@@ -23,6 +23,7 @@ pub mod time_travel;
 pub mod time_zone;
 mod users;
 pub mod views;
+mod write_back;
 
 use std::sync::Arc;
 

@@ -25,7 +25,7 @@ use super::{
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 18] = [
+pub const NAMES: [&str; 20] = [
     "api_keys",
     clustering::NAME,
     "comments",
@@ -37,12 +37,14 @@ pub const NAMES: [&str; 18] = [
     "partitions",
     queries::NAME,
     "refreshes",
+    "rejected_writes",
     scrub::FINDINGS,
     scrub::SCRUBS,
     "snapshots",
     "tables",
     "users",
     "versions",
+    "write_back",
     "writes",
 ];
 
@@ -93,11 +95,13 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "partitions" => partitions(state)?,
         queries::NAME => RecordBatch::new_empty(queries::schema()),
         "refreshes" => batch(super::refreshes::columns(state))?,
+        "rejected_writes" => batch(super::write_back::rejected(state))?,
         scrub::FINDINGS | scrub::SCRUBS => scrub::rows(name, &[])?,
         "snapshots" => snapshots(state)?,
         "tables" => tables(state)?,
         "users" => batch(super::users::users(state))?,
         "versions" => versions(state)?,
+        "write_back" => batch(super::write_back::datasets(state))?,
         "writes" => writes(state)?,
         _ => return Ok(None),
     }))

@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    spec::{DatasetSpec, refresh::ReadyState},
+    spec::{DatasetSpec, Writes, refresh::ReadyState},
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, fixed_difference};
 use ancho_frontend::caller::Caller;
@@ -41,6 +41,8 @@ pub(crate) async fn apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: boo
     keyed.acceleration.primary_key.clone_from(&table.primary_key);
     let is_kept = declared(&table)?.spec().is_ok_and(|former| former.loads_alike(spec))
         && table.load.is_none()
+        // The source has none of the writes so far.
+        && !(table.writes() == Writes::Local && spec.writes().reach_source())
         && (refresh || !spec.acceleration.recreate)
         && fixed_difference(&table.params, &keyed.table_params_for(&table.schema.0)).is_none();
     if !is_kept {

@@ -1,8 +1,14 @@
 //! The source transactions of one table that are received and not yet committed, in bounded memory.
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
 
 use ancho_common::error::Result;
-use ancho_sources::changes::{Changes, Position};
+use ancho_sources::{
+    changes::{Changes, Position},
+    writes::Receipt,
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray},
     datatypes::DataType,
@@ -50,6 +56,10 @@ pub(super) struct ChangeSet {
     rows: u64,
     bytes: usize,
     file: Option<SpillFile>,
+    /// The outbox entries that it delivered.
+    delivered: Vec<i64>,
+    /// A statement waits for it to be committed.
+    is_awaited: bool,
 }
 
 impl ChangeSet {
@@ -74,7 +84,14 @@ impl ChangeSet {
     }
 
     pub(super) fn truncate(&mut self) {
-        *self = Self { truncates: true, ..Self::default() };
+        let (delivered, is_awaited) = (std::mem::take(&mut self.delivered), self.is_awaited);
+        *self = Self { truncates: true, delivered, is_awaited, ..Self::default() };
+    }
+
+    pub(super) fn acknowledge(&mut self, receipt: Receipt) {
+        self.is_awaited |= receipt.entries.is_empty();
+        self.bytes += size_of_val(&receipt.entries[..]);
+        self.delivered.extend(receipt.entries);
     }
 
     pub(super) fn is_large(&self) -> bool {
@@ -82,7 +99,7 @@ impl ChangeSet {
     }
 
     fn is_empty(&self) -> bool {
-        self.chunks.is_empty() && !self.truncates
+        self.chunks.is_empty() && !self.truncates && self.delivered.is_empty() && !self.is_awaited
     }
 
     /// A transaction without rows takes memory too.
@@ -162,6 +179,11 @@ impl Backlog {
         self.bytes >= BACKLOG_BYTES
     }
 
+    /// Whether its commit should not wait for more changes.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_full() || self.transactions.iter().any(|transaction| transaction.changes.is_awaited)
+    }
+
     pub(super) fn waiting(&self) -> &VecDeque<Arc<SourceTransaction>> {
         &self.transactions
     }
@@ -202,6 +224,11 @@ impl Batch {
 
     pub(super) fn rows(&self) -> u64 {
         self.transactions.iter().map(|transaction| transaction.changes.rows).sum()
+    }
+
+    /// The outbox entries that its transactions delivered.
+    pub(super) fn delivered(&self) -> HashSet<i64> {
+        self.transactions.iter().flat_map(|transaction| &transaction.changes.delivered).copied().collect()
     }
 
     pub(super) fn oldest_ms(&self) -> Option<u64> {

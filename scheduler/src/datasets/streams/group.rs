@@ -1,7 +1,7 @@
 //! The apply loop of the datasets whose source transactions can span each other.
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::error::Result;
+use ancho_common::{error::Result, spec::Writes};
 use ancho_control::state::PositionUpdate;
 use futures::future::join_all;
 use tokio::{
@@ -12,13 +12,20 @@ use tokio::{
 use super::{
     Fault, Streamed,
     backlog::Batch,
+    echoes::as_conflict,
     horizon::{Standing, horizon},
     member::Member,
     stage::stage,
 };
-use crate::{context::QueryEngine, write::transaction::StreamTransaction};
+use crate::{
+    context::QueryEngine,
+    write::{
+        serializable::{Reads, Reserved},
+        transaction::StreamTransaction,
+    },
+};
 
-/// The least time from one commit to the next, unless a backlog is full. Each commit leaves a version on the executors.
+/// The least time from one commit to the next, unless a backlog is urgent. Each commit leaves a version on the executors.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(250);
 /// How often positions without changes are stored, so that the source can free its log.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
@@ -65,7 +72,7 @@ impl Group {
     }
 
     async fn round(&mut self) {
-        if Instant::now() < self.next_commit && !self.members.iter().any(Member::is_full) {
+        if Instant::now() < self.next_commit && !self.members.iter().any(Member::is_urgent) {
             self.members.iter_mut().for_each(Member::report);
             return;
         }
@@ -128,7 +135,9 @@ impl Group {
     /// Commits the batches of these members in one transaction, and says whether that is known to have worked.
     async fn commit(&mut self, batches: Vec<(usize, Batch)>) -> bool {
         let started = Instant::now();
-        let transaction = StreamTransaction::new(self.engine.writer());
+        let reserved = Box::pin(self.reserve(&batches)).await;
+        let reads = reserved.as_ref().map(|_| Arc::new(Reads::new(Arc::default(), true)));
+        let transaction = StreamTransaction::new(&self.engine.writer().with_reads(reads));
         let faults = self.stage_all(&transaction, &batches).await;
         if !faults.is_empty() {
             drop(transaction);
@@ -137,7 +146,9 @@ impl Group {
             }
             return false;
         }
-        let positions = match self.commit_staged(transaction, &batches).await {
+        let committed = self.commit_staged(transaction, &batches).await.map_err(as_conflict);
+        drop(reserved);
+        let positions = match committed {
             Ok(positions) => positions,
             Err(error) => {
                 for (index, _) in batches {
@@ -153,6 +164,17 @@ impl Group {
             self.members.iter_mut().for_each(|member| member.busy_until = Instant::now());
         }
         true
+    }
+
+    /// Has statements wait while a dataset with write-back tries again, since they may have caused its failure.
+    async fn reserve(&self, batches: &[(usize, Batch)]) -> Option<Reserved> {
+        let members = batches.iter().map(|(index, _)| &self.members[*index]);
+        let losers = members.filter(|member| member.failures() > 0 && member.dataset.spec.writes() == Writes::Back);
+        let tables: BTreeSet<_> = losers.map(|member| member.dataset.table).collect();
+        if tables.is_empty() {
+            return None;
+        }
+        Reserved::take(self.engine.node(), tables, COMMIT_INTERVAL).await
     }
 
     async fn stage_all(&self, transaction: &StreamTransaction, batches: &[(usize, Batch)]) -> Vec<(usize, Fault)> {

@@ -147,8 +147,8 @@ impl Member {
         self.connection = None;
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.connection.as_ref().is_some_and(|connection| connection.backlog.lock().is_full())
+    pub(super) fn is_urgent(&self) -> bool {
+        self.connection.as_ref().is_some_and(|connection| connection.backlog.lock().is_urgent())
     }
 
     pub(super) fn standing(&self, now: Instant) -> Standing {
@@ -212,6 +212,11 @@ impl Member {
             _ => self.progress.behind_since_ms = self.progress.behind_since_ms.or_else(|| Some(now_ms())),
         }
         self.engine.writer().streams().set(self.dataset.table, self.progress);
+    }
+
+    /// How often it has failed in a row.
+    pub(super) fn failures(&self) -> u32 {
+        self.failures
     }
 
     pub(super) async fn fail(&mut self, fault: Fault) {

@@ -6,12 +6,18 @@ use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 const LAG: &str = "ancho_dataset_cdc_lag_seconds";
 const APPLIED: &str = "ancho_dataset_cdc_applied_rows_total";
 const FAILURES: &str = "ancho_dataset_cdc_failures_total";
+const PENDING_KEYS: &str = "dataset_acceleration_write_back_pending_keys";
+const DELIVERED: &str = "ancho_dataset_write_back_delivered_total";
+const DELIVERY_FAILURES: &str = "ancho_dataset_write_back_failures_total";
 
 /// Registers the help texts.
 pub(crate) fn describe() {
     describe_gauge!(LAG, Unit::Seconds, "Age of the oldest change of the source that is not visible yet");
     describe_counter!(APPLIED, "Row changes of the source that were committed");
     describe_counter!(FAILURES, "Failed attempts to read or commit changes");
+    describe_gauge!(PENDING_KEYS, "Keys with writes that the source has not confirmed");
+    describe_counter!(DELIVERED, "Pending writes that the source has committed");
+    describe_counter!(DELIVERY_FAILURES, "Failed attempts to deliver pending writes");
 }
 
 /// NaN where this scheduler does not follow the stream, since a gauge cannot be removed.
@@ -21,6 +27,19 @@ pub(super) fn lag(dataset: &str, lag: Option<Duration>) {
 
 pub(super) fn applied(dataset: &str, rows: u64) {
     counter!(APPLIED, "dataset" => dataset.to_owned()).increment(rows);
+}
+
+/// 0 where this scheduler does not deliver.
+pub(super) fn pending_keys(dataset: &str, keys: u64) {
+    gauge!(PENDING_KEYS, "dataset" => dataset.to_owned()).set(keys as f64);
+}
+
+pub(super) fn delivered(dataset: &str, writes: u64) {
+    counter!(DELIVERED, "dataset" => dataset.to_owned()).increment(writes);
+}
+
+pub(super) fn delivery_failed(dataset: &str) {
+    counter!(DELIVERY_FAILURES, "dataset" => dataset.to_owned()).increment(1);
 }
 
 pub(super) fn failed(dataset: &str) {

@@ -16,22 +16,30 @@
 //! * `group` – the apply loop; `member` – one of its datasets; `horizon` – how far they commit together
 //! * `reader`, `backlog`, `spill` – transactions that are received and not yet committed
 //! * `merge` – one change per key; `stage` – from there to the executors
+//! * `through` – writes that commit in the source
+//! * `pending`, `delivery`, `echoes` – write-back: the outbox, its way to the source, and what the stream brings back
+//! * `keyed` – stored rows by their keys
 mod applying;
 mod backlog;
 mod checkpoint;
 mod columns;
 mod copy;
+mod delivery;
+mod echoes;
 mod group;
 mod horizon;
+pub(crate) mod keyed;
 mod member;
 mod merge;
 pub(crate) mod metrics;
+mod pending;
 mod reader;
 mod replay;
 mod spill;
 mod stage;
 mod subscription;
 mod supervisor;
+pub(crate) mod through;
 
 use std::{sync::Arc, time::Duration};
 

@@ -66,6 +66,7 @@ impl Reader {
                     self.backlog.lock().receives_large = open.is_large();
                 }
                 Some(Event::Truncate) => open.truncate(),
+                Some(Event::Receipt(receipt)) => open.acknowledge(receipt),
                 Some(Event::Commit { position, source_time_ms }) => {
                     let time_ms = source_time_ms.and_then(|ms| u64::try_from(ms).ok()).unwrap_or_else(now_ms);
                     self.backlog.lock().push(std::mem::take(&mut open), position, time_ms);

@@ -5,6 +5,7 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::TableId,
     plan::row_ids,
+    spec::Writes,
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, refusal::PlanResult};
@@ -21,17 +22,18 @@ use super::{
     Fault,
     backlog::{Batch, Chunk},
     checkpoint::Halt,
+    echoes,
     merge::{self, Merged},
 };
 use crate::{context::QueryEngine, datasets::apply::loadable, write::transaction::StreamTransaction};
 
 /// Changes that are merged at once. The executors compare the keys of each piece with those of all earlier ones, so small
 /// pieces would be slow.
-const PIECE_BYTES: usize = 64 << 20;
+pub(super) const PIECE_BYTES: usize = 64 << 20;
 /// The most keys that a scan finds through the key index.
-const LOOKUP_KEYS: usize = 2048;
+pub(super) const LOOKUP_KEYS: usize = 2048;
 /// One scan is cheaper than looking up more than one in so many rows.
-const SCAN_SHARE: u64 = 64;
+pub(super) const SCAN_SHARE: u64 = 64;
 
 /// Stages a batch in `transaction`.
 pub(super) async fn stage(
@@ -40,7 +42,14 @@ pub(super) async fn stage(
     table: TableId,
     batch: &Batch,
 ) -> Result<(), Fault> {
+    if batch.is_empty() {
+        return Ok(());
+    }
     let inside = engine.inside(transaction.transaction());
+    // The transaction's snapshot decides, since the dataset may have been applied again meanwhile.
+    if inside.state().await?.tables.get(&table).is_some_and(|table| table.writes() == Writes::Back) {
+        return Box::pin(echoes::stage(engine, transaction, table, batch)).await;
+    }
     if batch.truncates() {
         let truncated = inside.attempts(|state, attempt| async move {
             let table = unless_replaced(engine, &state, table)?;
@@ -62,7 +71,7 @@ pub(super) async fn stage(
 }
 
 /// The table in the transaction's snapshot. Once it is replaced, waiting for its owners would only hold up the group.
-fn unless_replaced(engine: &QueryEngine, snapshot: &ClusterState, table: TableId) -> Result<Arc<Table>> {
+pub(super) fn unless_replaced(engine: &QueryEngine, snapshot: &ClusterState, table: TableId) -> Result<Arc<Table>> {
     loadable(&engine.node().state(), table)?;
     loadable(snapshot, table)
 }
@@ -110,7 +119,7 @@ fn merge_piece(table: &Table, piece: &[&Chunk]) -> Result<Merged> {
 }
 
 /// Some columns of the stored rows, and then their IDs.
-fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
+pub(super) fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
     let source = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(table))));
     let mut rows = LogicalPlanBuilder::scan("stored", source, None)?;
     if let Some(filter) = filter {
@@ -121,7 +130,7 @@ fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> R
 }
 
 /// A condition that the rows with these sorted keys satisfy, and perhaps others.
-fn key_filter(keys: &RecordBatch) -> Result<Option<Expr>> {
+pub(super) fn key_filter(keys: &RecordBatch) -> Result<Option<Expr>> {
     let mut conditions = Vec::new();
     for (field, column) in keys.schema_ref().fields().iter().zip(keys.columns()) {
         let value = |row: usize| ScalarValue::try_from_array(column, row);

@@ -10,7 +10,7 @@ use ancho_common::{
     compute::Compute,
     error::{ErrorKind, Result},
     ids::TableId,
-    spec::{DatasetSpec, acceleration::CHANGES_MODE},
+    spec::{DatasetSpec, Writes, acceleration::CHANGES_MODE},
 };
 use ancho_control::state::{ClusterState, Dataset, TableName};
 use tokio::{
@@ -23,7 +23,7 @@ use super::{
     Streamed,
     checkpoint::{Checkpoint, Halt, gap_error},
     copy::copy,
-    group, is_being_copied, lag, metrics, pauses, remote_of, subscription,
+    delivery, group, is_being_copied, lag, metrics, pauses, remote_of, subscription,
 };
 use crate::{context::QueryEngine, datasets};
 
@@ -62,6 +62,7 @@ struct Supervisor {
     groups: BTreeMap<GroupKey, RunningGroup>,
     copies: BTreeMap<TableId, AbortOnDropHandle<()>>,
     copy_turns: Arc<Semaphore>,
+    deliveries: Vec<(Arc<Streamed>, AbortOnDropHandle<()>)>,
     releases: BTreeMap<String, AbortOnDropHandle<()>>,
     /// Started with the first stream, so that bulk loads cannot starve the apply loops.
     pool: Option<Compute>,
@@ -91,6 +92,7 @@ impl Supervisor {
             groups: BTreeMap::new(),
             copies: BTreeMap::new(),
             copy_turns: Arc::new(Semaphore::new(CONCURRENT_COPIES)),
+            deliveries: Vec::new(),
             releases: BTreeMap::new(),
             pool: None,
         }
@@ -116,6 +118,7 @@ impl Supervisor {
             metrics::lag(name, lag(&self.engine, dataset.table));
         }
         self.follow(groups);
+        self.deliver();
         self.copy_again(state, outdated);
         self.release(state);
         for (name, error) in unexplained {
@@ -160,6 +163,18 @@ impl Supervisor {
                 }
             };
             self.groups.insert(key, running);
+        }
+    }
+
+    fn deliver(&mut self) {
+        let mut former = std::mem::take(&mut self.deliveries);
+        let datasets = self.known.values().filter_map(|known| known.streamed.as_ref()).map(|(_, dataset)| dataset);
+        for dataset in datasets.filter(|dataset| dataset.spec.writes() == Writes::Back) {
+            let running = former.iter().position(|(known, task)| Arc::ptr_eq(known, dataset) && !task.is_finished());
+            self.deliveries.push(running.map(|index| former.swap_remove(index)).unwrap_or_else(|| {
+                let work = delivery::run(Arc::clone(&self.engine), Arc::clone(dataset));
+                (Arc::clone(dataset), AbortOnDropHandle::new(self.compute.handle().spawn(work)))
+            }));
         }
     }
 
@@ -242,6 +257,12 @@ async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turn
             pause = pause.saturating_sub(LOOK_EVERY);
             continue;
         };
+        // Without a longer pause, since writes wait for the copy.
+        if let Err(error) = state.check_delivered(id, "copied again") {
+            datasets::note(engine.node(), &spec.name, Some(&error)).await;
+            sleep(FIRST_PAUSE).await;
+            continue;
+        }
         let turn = turns.acquire().await;
         let newest = engine.node().state();
         if is_being_copied(&newest, id) || newest.tables.get(&id).is_none_or(|now| now.dataset != table.dataset) {

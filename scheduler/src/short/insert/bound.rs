@@ -11,6 +11,7 @@ use std::sync::Arc;
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
+    spec::Writes,
 };
 use ancho_control::state::ClusterState;
 use ancho_frontend::{caller::Caller, flight::TARGET_MESSAGE_BYTES, service::partly_applied, split::split_batch};
@@ -202,7 +203,7 @@ impl QueryEngine {
             1 => return Ok(Tried::FirstAlone),
             _ => {}
         }
-        let changed = if list.handles_conflicts {
+        let changed = if list.handles_conflicts || table.writes() == Writes::Through {
             let Ok(write) = Box::pin(apart.with_rows(attempt, rows.slice(0, bound * list.rows))).await else {
                 return Ok(Tried::Declined);
             };

@@ -30,8 +30,18 @@ pub(crate) fn is_keyword(value: &SqlExpr) -> bool {
     matches!(value, SqlExpr::Identifier(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default"))
 }
 
+/// Refuses the keyword `DEFAULT` where it would be taken for the default in a source.
+pub(crate) fn check_known(table: &Table) -> Result<()> {
+    if !table.writes().reach_source() {
+        return Ok(());
+    }
+    let text = format!("DEFAULT is not supported for dataset {}: the defaults of its source are not known", table.name);
+    Err(Error::unsupported(text))
+}
+
 /// The default of a column, which is NULL unless it declares one.
 pub(crate) fn of_column(table: &Table, index: usize) -> Result<SqlExpr> {
+    check_known(table)?;
     match table.constraints()?.defaults.get(table.schema.0.field(index).name()) {
         Some(sql) => Ok(SqlExpr::Nested(Box::new(text::parse(sql)?))),
         None => Ok(SqlExpr::value(Value::Null)),

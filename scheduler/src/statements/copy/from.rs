@@ -5,6 +5,7 @@ use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
     ids::TableId,
+    spec::Writes,
     spec::source::SourceSpec,
 };
 use ancho_connectors::{Columns, connector_for};
@@ -40,13 +41,17 @@ impl QueryEngine {
             let table = writable(&state, name)?;
             let definition = (table.id, table.schema_version);
             let known = planned.lock().clone().filter(|(planned_for, _)| *planned_for == definition);
-            let plan = match known {
+            let writes_through = table.writes() == Writes::Through;
+            let plan = match known.filter(|_| !writes_through) {
                 Some((_, plan)) => plan,
                 None => {
                     let files = open(attempt.session(), &copy.files, &table, columns).await?;
                     let given: Vec<String> = files.schema().fields().iter().map(|field| field.name().clone()).collect();
                     let plan = rows(files, &copy.files, &table, columns)?;
                     let plan = Box::pin(defaults::complete(attempt.session(), &table, plan, &given)).await?;
+                    if writes_through {
+                        return Box::pin(self.copy_through(&attempt, &table, (plan, given.as_slice()), caller)).await;
+                    }
                     *planned.lock() = Some((definition, plan.clone()));
                     plan
                 }

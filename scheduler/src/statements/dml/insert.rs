@@ -226,7 +226,12 @@ pub(crate) async fn plan_apart(
     let rows = result_types::resolve(rows, attempt.session())?;
     let alias = alias.map_or_else(|| table.name.table.clone(), |alias| folded(&alias.alias));
     let returning = items.map(|items| returning::query(&Target::aliased(&table, &alias), items)).transpose()?;
-    Ok(Apart { plain: Write { table, rows, kind, first_of: Vec::new(), returning }, upsert, alias, named })
+    Ok(Apart {
+        plain: Write { table, rows, kind, first_of: Vec::new(), returning, named: named.clone() },
+        upsert,
+        alias,
+        named,
+    })
 }
 
 fn column_name(name: &ObjectName) -> Option<String> {
@@ -253,7 +258,9 @@ fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
     if !values.rows.iter().flat_map(|row| &row.content).any(defaults::is_keyword) {
         return Ok(());
     }
-    let defaults = listed_defaults(&*writable(state, &object_name(name)?)?, &insert.columns)?;
+    let table = writable(state, &object_name(name)?)?;
+    defaults::check_known(&table)?;
+    let defaults = listed_defaults(&table, &insert.columns)?;
     for row in &mut values.rows {
         for (position, value) in row.content.iter_mut().enumerate().filter(|(_, value)| defaults::is_keyword(value)) {
             *value = defaults.get(position).cloned().unwrap_or_else(|| SqlExpr::value(Value::Null));

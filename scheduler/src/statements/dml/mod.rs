@@ -123,6 +123,10 @@ impl Change {
             Form::Update(update) => planned_update(update, table)?,
             Form::Merge(merge) => Planned::Changes(WriteForm::Changes, merge::query(merge, table)?),
         };
+        let planned = match planned {
+            Planned::Clear if table.writes().go_by_row() => every_row_deleted(table)?,
+            planned => planned,
+        };
         Ok(match (planned, &self.with) {
             (Planned::Changes(form, query), Some(with)) => Planned::Changes(form, with_tables(with.clone(), query)?),
             (planned, _) => planned,
@@ -167,6 +171,14 @@ pub fn every_row(table: &Table) -> Result<Box<Query>> {
     let schema = rows_schema(&table.name);
     let relation = [CATALOG, &schema, &table.name.table].map(quoted_identifier).join(".");
     parse_query(&format!("SELECT {} FROM {relation}", names.join(", ")))
+}
+
+/// The deletes of all rows, with their columns.
+fn every_row_deleted(table: &Table) -> Result<Planned> {
+    let target = Target::aliased(table, &table.name.table);
+    let mut query = target.query()?;
+    select_of(&mut query)?.projection = changed_rows(&target, table, Vec::new(), false);
+    Ok(Planned::Changes(WriteForm::Changes, query))
 }
 
 fn unsupported(statement: &str, clause: &str) -> Error {
@@ -237,10 +249,10 @@ fn planned_delete(delete: &Delete, table: &Table) -> Result<Planned> {
     let target = Target::of(&delete_target(delete)?.relation, table)?;
     let mut query = target.query()?;
     let select = select_of(&mut query)?;
-    // The rows that are returned are read with their columns.
-    let (form, projection) = match delete.returning {
-        Some(_) => (WriteForm::Changes, changed_rows(&target, table, Vec::new(), false)),
-        None => (WriteForm::Deletes, target.row_names()),
+    // The rows that are returned, or deleted in a source, are read with their columns.
+    let (form, projection) = match delete.returning.is_some() || table.writes().reach_source() {
+        true => (WriteForm::Changes, changed_rows(&target, table, Vec::new(), false)),
+        false => (WriteForm::Deletes, target.row_names()),
     };
     select.projection = projection;
     select.selection = delete.selection.clone();
@@ -305,6 +317,12 @@ fn assigned(assignments: &[Assignment], table: &Table) -> Result<Vec<Option<SqlE
 
 fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, table: &Table) -> Result<()> {
     let index = column_index(name, table)?;
+    if table.primary_key.contains(table.schema.0.field(index).name()) && table.writes().reach_source() {
+        return Err(Error::unsupported(format!(
+            "setting key column {name} is not supported for dataset {}, which writes to its source; use DELETE and INSERT",
+            table.name
+        )));
+    }
     let value = if defaults::is_keyword(value) { defaults::of_column(table, index)? } else { value.clone() };
     match values[index].replace(value) {
         None => Ok(()),

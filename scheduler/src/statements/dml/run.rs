@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use ancho_common::{
     error::{Condition, Error, Result},
     plan::changes::WriteForm,
-    spec::settings::keeps_repeats,
+    spec::{Writes, settings::keeps_repeats},
 };
 use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::{caller::Caller, split::encoded_bytes};
@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// Most bytes of a write's rows that the scheduler holds.
-const MAX_HELD_BYTES: usize = 256 << 20;
+pub(crate) const MAX_HELD_BYTES: usize = 256 << 20;
 
 /// A planned `INSERT`, `UPDATE`, `DELETE` or `MERGE`.
 #[derive(Debug)]
@@ -51,6 +51,8 @@ pub(crate) struct Write {
     /// A row is skipped if it equals an earlier one in any of these keys.
     pub(crate) first_of: Vec<Vec<String>>,
     pub(crate) returning: Option<Box<Query>>,
+    /// The columns that an `INSERT` lists.
+    pub(crate) named: Vec<String>,
 }
 
 impl Write {
@@ -80,14 +82,23 @@ impl QueryEngine {
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> PlanResult<u64> {
-        let Write { table, rows, kind, first_of, returning } = write;
+        let Write { table, rows, kind, first_of, returning, named } = write;
         let own = table.schema.0.fields();
+        let writes_through = table.writes() == Writes::Through;
+        if writes_through {
+            self.check_through(&table, kind)?;
+            if returning.is_some() && (1..own.len()).contains(&named.len()) {
+                let text =
+                    "with write-through, RETURNING needs a value for every column: the source computes the others";
+                return Err(Error::unsupported(text).into());
+            }
+        }
         let wanted = returning.as_deref().zip(caller.returned());
         if let (Some(query), None) = (&returning, wanted) {
             // Nobody reads the rows, but a wrong clause is still an error.
             returning::plan(attempt, query, RecordBatch::new_empty(nullable(own)), parameters).await?;
         }
-        if wanted.is_none() && first_of.is_empty() {
+        if wanted.is_none() && first_of.is_empty() && !writes_through {
             return Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await;
         }
         let form = kind.form();
@@ -96,7 +107,11 @@ impl QueryEngine {
         let (mut held, _memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
         if !first_of.is_empty() {
             held = first_rows(attempt, &held, &first_of)?;
-        } else if form == WriteForm::Rows && !table.primary_key.is_empty() && !keeps_repeats(&table.params) {
+        } else if form == WriteForm::Rows
+            && !table.primary_key.is_empty()
+            && !keeps_repeats(&table.params)
+            && !writes_through
+        {
             // Only the last row of a key is written.
             held = reversed(&first_rows(attempt, &reversed(&held)?, std::slice::from_ref(&table.primary_key))?)?;
         }
@@ -107,8 +122,12 @@ impl QueryEngine {
             let schema = attempt.announced(&plan)?;
             returned = Some((sink, sink.admit(&schema, &caller.unless_gone(attempt.collect(plan)).await?)?));
         }
-        let rows = LogicalPlanBuilder::scan("held", provider_as_source(table_of(held)?), None)?.build()?;
-        let changed = Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await?;
+        let changed = if writes_through {
+            Box::pin(self.write_through(&table, (&held, named.as_slice()), kind, caller)).await?
+        } else {
+            let rows = LogicalPlanBuilder::scan("held", provider_as_source(table_of(held)?), None)?.build()?;
+            Box::pin(self.write_rows(attempt, (state, &table), rows, kind, caller)).await?
+        };
         if let Some((sink, rows)) = returned {
             sink.add(rows);
         }
@@ -117,7 +136,7 @@ impl QueryEngine {
 }
 
 /// All rows of a plan that has the types of `fields`, and the memory that they take.
-pub(super) async fn hold(
+pub(crate) async fn hold(
     attempt: &Attempt,
     plan: LogicalPlan,
     fields: &[FieldRef],
@@ -130,7 +149,7 @@ pub(super) async fn hold(
         if memory.size() > MAX_HELD_BYTES {
             let text = format!(
                 "a statement with RETURNING, or with ON CONFLICT DO NOTHING over several keys, may change {} MiB of \
-                 rows; nothing was changed: change fewer rows at a time",
+                 rows, as may a write through to a source; nothing was changed: change fewer rows at a time",
                 MAX_HELD_BYTES >> 20
             );
             return Err(Error::invalid(text).with(Condition::LimitExceeded).into());

@@ -11,7 +11,7 @@ use ancho_common::{
         changes::{NEW_COLUMN, WriteForm},
         row_ids,
     },
-    spec::settings::keeps_repeats,
+    spec::{Writes, settings::keeps_repeats},
     walk::{Walk, walk_expressions_mut},
 };
 use ancho_control::state::Table;
@@ -101,6 +101,7 @@ impl Upsert {
         let keys = self.keys(&table)?;
         let replaces_by_key = matches!(self.action, Action::Replace)
             && keys.first() == Some(&table.primary_key)
+            && table.writes() != Writes::Through
             && !keeps_repeats(&table.params)
             && (named.is_empty() || named.len() == fields.len());
         if keys.is_empty() || replaces_by_key {
@@ -144,6 +145,7 @@ impl Upsert {
         };
         Ok(Write {
             table: insert.table,
+            named: insert.named,
             rows: result_types::resolve(rows, session)?,
             kind: WriteKind::Change(WriteForm::Changes),
             // With several keys, whether a row is skipped depends on which earlier ones were.

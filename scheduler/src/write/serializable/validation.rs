@@ -80,7 +80,9 @@ impl<'a> Validation<'a> {
         if self.rounds == 1 {
             return Ok(node.state());
         }
-        let may_reserve = self.is_needed() && self.writer.reads.as_ref().is_some_and(|reads| !reads.is_reserved);
+        let is_reserved = self.writer.reads.as_ref().is_some_and(|reads| reads.is_reserved);
+        // A change stream deletes from an outbox that every write appends to.
+        let may_reserve = !is_reserved && (self.is_needed() || !self.writer.positions.is_empty());
         if self.rounds > ROUNDS_UNRESERVED && may_reserve && self.reserved.is_none() {
             let mut tables = self.written.clone();
             tables.extend(self.tables.iter().map(|reads| reads.table().id));

@@ -24,7 +24,7 @@ use ancho_common::error::{Error, ErrorKind};
 
 pub use open::{Transaction, Transactions};
 pub(super) use own::{OwnWrite, OwnWrites};
-pub(crate) use stream::StreamTransaction;
+pub(crate) use stream::{ChangeWrite, StreamTransaction};
 
 /// An error that ends a transaction: what passes by itself helps a later one, not this.
 pub(super) fn given_up(error: Error) -> Error {

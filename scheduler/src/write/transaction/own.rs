@@ -11,7 +11,7 @@ use ancho_common::{
 use ancho_control::state::{StagedPart, TransactionPart};
 use ancho_planner::distribute::topology::StagedWrites;
 
-use crate::write::unique::WrittenKeys;
+use crate::write::{outbox::Entries, unique::WrittenKeys};
 
 /// The sealed parts of one statement.
 #[derive(Debug)]
@@ -24,6 +24,17 @@ pub(crate) struct OwnWrite {
     pub(crate) parts: Vec<StagedPart>,
     /// What it wrote to unique columns, until it joins the transaction.
     pub(crate) keys: Option<WrittenKeys>,
+    /// What it adds to an outbox, until it joins the transaction.
+    pub(crate) entries: Option<Entries>,
+}
+
+impl OwnWrite {
+    /// Its parts as a commit names them.
+    pub(crate) fn transaction_parts(&self) -> Vec<TransactionPart> {
+        let (table, write_id, schema_version) =
+            (self.target.table_id, self.target.write_id, self.target.schema_version);
+        self.parts.iter().cloned().map(|staged| TransactionPart { table, write_id, staged, schema_version }).collect()
+    }
 }
 
 /// The writes of a transaction. Each partition is in one of them: the last that changed it.
@@ -31,6 +42,7 @@ pub(crate) struct OwnWrite {
 pub(crate) struct OwnWrites {
     writes: Vec<OwnWrite>,
     keys: BTreeMap<TableId, WrittenKeys>,
+    entries: Vec<Entries>,
 }
 
 impl OwnWrites {
@@ -42,6 +54,12 @@ impl OwnWrites {
                 Entry::Vacant(entry) => {
                     entry.insert(keys);
                 }
+            }
+        }
+        if let Some(entries) = new.entries.take() {
+            match self.entries.iter_mut().find(|earlier| earlier.table() == entries.table()) {
+                Some(earlier) => earlier.merge(entries),
+                None => self.entries.push(entries),
             }
         }
         for write in &mut self.writes {
@@ -66,6 +84,11 @@ impl OwnWrites {
         self.keys.get(&table)
     }
 
+    /// Takes out what all statements add to outboxes.
+    pub(crate) fn take_entries(&mut self) -> Vec<Entries> {
+        std::mem::take(&mut self.entries)
+    }
+
     /// Nothing was changed.
     pub(crate) fn is_empty(&self) -> bool {
         self.writes.is_empty()
@@ -73,17 +96,7 @@ impl OwnWrites {
 
     /// What is to be committed.
     pub(crate) fn parts(&self) -> Vec<TransactionPart> {
-        let of = |write: &OwnWrite| {
-            let (table, write_id) = (write.target.table_id, write.target.write_id);
-            let schema_version = write.target.schema_version;
-            write
-                .parts
-                .iter()
-                .cloned()
-                .map(move |staged| TransactionPart { table, write_id, staged, schema_version })
-                .collect::<Vec<_>>()
-        };
-        self.writes.iter().flat_map(of).collect()
+        self.writes.iter().flat_map(OwnWrite::transaction_parts).collect()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &OwnWrite> {
@@ -151,6 +164,7 @@ mod tests {
             sent: partitions.iter().map(|id| (PartitionId(*id), SentRows::none(route(*id)))).collect(),
             parts: partitions.iter().map(|id| part(*id)).collect(),
             keys: None,
+            entries: None,
         }
     }
 

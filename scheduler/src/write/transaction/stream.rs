@@ -41,7 +41,7 @@ pub(crate) struct StreamTransaction {
     transaction: Arc<Transaction>,
 }
 
-/// One write of a [`StreamTransaction`]. It must not both upsert and delete a key.
+/// One write of a [`StreamTransaction`]. Unless it is unique, it must not both upsert and delete a key.
 pub(crate) struct ChangeWrite<'a> {
     owner: &'a StreamTransaction,
     table: &'a Table,
@@ -65,8 +65,21 @@ impl StreamTransaction {
     /// # Errors
     /// `Unavailable` while a partition takes no writes.
     pub(crate) fn write<'a>(&'a self, state: &ClusterState, table: &'a Table) -> Result<ChangeWrite<'a>> {
+        self.begin(table, new_target(state, table, WriteForm::Changes)?)
+    }
+
+    /// The same for a table that statements write to as well. A row replaces none by its key: the stored one must be
+    /// deleted, so that a statement that changes it meanwhile is a conflict.
+    ///
+    /// # Errors
+    /// As [`write`](Self::write).
+    pub(crate) fn write_unique<'a>(&'a self, state: &ClusterState, table: &'a Table) -> Result<ChangeWrite<'a>> {
+        let target = Arc::unwrap_or_clone(new_target(state, table, WriteForm::Changes)?);
+        self.begin(table, Arc::new(WriteTarget { key_rule: KeyRule::Unique, ..target }))
+    }
+
+    fn begin<'a>(&'a self, table: &'a Table, target: Arc<WriteTarget>) -> Result<ChangeWrite<'a>> {
         let writer = &self.writer;
-        let target = new_target(state, table, WriteForm::Changes)?;
         let router = writer.router(table, &target, Delivery::AHEAD)?;
         Ok(ChangeWrite { owner: self, table, staged: Staged::new(writer, &target), target, router })
     }
@@ -157,7 +170,7 @@ impl ChangeWrite<'_> {
         let Self { owner, table, target, router, staged } = self;
         let mut rows = BTreeMap::new();
         add_report(&mut rows, router.finish().await?)?;
-        let sent = Sent { target, staged, rows, unsent: UnsentRows::new(), keys: None };
+        let sent = Sent { target, staged, rows, unsent: UnsentRows::new(), keys: None, entries: None };
         let (own, caller) = (owner.transaction.staged(), Caller::default());
         owner.keep(owner.writer.end_within(sent, (table, own.as_ref()), &caller).await?);
         Ok(())

@@ -19,6 +19,7 @@ use super::{
 use crate::{
     changes::{Changes, Event, Followed, Operation, Unchanged},
     postgres::{catalog::Description, column::ColumnBuilder},
+    writes::Receipt,
 };
 
 /// A batch is full at this many bytes of values, or this many rows or events.
@@ -43,6 +44,7 @@ enum Pending {
         unchanged: Vec<Unchanged>,
     },
     Truncate,
+    Receipt(Receipt),
     /// It has a time if it ends changes.
     Commit {
         end: Lsn,
@@ -53,6 +55,8 @@ enum Pending {
 pub(super) struct Decoder {
     table: u32,
     partitioned: bool,
+    /// The prefix of the messages that are receipts.
+    subscriber: Option<String>,
     /// The table's columns, if a new one changes the schema.
     all_columns: Option<Vec<String>>,
     schema: SchemaRef,
@@ -98,6 +102,7 @@ impl Decoder {
         Ok(Self {
             table: table.oid,
             partitioned: table.kind == 'p',
+            subscriber: None,
             all_columns: followed.all_columns.then(|| table.columns.iter().map(|c| c.name.clone()).collect()),
             schema: Arc::new(Schema::new(fields)),
             outputs,
@@ -108,6 +113,11 @@ impl Decoder {
             rows: 0,
             bytes: 0,
         })
+    }
+
+    /// The same, reporting the receipts of this subscriber.
+    pub(super) fn with_receipts_of(self, subscriber: &str) -> Self {
+        Self { subscriber: Some(subscriber.to_owned()), ..self }
     }
 
     /// All transactions up to here have been decoded.
@@ -145,6 +155,11 @@ impl Decoder {
                 self.transaction = Some(true);
                 self.pending.push(Pending::Truncate);
             }
+            Message::Emitted { prefix, content } if self.subscriber.as_ref() == Some(&prefix) => {
+                self.transaction = Some(true);
+                self.bytes += content.len();
+                self.pending.push(Pending::Receipt(Receipt::decode(content)));
+            }
             // A publication that the user named can have other tables.
             _ => {}
         }
@@ -165,6 +180,7 @@ impl Decoder {
                 Event::Changes(Changes { rows, operations, unchanged })
             }
             Pending::Truncate => Event::Truncate,
+            Pending::Receipt(receipt) => Event::Receipt(receipt),
             Pending::Commit { end, time_ms } => {
                 Event::Commit { position: Token { lsn: end, ..token }.position(), source_time_ms: time_ms }
             }

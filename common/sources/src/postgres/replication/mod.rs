@@ -186,7 +186,7 @@ impl Replication {
         slot.start(&mut connection, token.lsn).await?;
         // The former holder may have advanced the slot meanwhile, and the server would skip ahead without a word.
         slot.check(&watch.client, token.lsn).await?;
-        Ok(Stream::start(connection, decoder, watch))
+        Ok(Stream::start(connection, decoder.with_receipts_of(subscriber), watch))
     }
 }
 

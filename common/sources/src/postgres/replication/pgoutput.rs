@@ -52,6 +52,11 @@ pub(super) enum Message<'a> {
     Truncate {
         tables: Vec<u32>,
     },
+    /// What `pg_logical_emit_message` wrote as a part of the transaction.
+    Emitted {
+        prefix: String,
+        content: &'a [u8],
+    },
     /// The name of a type or of a transaction's origin.
     Other,
 }
@@ -95,6 +100,15 @@ fn logical<'a>(reader: &mut Reader<'a>) -> Result<Message<'a>> {
         b'T' => {
             let (count, _options) = (reader.u32()?, reader.u8()?);
             Message::Truncate { tables: (0..count).map(|_| reader.u32()).collect::<Result<_>>()? }
+        }
+        b'M' => {
+            let (flags, _lsn) = (reader.u8()?, reader.lsn()?);
+            // Anyone can emit messages, so a prefix need not be valid text.
+            let end = reader.0.iter().position(|byte| *byte == 0).unwrap_or(reader.0.len());
+            let prefix = String::from_utf8_lossy(reader.bytes(end)?).into_owned();
+            let (_terminator, length) = (reader.u8()?, reader.u32()?);
+            let content = reader.bytes(length as usize)?;
+            if flags & 1 == 0 { Message::Other } else { Message::Emitted { prefix, content } }
         }
         b'O' | b'Y' => Message::Other,
         tag => return Err(malformed(&format!("unknown pgoutput message {:?}", char::from(tag)))),

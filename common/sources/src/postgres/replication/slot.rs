@@ -70,7 +70,7 @@ impl Slot {
     pub(super) async fn start(&self, connection: &mut ReplicationConnection, position: Lsn) -> Result<()> {
         // Replication commands have no backslash escapes.
         let publication = escape_identifier(&self.publication).replace('\'', "''");
-        let options = format!("proto_version '1', publication_names '{publication}', binary 'true'");
+        let options = format!("proto_version '1', publication_names '{publication}', binary 'true', messages 'true'");
         let command = format!("START_REPLICATION SLOT \"{}\" LOGICAL {position} ({options})", self.name);
         connection.command(&command).await.map(drop)
     }

@@ -140,6 +140,20 @@ impl Merged {
         Ok(Self { rows, key: key.to_vec(), encoder, complete, lookups, lookup_columns })
     }
 
+    /// Drops the changes of the keys that `is_skipped` names, in Arrow's row format.
+    pub(super) fn skip(&mut self, is_skipped: impl Fn(&[u8]) -> bool) -> Result<()> {
+        let columns: Vec<ArrayRef> = self.key.iter().map(|column| Arc::clone(self.rows.column(*column))).collect();
+        let keys = self.encoder.convert_columns(&columns).map_err(failed)?;
+        let is_kept = |row: usize| !is_skipped(keys.row(row).data());
+        self.complete.retain(|upsert| is_kept(upsert.row));
+        self.lookups.retain(|_, lookup| {
+            lookup.deleted &= is_kept(lookup.row);
+            lookup.heir = lookup.heir.take().filter(|heir| is_kept(heir.row));
+            lookup.deleted || lookup.heir.is_some()
+        });
+        Ok(())
+    }
+
     /// The rows to upsert that need nothing from the table.
     pub(super) fn upserts(&self) -> Result<RecordBatch> {
         let upserts: Vec<_> = self.complete.iter().map(|upsert| (upsert, 0)).collect();

@@ -1,0 +1,266 @@
+//! Writes to a table. What has been written is recorded in the same transaction, in the table `ancho_writes` of its schema:
+//! a row for each subscriber with its last batch, and a row for each statement that was written through.
+mod statement;
+mod text;
+
+use std::ops::Range;
+
+use ancho_common::{
+    error::{Condition, Error, ErrorKind, Result},
+    source::remote::{Remote, postgres::ConnectOptions},
+};
+use arrow::array::RecordBatch;
+use async_trait::async_trait;
+use postgres_protocol::escape::escape_identifier;
+use tokio_postgres::types::{ToSql, Type};
+
+use self::statement::{Action, Statement};
+use super::{
+    catalog::{Description, describe, get},
+    connection::{Connection, connect, timed},
+    error::of_client,
+};
+use crate::writes::{Delivered, Delivery, LastBatch, Receipt, RowChanges, SourceWriter};
+
+/// The timeouts free the locks of a scheduler that hangs. A commit must be durable before it is acknowledged.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '10s'; \
+    SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL IntervalStyle = postgres; \
+    SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+const EMIT: &str = "SELECT (pg_catalog.pg_logical_emit_message(true, $1, $2) - '0/0')::int8";
+/// Rows of one statement of a write-through.
+const STATEMENT_ROWS: usize = 10_000;
+/// The search for rejected rows ends after so many failed statements in a batch. Later batches go on with it.
+const MAX_FAILURES: usize = 128;
+/// One in so many write-throughs deletes the records of old ones.
+const CLEAN_ONE_IN: u32 = 100;
+
+struct Writer {
+    connection: Connection,
+    table: Description,
+    /// The quoted name of `ancho_writes`.
+    records: String,
+}
+
+pub(crate) async fn open(remote: &Remote) -> Result<Box<dyn SourceWriter>> {
+    let connection = connect(&ConnectOptions::resolve(remote)?).await?;
+    let table = describe(&connection, remote).await?;
+    let records = format!("{}.ancho_writes", escape_identifier(&table.namespace));
+    let writer = Writer { connection, table, records };
+    writer.provide_records().await?;
+    Ok(Box::new(writer))
+}
+
+impl Writer {
+    /// Looks first, since even `IF NOT EXISTS` needs the privilege to create.
+    async fn provide_records(&self) -> Result<()> {
+        if self.has_records().await? {
+            return Ok(());
+        }
+        let create = format!(
+            "CREATE TABLE {} (id text PRIMARY KEY, number bigint NOT NULL, receipt bytea, \
+             written_at timestamptz NOT NULL DEFAULT now())",
+            self.records
+        );
+        let Err(error) = self.run(&create).await else { return Ok(()) };
+        // Another scheduler may have come first.
+        if self.has_records().await? { Ok(()) } else { Err(error.context(&format!("run `{create}` in the source"))) }
+    }
+
+    async fn has_records(&self) -> Result<bool> {
+        let sql = "SELECT to_regclass($1) IS NOT NULL";
+        get(&timed(self.connection.query_typed_one(sql, &[(&self.records, Type::TEXT)])).await?, 0)
+    }
+
+    async fn run(&self, sql: &str) -> Result<()> {
+        timed(self.connection.batch_execute(sql)).await
+    }
+
+    /// The number of rows that it concerned. The inner error is one that the rows caused.
+    async fn execute(&self, statement: &Statement, rows: &Range<usize>) -> Result<Result<usize>> {
+        let values = statement.parameters(rows);
+        let parameters: Vec<(&(dyn ToSql + Sync), Type)> =
+            values.iter().map(|column| (column as &(dyn ToSql + Sync), Type::TEXT_ARRAY)).collect();
+        let executed = async {
+            match self.connection.execute_typed(&statement.sql, &parameters).await {
+                Ok(count) => Ok(Ok(usize::try_from(count).unwrap_or(usize::MAX))),
+                Err(error) => rejection(error).map(Err),
+            }
+        };
+        timed(executed).await
+    }
+
+    /// Applies the rows that the source accepts, halving what it rejects. Returns the ranges that it took.
+    async fn apply_accepted(
+        &self,
+        (action, key, rows): (Action, &[String], &RecordBatch),
+        first_number: usize,
+        rejected: &mut Vec<(usize, String)>,
+    ) -> Result<Vec<Range<usize>>> {
+        let (mut accepted, mut failures) = (Vec::new(), 0);
+        if rows.num_rows() == 0 {
+            return Ok(accepted);
+        }
+        let statement = Statement::new(&self.table, action, key, rows)?;
+        let mut open: Vec<Range<usize>> = std::iter::once(0..rows.num_rows()).collect();
+        while let Some(range) = open.pop().filter(|_| failures < MAX_FAILURES) {
+            let cause = match self.execute(&statement, &range).await? {
+                Ok(count) if action == Action::Delete || count == range.len() => {
+                    self.run("RELEASE part; SAVEPOINT part").await?;
+                    accepted.push(first_number + range.start..first_number + range.end);
+                    continue;
+                }
+                Ok(_) => "a trigger of the source skipped the row".to_owned(),
+                Err(error) => error.message,
+            };
+            self.run("ROLLBACK TO part").await?;
+            failures += 1;
+            if range.len() == 1 {
+                rejected.push((first_number + range.start, cause));
+            } else {
+                let middle = range.start + range.len() / 2;
+                open.extend([middle..range.end, range.start..middle]);
+            }
+        }
+        Ok(accepted)
+    }
+
+    /// Applies all rows, and returns whether each concerned a row of the source.
+    async fn apply_all(&self, action: Action, key: &[String], rows: Option<&RecordBatch>) -> Result<bool> {
+        let Some(rows) = rows else { return Ok(true) };
+        let mut is_complete = true;
+        for first in (0..rows.num_rows()).step_by(STATEMENT_ROWS) {
+            let count = STATEMENT_ROWS.min(rows.num_rows() - first);
+            let statement = Statement::new(&self.table, action, key, &rows.slice(first, count))?;
+            let concerned = self.execute(&statement, &(0..count)).await??;
+            if concerned > count {
+                let table = self.table.qualified_name();
+                return Err(Error::invalid(format!("{table} has several rows for one `primary_key`")));
+            }
+            is_complete &= concerned == count;
+        }
+        Ok(is_complete)
+    }
+
+    /// Begins a transaction that records `request`, unless that was committed: then it returns the row count.
+    async fn claim(&self, request: &str, rows: u64) -> Result<Option<u64>> {
+        let (records, rows) = (&self.records, i64::try_from(rows).unwrap_or(i64::MAX));
+        self.run(BEGIN).await?;
+        let insert = format!("INSERT INTO {records} (id, number) VALUES ($1, $2) ON CONFLICT (id) DO NOTHING");
+        if timed(self.connection.execute_typed(&insert, &[(&request, Type::TEXT), (&rows, Type::INT8)])).await? == 1 {
+            return Ok(None);
+        }
+        let select = format!("SELECT number FROM {records} WHERE id = $1");
+        let row = timed(self.connection.query_typed_one(&select, &[(&request, Type::TEXT)])).await?;
+        Ok(Some(get::<i64>(&row, 0)?.unsigned_abs()))
+    }
+
+    /// Returns the position of the message in the log.
+    async fn emit(&self, subscriber: &str, receipt: &[u8]) -> Result<u64> {
+        let row =
+            timed(self.connection.query_typed_one(EMIT, &[(&subscriber, Type::TEXT), (&receipt, Type::BYTEA)])).await?;
+        Ok(get::<i64>(&row, 0)?.unsigned_abs())
+    }
+}
+
+#[async_trait]
+impl SourceWriter for Writer {
+    async fn last_batch(&self, subscriber: &str) -> Result<LastBatch> {
+        let select = format!("SELECT number, coalesce(receipt, '') FROM {} WHERE id = $1", self.records);
+        let found = timed(self.connection.query_typed_opt(&select, &[(&subscriber, Type::TEXT)])).await?;
+        let Some(row) = found else { return Ok(LastBatch::default()) };
+        Ok(LastBatch { number: get(&row, 0)?, receipt: Receipt::decode(get::<&[u8]>(&row, 1)?) })
+    }
+
+    async fn deliver(&self, subscriber: &str, after: i64, delivery: &Delivery) -> Result<Delivered> {
+        let Delivery { key, deletes, upserts, entries } = delivery;
+        let records = &self.records;
+        // A deferred constraint would reject the whole batch at its commit.
+        self.run(&format!("{BEGIN}; SET CONSTRAINTS ALL IMMEDIATE")).await?;
+        let fence = format!(
+            "INSERT INTO {records} AS w (id, number, receipt) VALUES ($1, $2 + 1, '') \
+             ON CONFLICT (id) DO UPDATE SET number = $2 + 1, written_at = now() WHERE w.number = $2"
+        );
+        if timed(self.connection.execute_typed(&fence, &[(&subscriber, Type::TEXT), (&after, Type::INT8)])).await? == 0
+        {
+            return Err(Error::conflict("another batch was delivered meanwhile"));
+        }
+        self.run("SAVEPOINT part").await?;
+        let mut rejected = Vec::new();
+        let mut accepted = self.apply_accepted((Action::Delete, key.as_slice(), deletes), 0, &mut rejected).await?;
+        let upserting =
+            self.apply_accepted((Action::Upsert, key.as_slice(), upserts), deletes.num_rows(), &mut rejected);
+        accepted.extend(upserting.await?);
+        let settled = accepted.into_iter().flatten().filter_map(|row| entries.get(row)).flatten();
+        let receipt = Receipt { entries: settled.copied().collect() };
+        if receipt.entries.is_empty() {
+            self.run("ROLLBACK").await?;
+            return Ok(Delivered { receipt, rejected });
+        }
+        let (encoded, record) = (receipt.encode(), format!("UPDATE {records} SET receipt = $2 WHERE id = $1"));
+        timed(self.connection.execute_typed(&record, &[(&subscriber, Type::TEXT), (&encoded, Type::BYTEA)])).await?;
+        self.emit(subscriber, &encoded).await?;
+        self.run("COMMIT").await?;
+        Ok(Delivered { receipt, rejected })
+    }
+
+    async fn stage(&self, request: &str, changes: &RowChanges) -> Result<Option<u64>> {
+        let RowChanges { key, expected, deletes, updates, inserts, expects_new_keys, rows } = changes;
+        if let Some(rows) = self.claim(request, *rows).await? {
+            self.run("ROLLBACK").await?;
+            return Ok(Some(rows));
+        }
+        let outdated = || Error::conflict("rows changed in the source meanwhile; nothing was changed, try again");
+        if !self.apply_all(Action::LockEqual, key, expected.as_ref()).await? {
+            return Err(outdated());
+        }
+        self.apply_all(Action::Delete, key, deletes.as_ref()).await?;
+        self.apply_all(Action::Update, key, updates.as_ref()).await?;
+        let action = if *expects_new_keys { Action::InsertNew } else { Action::Insert };
+        if !self.apply_all(action, key, inserts.as_ref()).await? && *expects_new_keys {
+            return Err(outdated());
+        }
+        if rand::random::<u32>().is_multiple_of(CLEAN_ONE_IN) {
+            let records = &self.records;
+            let old = "receipt IS NULL AND written_at < now() - interval '1 day' LIMIT 10000 FOR UPDATE SKIP LOCKED";
+            self.run(&format!("DELETE FROM {records} WHERE id IN (SELECT id FROM {records} WHERE {old})")).await?;
+        }
+        Ok(None)
+    }
+
+    async fn commit(&self) -> Result<()> {
+        let committed = async {
+            match self.connection.batch_execute("COMMIT").await {
+                Ok(()) => Ok(Ok(())),
+                Err(error) => rejection(error).map(Err),
+            }
+        };
+        timed(committed).await.map_err(|error| Error::unknown(error.message))?
+    }
+
+    async fn was_committed(&self, request: &str) -> Result<bool> {
+        let known = self.claim(request, 0).await?;
+        self.run("ROLLBACK").await?;
+        Ok(known.is_some())
+    }
+
+    async fn mark(&self, subscriber: &str) -> Result<u64> {
+        self.emit(subscriber, &[]).await
+    }
+}
+
+/// Ancho's error if the server rejects rows. Any other failure is passed on.
+fn rejection(error: tokio_postgres::Error) -> Result<Error, tokio_postgres::Error> {
+    let Some(code) = error.as_db_error().map(|reported| reported.code().code().to_owned()) else { return Err(error) };
+    // Statements and transactions that are wrong whatever their rows. Row-level security reports 42501.
+    let is_general = code != "42501" && ["42", "25", "0A", "55", "XX"].iter().any(|class| code.starts_with(class));
+    if is_general || super::error::of_sqlstate(&code, "").kind != ErrorKind::Invalid {
+        return Err(error);
+    }
+    let error = of_client(error);
+    Ok(match code.as_str() {
+        "23502" => error.with(Condition::NotNull),
+        "23505" => error.with(Condition::DuplicateKey),
+        "23514" => error.with(Condition::CheckViolation),
+        _ => error,
+    })
+}
