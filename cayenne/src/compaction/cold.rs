@@ -18,12 +18,16 @@ const DELETED_SHARE: f64 = 0.5;
 /// Small cold files are merged once there are this many.
 const SMALL_FILES: usize = 32;
 
+/// Larger files are not merged before an upload: their requests are cheap enough, and superseded versions would keep
+/// them on disk.
+const WORTH_MERGING: u64 = 8 << 20;
+
 /// A pass before an upload reads about this many target sizes.
 const TARGETS_PER_PASS: u64 = 4;
 
 impl Partition {
-    /// Rewrites those of these local files that should not go cold as they are: those far from `target_bytes`, those in the
-    /// tail, and those that are not in the table's row order yet. The new files are as old as their newest input.
+    /// Rewrites those of these local files that should not go cold as they are: small ones, those far above `target_bytes`, those in
+    /// the tail, and those that are not in the table's row order yet. The new files are as old as their newest input.
     ///
     /// # Errors
     /// As [`compact`](Self::compact).
@@ -43,7 +47,7 @@ impl Partition {
                     && left.remove(&entry.file.id)
                     && !facts[at].busy
                     && entry.file.cold().is_none()
-                    && (gains_alone(at) || entry.file.in_tail || facts[at].bytes < target_bytes / 4)
+                    && (gains_alone(at) || entry.file.in_tail || facts[at].bytes < WORTH_MERGING.min(target_bytes / 4))
                 {
                     picked.push(at);
                     bytes += facts[at].bytes;

@@ -26,17 +26,20 @@ use crate::partition::pin::PinnedVersion;
 use crate::partition::{Inner, Partition};
 
 impl Partition {
-    /// Moves a data file of the current version to the cold tier. Readers and writers go on. Returns whether it did: not
+    /// Moves a data file of any version to the cold tier. Readers and writers go on. Returns whether it did: not
     /// without a tier, nor for a file that is gone, cold already or in the tail.
     ///
     /// # Errors
     /// [`Error::ColdUnavailable`](crate::Error::ColdUnavailable), and those of the disk. The file stays readable.
     pub async fn offload(&self, file: Uuid) -> Result<bool> {
         let pin = self.pin(None)?;
-        let found = pin.files().iter().find(|entry| entry.file.id == file).map(|entry| Arc::clone(&entry.file));
-        match (self.inner.cold_tier(), found) {
+        match (self.inner.cold_tier(), self.inner.known_file(file)) {
             (Some(tier), Some(file)) if !file.in_tail && file.cold().is_none() => {
-                offload(&pin, &tier, &file).await.map(|()| true)
+                match offload(&pin, &tier, &file).await {
+                    // Its last version expired meanwhile.
+                    Err(_) if self.inner.known_file(file.id).is_none() => Ok(false),
+                    done => done.map(|()| true),
+                }
             }
             _ => Ok(false),
         }

@@ -2,7 +2,7 @@
 //!
 //! All replicas share a cold file, so a failed read never marks the partition as corrupt: no other replica is better.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
@@ -59,7 +59,7 @@ impl ColdTier {
     }
 }
 
-/// A data file of the current version, and where it is.
+/// A data file, and where it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TierFile {
     /// Its identity.
@@ -70,6 +70,13 @@ pub struct TierFile {
     pub written_ms: u64,
     /// It is in the store, and not on disk.
     pub is_cold: bool,
+}
+
+impl TierFile {
+    fn of(file: &DataFile) -> Self {
+        let written_ms = layout::written_ms(file.id);
+        Self { id: file.id, bytes: file.summary.bytes, written_ms, is_cold: file.cold().is_some() }
+    }
 }
 
 /// Why a cold file could not be read.
@@ -101,13 +108,15 @@ impl Partition {
     /// The data files of the current version, in the order in which they became part of it.
     pub fn tier_files(&self) -> Vec<TierFile> {
         let files = Arc::clone(&self.inner.state.lock().current().files);
-        let describe = |file: &DataFile| TierFile {
-            id: file.id,
-            bytes: file.summary.bytes,
-            written_ms: layout::written_ms(file.id),
-            is_cold: file.cold().is_some(),
-        };
-        files.iter().map(|entry| describe(&entry.file)).collect()
+        files.iter().map(|entry| TierFile::of(&entry.file)).collect()
+    }
+
+    /// The files on disk that only superseded versions and their readers need.
+    pub fn superseded_files(&self) -> Vec<TierFile> {
+        let state = self.inner.state.lock();
+        let living: HashSet<Uuid> = state.living_files().map(|file| file.id).collect();
+        let on_disk = state.all_files().into_iter().filter(|file| !file.in_tail && file.cold().is_none());
+        on_disk.filter(|file| !living.contains(&file.id)).map(|file| TierFile::of(&file)).collect()
     }
 
     /// Bytes of the current version's data files that are not cold.
@@ -154,7 +163,7 @@ impl Inner {
 
     /// Removes local copies of cold files, and the metadata of files that are not cold. Blocks.
     pub(super) fn remove_cold_orphans(&self) -> Result<()> {
-        let mut wanted = std::collections::HashSet::new();
+        let mut wanted = HashSet::new();
         let files = self.state.lock().all_files();
         for file in files.iter().filter(|file| file.cold().is_some()) {
             layout::remove_file(&file.path)?;

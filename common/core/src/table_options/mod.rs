@@ -297,7 +297,7 @@ table_options! {
     warm_max_files: u64 = 0;
     "cayenne_datalake_warm_max_files", Storage, Allowed, AtLeast(0, &[]);
 
-    /// files that go cold together are merged or split to about this size
+    /// small files that go cold together are merged up to this size, and much larger ones are split
     cold_file_size_mb: Option<u64> = None, "512";
     "cayenne_datalake_target_file_size_mb", Storage, Allowed, AtLeast(1, AUTO);
 

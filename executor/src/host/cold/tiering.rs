@@ -3,7 +3,7 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use ancho_common::ids::TableId;
@@ -26,6 +26,9 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Metadata and the files of running writes are looked after at least this often, whatever the table's interval.
 const UPKEEP_EVERY: Duration = Duration::from_secs(10);
+
+/// The files of superseded versions may take this fraction of the local limit, on top of it.
+const SUPERSEDED_SHARE: u64 = 4;
 
 /// The latest round of a table.
 struct Latest {
@@ -125,6 +128,7 @@ impl Round {
                     }
                 }
             }
+            self.upload_superseded().await?;
         }
         for held in &self.held {
             self.unless_outage(held, held.partition.fetch_cold_metadata().await)?;
@@ -157,6 +161,31 @@ impl Round {
         Ok(())
     }
 
+    /// Superseded versions are kept for minutes, in which a busy table could fill the disk with their files. Followers
+    /// upload their own, since they align only the current version.
+    async fn upload_superseded(&self) -> cayenne::Result<()> {
+        let limits = Limits { bytes: Some(self.tier.settings.unpublished_bytes() / SUPERSEDED_SHARE), files: None };
+        let choose = || {
+            let files: Vec<Vec<TierFile>> = self.held.iter().map(|held| held.partition.superseded_files()).collect();
+            oldest(&files, limits)
+        };
+        if choose().iter().all(Vec::is_empty) {
+            return Ok(());
+        }
+        for held in &self.held {
+            self.unless_outage(held, held.partition.collect_garbage(SystemTime::now()).await)?;
+        }
+        let chosen = choose();
+        for (held, files) in self.held.iter().zip(chosen) {
+            for file in files {
+                if held.is_held() {
+                    self.unless_outage(held, held.partition.offload(file.id).await)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn unless_outage<T>(&self, held: &Held, outcome: cayenne::Result<T>) -> cayenne::Result<Option<T>> {
         match outcome {
             Ok(value) => return Ok(Some(value)),
@@ -175,8 +204,12 @@ impl Round {
 
 impl Held {
     /// Asked before each step, since a round can take long.
+    fn is_held(&self) -> bool {
+        self.lease.is_held() && self.slot.epoch() == Some(self.epoch)
+    }
+
     fn is_primary(&self) -> bool {
-        self.lease.is_held() && self.slot.epoch() == Some(self.epoch) && !self.partition.tuning().follows
+        self.is_held() && !self.partition.tuning().follows
     }
 }
 
