@@ -17,6 +17,7 @@ use cayenne::{
 use tempfile::TempDir;
 use uuid::Uuid;
 
+use crate::cold::Store;
 use crate::gate;
 use crate::harness::*;
 use crate::keyed::*;
@@ -139,10 +140,12 @@ struct World {
     model: Model,
     pending: Vec<Pending>,
     next_value: i64,
+    /// Of its cold tier, if it has one.
+    store: Option<Arc<Store>>,
 }
 
 impl World {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, store: Option<Arc<Store>>) -> Self {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) + 1);
         let dir = TempDir::new().unwrap();
         let crash = Arc::new(CrashAfter(AtomicI64::new(i64::MAX)));
@@ -169,7 +172,20 @@ impl World {
         let path = dir.path().join("p");
         let partition = Some(Partition::create_table(&path, identity(), schema, settings, options.clone()).unwrap());
         let (model, pending) = (Model::new(), Vec::new());
-        Self { seed, random, dir, options, crash, by_region, next_name: 1, partition, model, pending, next_value: 0 }
+        Self {
+            seed,
+            random,
+            dir,
+            options,
+            crash,
+            by_region,
+            next_name: 1,
+            partition,
+            model,
+            pending,
+            next_value: 0,
+            store,
+        }
     }
 
     fn partition(&self) -> Partition {
@@ -472,6 +488,33 @@ impl World {
         self.pending.clear();
     }
 
+    /// Some files go cold, and objects that are not in use are deleted.
+    async fn cool(&mut self) {
+        let Some(store) = self.store.clone() else { return };
+        let partition = self.partition();
+        partition.set_cold_tier(store.tier([0, u64::MAX][self.random.below(2) as usize]));
+        let resources = CompactionResources::new(64 << 20, None).unwrap();
+        match self.random.below(8) {
+            0 => {
+                let files: Vec<Uuid> = partition.tier_files().iter().map(|file| file.id).collect();
+                partition.compact_for_offload(&files, 1 << 20, &resources).await.unwrap();
+            }
+            1 => {
+                partition.compact_cold(1 << 20, &resources).await.unwrap();
+            }
+            2 | 3 => {
+                partition.fetch_cold_metadata().await.unwrap();
+            }
+            _ => {}
+        }
+        for file in [partition.tier_files(), partition.superseded_files()].concat() {
+            if self.random.one_in(2) {
+                partition.offload(file.id).await.unwrap();
+            }
+        }
+        store.clean();
+    }
+
     async fn check(&mut self) {
         let partition = self.partition();
         let mut expected: Vec<Row> = self.model.values().copied().collect();
@@ -513,6 +556,7 @@ impl World {
             if std::env::var_os("CAYENNE_MODEL_SEED").is_some() {
                 eprintln!("seed {}, step {step}: {what}", self.seed);
             }
+            self.cool().await;
             self.check().await;
         }
     }
@@ -520,13 +564,22 @@ impl World {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_histories_of_keyed_tables() {
+    run_histories(|| None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn random_histories_with_a_cold_tier() {
+    run_histories(|| Some(Store::new())).await;
+}
+
+async fn run_histories(store: fn() -> Option<Arc<Store>>) {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = match number("CAYENNE_MODEL_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("CAYENNE_MODEL_RUNS").unwrap_or(gate::pick(QUICK_RUNS, RUNS)),
     };
     for seed in seeds {
-        let run = tokio::spawn(World::new(seed).run());
+        let run = tokio::spawn(World::new(seed, store()).run());
         if let Err(error) = run.await {
             panic!("history with CAYENNE_MODEL_SEED={seed}: {error}");
         }

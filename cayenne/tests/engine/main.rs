@@ -3,6 +3,7 @@
 mod alter;
 mod any_type;
 mod block_scan;
+mod cold;
 mod columns;
 mod compaction;
 mod crash;
