@@ -1,10 +1,15 @@
 //! Columns with encodings of Cayenne's choice are small, and every kind of read gives their values back.
 
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray};
-use arrow::compute::{concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
-use cayenne::{ScanRequest, WriteMode, scan, scan_cached};
+use arrow::array::{
+    ArrayRef, AsArray, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray, UInt64Array,
+};
+use arrow::compute::{cast, concat_batches, filter_record_batch, sort_to_indices, take_record_batch};
+use arrow::datatypes::{DataType, Decimal128Type, Int64Type};
+use cayenne::{Partition, PartitionOptions, ScanRequest, StatisticsRequest, WriteMode, scan, scan_cached};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
@@ -119,4 +124,40 @@ async fn short_runs_of_wide_integers_are_stored_once() {
     let conditions: Vec<&str> = conditions.iter().map(String::as_str).collect();
     let bytes = check(Arc::new((0..ROWS).map(key).collect::<Int64Array>()), &conditions).await;
     assert!(bytes < 2.5, "{bytes} bytes for 32 bits in runs");
+}
+
+#[tokio::test]
+async fn runs_of_the_widest_integers_after_a_run_of_nulls_come_back() {
+    let key = |id: i64| (id >= 1_500).then(|| random(id / 3, 0));
+    check(Arc::new((0..ROWS).map(key).collect::<UInt64Array>()), &["v IS NULL", "v IS NOT NULL"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_partition_with_these_encodings_gives_its_rows_and_its_sample() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../integration/fixtures/encodings");
+    let dir = TempDir::new().unwrap();
+    fs::copy(fixture.join("partition.db"), dir.path().join("partition.db")).unwrap();
+    fs::create_dir(dir.path().join("files")).unwrap();
+    for file in fs::read_dir(fixture.join("files")).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join("files").join(file.file_name())).unwrap();
+    }
+    let partition = Partition::open(dir.path(), PartitionOptions::default()).unwrap();
+    // As the statement in the fixture's README computes them.
+    let checked_rows = |columns: &[ArrayRef]| {
+        let texts = cast(&columns[3], &DataType::Utf8).unwrap();
+        for (row, id) in columns[0].as_primitive::<Int64Type>().values().iter().enumerate() {
+            let words = format!("alphabet{} bravissimo{} charleston{}", id * 7919 % 41, id * 104_729 % 43, id % 47);
+            assert_eq!(columns[1].as_primitive::<Int64Type>().value(row), (id / 5) * (id / 5) * 7919 % 1_000_003);
+            assert_eq!(columns[2].as_primitive::<Decimal128Type>().value(row), i128::from(id * 7919 % 50 * 100_000));
+            assert_eq!(texts.as_string::<i32>().value(row), words);
+        }
+        columns[0].len()
+    };
+    let rows: usize = read_version(&partition, None).await.iter().map(|batch| checked_rows(batch.columns())).sum();
+    assert_eq!(rows, 33_000);
+
+    let request = StatisticsRequest { counted: vec![0], sampled: vec![0, 1, 2, 3], rate: 0.02 };
+    let found = partition.pin(None).unwrap().statistics(&request, &Arc::default()).await.unwrap();
+    let sampled: usize = found.sample.iter().map(|piece| checked_rows(piece)).sum();
+    assert!(found.rows_read == 0 && sampled > 500, "{} rows read for a sample of {sampled}", found.rows_read);
 }
