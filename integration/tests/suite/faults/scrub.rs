@@ -177,7 +177,50 @@ fn the_scrub_keeps_to_its_rate_and_can_be_switched_off() {
 }
 
 mod full {
+    use ancho_integration::object_store::S3Server;
+
     use super::*;
+
+    #[test]
+    fn a_lost_cold_object_is_uploaded_again_from_a_snapshot() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let (server, store) = (S3Server::start().await?, tempfile::tempdir()?);
+            let builder = cluster_of(1).s3(&server, &server.endpoint()).env("LAKE_SECRET", S3Server::SECRET);
+            let cluster = builder.executor_flags(EAGER).start().await?;
+            let client = cluster.client(0)?;
+            fill(&client, "t", &format!("snapshots_location = 'file://{}'", store.path().display())).await?;
+            let (path, bytes) = file_of(&cluster, 0, "t").await?;
+            let options = [
+                ("location", format!("s3://{}/cold/", S3Server::BUCKET)),
+                ("s3_endpoint", server.endpoint()),
+                ("s3_auth", "key".to_owned()),
+                ("s3_key", S3Server::KEY.to_owned()),
+                ("s3_secret", "${env:LAKE_SECRET}".to_owned()),
+                ("warm_max_bytes", "1".to_owned()),
+                ("tiering_check_interval_ms", "300".to_owned()),
+            ];
+            let options = options.map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).join(", ");
+            client.update(&format!("ALTER TABLE t SET ({options})")).await?;
+            wait_until("the file goes cold", PATIENCE, || std::future::ready(Ok((!path.exists()).then_some(()))))
+                .await?;
+            client.update("CREATE SNAPSHOT OF t").await?;
+            wait_for_passes(&client, 2).await?;
+            wait_for_findings(&client, 0, "true").await?;
+
+            let mut keys = server.keys("cold").await?;
+            keys.retain(|key| key.ends_with(".vortex"));
+            let [key] = keys.as_slice() else { anyhow::bail!("not one cold file: {keys:?}") };
+            let repaired = "kind = 'cold_object' AND state = 'repaired' AND detail LIKE '%object store%'";
+            server.remove(key).await?;
+            wait_for_findings(&client, 1, repaired).await?;
+            server.write(key, bytes[..bytes.len() / 2].to_vec().into()).await?;
+            wait_for_findings(&client, 2, repaired).await?;
+            ensure!(server.read(key).await? == bytes && !path.exists());
+            check_rows(&client, "t", 5000).await?;
+            cluster.stop().await
+        });
+    }
 
     #[test]
     fn a_load_causes_no_finding_and_survives_corrupt_files() {
