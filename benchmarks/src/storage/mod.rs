@@ -17,6 +17,7 @@ mod scrub;
 mod sections;
 pub(crate) mod tables;
 mod transactions;
+mod write_back;
 
 pub use crate::measure::{Better, Measure};
 pub use bench::{BenchOptions, Cluster, ClusterShape, Host, StorageBench};

@@ -29,6 +29,11 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::transactions::run(bench)),
     },
     Section {
+        name: "write-back",
+        about: "Commits with write-back to a PostgreSQL server that is 50 ms away, beside commits without a source",
+        run: |bench| Box::pin(super::write_back::run(bench)),
+    },
+    Section {
         name: "scrub",
         about: "Scans while the scrub reads at its default rate, beside scans without it",
         run: |bench| Box::pin(super::scrub::run(bench)),

@@ -9,6 +9,7 @@ mod replicas;
 mod scrub;
 mod serializable;
 mod series;
+mod source_writes;
 
 use std::{fs, path::Path, time::Duration};
 

@@ -16,3 +16,4 @@ mod settings;
 mod snapshots;
 mod streams;
 mod threads;
+pub(crate) mod writes;
