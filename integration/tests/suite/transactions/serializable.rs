@@ -202,6 +202,17 @@ fn every_way_of_reading_is_validated() {
         );
         ensure!(number(&client, "SELECT count(*) FROM log").await? == 7, "only commits leave a row");
 
+        let maintained = [
+            "CREATE TABLE m (g BIGINT, v BIGINT) WITH (maintained_aggregates = 'sum(v) WHERE v > 0 GROUP BY g')",
+            "INSERT INTO m VALUES (1, 1), (2, 1)",
+        ];
+        run_all(&client, &maintained).await?;
+        let totals = "SELECT g, sum(v) FROM m WHERE v > 0 GROUP BY g";
+        let plan = sorted_rows(&client.query(&format!("EXPLAIN {totals}")).await?)?.concat().concat();
+        ensure!(plan.contains("maintained_aggregate="), "{plan}");
+        ensure!(commits(&client, totals, &["INSERT INTO m VALUES (1, 0)"]).await?);
+        ensure!(!commits(&client, totals, &["UPDATE m SET v = 2 WHERE g = 2"]).await?);
+
         let reader = client.begin().await?;
         reader.query("SELECT * FROM t").await?;
         client.update(same).await?;
