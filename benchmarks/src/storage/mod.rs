@@ -5,6 +5,7 @@
 //!
 //! That is the section `peers`. Each other one of [`SECTIONS`] measures one storage feature against Ancho without it.
 
+mod aggregates;
 mod bench;
 mod cluster;
 mod clustering;

@@ -34,6 +34,11 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::write_back::run(bench)),
     },
     Section {
+        name: "aggregates",
+        about: "A GROUP BY from a maintained aggregate with updates between queries, beside the scan",
+        run: |bench| Box::pin(super::aggregates::run(bench)),
+    },
+    Section {
         name: "scrub",
         about: "Scans while the scrub reads at its default rate, beside scans without it",
         run: |bench| Box::pin(super::scrub::run(bench)),

@@ -7,6 +7,7 @@
 //! * `generated` – generated statements, against DuckDB and against Ancho itself
 //! * `engine` – what the storage engine can do, as a cluster's user sees it
 //! * `optimizer` – the rows that the optimizer's rules save
+//! * `aggregates` – maintained aggregates, against scans and a model
 //! * `loading` – datasets from files and from S3
 //! * `refresh` – datasets that stay fresh: schedules, remote sources and change streams
 //! * `files` – the values of files in every format, by datasets, `COPY`, ingestion and table functions
@@ -41,6 +42,7 @@
 //! * `reference_pages` – the generated tables of the manual
 //! * `tidy` – rules for the source tree, and its dependency rules
 mod abandoned;
+mod aggregates;
 mod cases;
 mod changes;
 mod cluster_version;

@@ -1,5 +1,6 @@
 //! Real processes, disks, links and an object store that fail while a load with known answers runs: what was acknowledged is
 //! there exactly once, no read is wrong or short, and every statement ends.
+mod aggregates;
 mod cold;
 mod index_joins;
 mod journals;
