@@ -15,6 +15,7 @@
 //! * [`load`]: how fast files load, next to DuckDB;
 //! * [`refresh`]: how fast and how fresh a dataset's copy of its source is;
 //! * [`postgres`]: a PostgreSQL server of one's own, also used by the end-to-end tests;
+//! * [`s3`]: an S3 server of one's own, also used by the end-to-end tests;
 //! * [`python`]: the virtual environment with the pinned Python peers.
 
 pub mod clients;
@@ -30,6 +31,7 @@ pub mod postgres;
 pub mod python;
 pub mod refresh;
 pub mod runner;
+pub mod s3;
 pub mod scale_out;
 pub mod short;
 pub mod storage;

@@ -48,6 +48,12 @@ impl FlightSqlEngine {
         rows.with_context(|| format!("run on {}", self.name))
     }
 
+    /// Runs an admin action, and discards its reply.
+    pub(crate) async fn action(&mut self, name: &str, body: String) -> anyhow::Result<()> {
+        let replies = self.client.do_action(arrow_flight::Action::new(name, body)).await?;
+        replies.try_collect::<Vec<_>>().await.with_context(|| name.to_owned()).map(drop)
+    }
+
     /// Begins a transaction.
     pub(crate) async fn begin(&mut self) -> anyhow::Result<Transaction<'_>> {
         let id = self.client.begin_transaction().await.context("begin a transaction")?.to_vec();

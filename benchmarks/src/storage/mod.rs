@@ -9,6 +9,7 @@ mod aggregates;
 mod bench;
 mod cluster;
 mod clustering;
+mod cold_tier;
 mod index_joins;
 mod lookups;
 pub(crate) mod peer;

@@ -39,6 +39,11 @@ pub const SECTIONS: &[Section] = &[
         run: |bench| Box::pin(super::aggregates::run(bench)),
     },
     Section {
+        name: "cold-tier",
+        about: "Queries and a move of a table with ten times its local limit, beside the same table on disk",
+        run: |bench| Box::pin(super::cold_tier::run(bench)),
+    },
+    Section {
         name: "scrub",
         about: "Scans while the scrub reads at its default rate, beside scans without it",
         run: |bench| Box::pin(super::scrub::run(bench)),
