@@ -4,7 +4,7 @@ use cayenne::TierFile;
 /// A partition's share of the limit holds about this many files, so that the newest rows can stay when old ones go.
 const FILES_PER_SHARE: u64 = 4;
 
-const SMALLEST_FILE: u64 = 1 << 20;
+const SMALLEST_FILE: u64 = 256 << 10;
 
 /// What a table may keep on this executor's disk.
 #[derive(Debug, Clone, Copy)]
@@ -85,6 +85,6 @@ mod tests {
         assert_eq!((share.bytes, share.files), (Some(u64::MAX / 3), Some(4)));
         let sizes =
             [None, Some(0), Some(1), Some(64 << 20), Some(1 << 40)].map(|limit| file_bytes(256 << 20, limit, 2));
-        assert_eq!(sizes.map(|bytes| bytes >> 20), [256, 256, 1, 8, 256]);
+        assert_eq!(sizes.map(|bytes| bytes >> 10), [256 << 10, 256 << 10, 256, 8 << 10, 256 << 10]);
     }
 }
