@@ -234,3 +234,25 @@ fn what_cannot_work_is_refused_at_its_key() {
         assert!(problems.iter().any(|problem| problem.message.contains("debezium:")), "{problems:?}");
     }
 }
+
+#[test]
+fn the_options_of_a_cold_tier_need_its_location() {
+    const LAKE: &str = "cayenne_datalake_location: 's3://lake/cold'";
+    let path = |name: &str| format!("datasets[0].acceleration.params.{name}");
+    let spec = |params: &str| yaml("", "", &format!("params: {{{params}}}"));
+    for (name, value) in [
+        ("cayenne_datalake_warm_max_files", "4"),
+        ("cayenne_s3_region", "us-west-2"),
+        ("cayenne_s3_zone_ids", "usw2-az1"),
+    ] {
+        check_notice(&spec(&format!("{name}: {value}")), &path(name), "it has no effect: ");
+    }
+    let (tiered, warnings) = read(&spec(&format!("{LAKE}, cayenne_datalake_s3_unsigned_payload: false")));
+    assert!(warnings.is_empty(), "{warnings:?}");
+    assert_eq!(tiered.table_params()["cayenne_datalake_s3_unsigned_payload"], "false");
+    assert_eq!(tiered.since(), crate::release::ClusterVersion::V2);
+
+    refused_at(&spec("cayenne_file_path: 's3://lake/data'"), &path("cayenne_file_path"));
+    refused_at(&spec(&format!("{LAKE}, cayenne_datalake_gc_interval_ms: 0")), &path("cayenne_datalake_gc_interval_ms"));
+    refused_at(&spec(&format!("{LAKE}, cayenne_datalake_s3_auth: key")), &path("cayenne_datalake_s3_auth"));
+}

@@ -394,6 +394,11 @@ mod full {
             let created = format!("CREATE TABLE placed (a INT) WITH (snapshots_location = 'file://{root}/files/s')");
             expect(&will, &[&read("files/in.csv"), &export("files/out.csv")], &outside).await?;
             expect(&will, &[], &[&bucket, &created, &located("files/s")]).await?;
+            let cold = format!(
+                "ALTER TABLE notes SET (cayenne_datalake_location = 's3://lake', cayenne_datalake_s3_key = 'id', \
+                 cayenne_datalake_s3_secret = '${{env:ANCHO_UNSET}}', cayenne_datalake_s3_endpoint = 'http://{http}')"
+            );
+            expect(&will, &[], &[&cold]).await?;
             expect(&cluster.admin, &[&located("files/s")], &[&located("s")]).await?;
             expect(&cluster.admin, &[], &outside).await?;
             assert!(!cluster.path("out.csv").exists());
