@@ -42,6 +42,7 @@ const SCHEDULER: &[&str] = &[
     "admission",
     "cold_tier",
     "scrub",
+    "filter_counts",
     "health",
     "peers",
     "permit",
