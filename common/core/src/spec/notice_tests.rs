@@ -54,6 +54,7 @@ const MOOT: &[Case] = &[
     ("cayenne_shard_key_columns", "k, v", "k,"),
     ("cayenne_sort_merge_memory_pool_fraction", "0.5", "NaN"),
     ("cayenne_sort_merge_min_rows", "1000", "1e3"),
+    ("cayenne_upload_concurrency", "auto", "0"),
     ("target_freshness", "5s", "soon"),
     ("target_replication_lag", "1m 30s", "-1s"),
 ];
