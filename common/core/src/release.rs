@@ -78,7 +78,7 @@ static CURRENT: OnceLock<Release> = OnceLock::new();
 impl Release {
     /// The release that this source tree builds.
     pub const BUILT: Self =
-        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V2 }, plan_version: 12 };
+        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V2 }, plan_version: 13 };
 
     /// The release of this process.
     #[must_use]
