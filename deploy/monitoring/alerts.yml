@@ -136,6 +136,15 @@ groups:
           runbook: >-
             `ancho datasets` shows the error, if any. On PostgreSQL, watch the WAL that the replication slot retains
             (docs/sources/postgres.md).
+      - alert: AnchoWriteBackStuck
+        expr: |
+          max by (job, dataset) (dataset_acceleration_write_back_pending_keys{job=~"ancho.*"}) > 0
+          unless sum by (job, dataset) (increase(ancho_dataset_write_back_delivered_total{job=~"ancho.*"}[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} keys of {{ $labels.dataset }} do not reach its source"
+          runbook: system.write_back and system.rejected_writes show the cause (docs/source-writes.md).
       - alert: AnchoSnapshotFailing
         expr: |
           sum by (job, dataset) (

@@ -177,6 +177,19 @@ tests:
       - expr: count by (dataset) (ALERTS{alertname="AnchoChangeStreamLagging", alertstate="firing"})
         eval_time: 16m
         exp_samples: [{labels: '{dataset="d"}', value: 1}]
+  - name: AnchoWriteBackStuck
+    interval: 1m
+    input_series:
+      - series: 'dataset_acceleration_write_back_pending_keys{job="ancho", instance="a", dataset="d"}'
+        values: 3x25
+      - series: 'ancho_dataset_write_back_delivered_total{job="ancho", instance="a", dataset="d"}'
+        values: 0+10x9 90x15
+    alert_rule_test:
+      - {alertname: AnchoWriteBackStuck, eval_time: 12m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (dataset) (ALERTS{alertname="AnchoWriteBackStuck", alertstate="firing"})
+        eval_time: 22m
+        exp_samples: [{labels: '{dataset="d"}', value: 1}]
   - name: AnchoSnapshotFailing
     interval: 1m
     input_series:

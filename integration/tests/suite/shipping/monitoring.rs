@@ -137,7 +137,8 @@ mod full {
         let spec = format!(
             "datasets:
   - {{name: prices, from: 'file://{dir}/prices.csv', acceleration: {{refresh_check_interval: 1s}}}}
-  - {{name: events, from: 'postgres:public.events', params: {params}, acceleration: {{refresh_mode: changes, primary_key: id}}}}"
+  - {{name: events, from: 'postgres:public.events', params: {params}, replication: {{enabled: true}},
+     acceleration: {{refresh_mode: changes, primary_key: id, write_mode: write_back}}}}"
         );
         client.apply(&spec).await?;
         fs::remove_file(format!("{dir}/prices.csv"))?;

@@ -73,13 +73,16 @@ struct Deliverer {
     engine: Arc<QueryEngine>,
     dataset: Arc<Streamed>,
     connection: Option<Box<dyn SourceWriter>>,
+    /// The gauge has the keys of the present backlog.
+    is_counted: bool,
     rejected: HashMap<Vec<u8>, Rejection>,
 }
 
 /// Delivers for as long as it is polled.
 pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
     let (node, table) = (engine.node().clone(), dataset.table);
-    let mut deliverer = Deliverer { engine, dataset, connection: None, rejected: HashMap::new() };
+    metrics::delivered(&dataset.spec.name, 0);
+    let mut deliverer = Deliverer { engine, dataset, connection: None, is_counted: false, rejected: HashMap::new() };
     let mut backoff = pauses(ROUND_INTERVAL, LONGEST_PAUSE);
     let version = |state: &ClusterState| state.outbox(table).map(|outbox| outbox.version);
     loop {
@@ -103,9 +106,14 @@ impl Deliverer {
     async fn round(&mut self) -> Result<()> {
         let (engine, id) = (Arc::clone(&self.engine), self.dataset.table);
         Box::pin(maintain_outbox(&engine, id)).await?;
-        if engine.node().state().pending_writes(id) == 0 {
+        let writes = engine.node().state().pending_writes(id);
+        // An upper bound until they are counted, which a source or an executor that hangs would delay.
+        if writes == 0 || !self.is_counted {
+            metrics::pending_keys(&self.dataset.spec.name, writes);
+        }
+        if writes == 0 {
             self.rejected.clear();
-            metrics::pending_keys(&self.dataset.spec.name, 0);
+            self.is_counted = false;
             return Ok(());
         }
         // A connection is kept only after calls that all succeeded.
@@ -132,6 +140,7 @@ impl Deliverer {
             Ok((Checkpoint::of(&state, id).is_none_or(|stored| stored.halt.is_some()), outbox, prepared))
         });
         let (is_halted, outbox, Prepared { delivery, keys, lost }) = Box::pin(read).await?;
+        self.is_counted = true;
         let (source, subscriber, last) = connected?;
         self.rejected.retain(|key, _| outbox.pending.contains_key(key));
         for key in lost {

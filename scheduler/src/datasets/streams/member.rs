@@ -7,7 +7,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, PositionUpdate},
+    state::{ClusterState, Command, PositionUpdate, Table},
 };
 use ancho_sources::changes::Position;
 use backon::ExponentialBackoff;
@@ -111,10 +111,19 @@ impl Member {
             self.recover().await;
         } else if !is_idle
             && let Some(table) = state.tables.get(&self.dataset.table)
-            && let Err(error) = self.engine.writer().check_owners(state, table)
+            && let Err(error) = self.check_owners(state, table)
         {
             self.fail(Fault::Failed(error)).await;
         }
+    }
+
+    fn check_owners(&self, state: &ClusterState, table: &Table) -> Result<()> {
+        let writer = self.engine.writer();
+        writer.check_owners(state, table)?;
+        state
+            .outbox(table.id)
+            .filter(|outbox| outbox.rows() > 0)
+            .map_or(Ok(()), |outbox| writer.check_owners(state, outbox))
     }
 
     fn connect(&self, state: &ClusterState, news: &Arc<Notify>) -> Option<Connection> {
