@@ -91,7 +91,8 @@ impl AggregateCache {
         Ok(Arc::new(AggregateScanExec::new(schema.ok_or(Error::NoPartition)?, files, streams, budget)))
     }
 
-    /// Brings the aggregates that queries read up to the partition's newest version, in the background.
+    /// Brings the aggregates that queries read up to the partition's newest version, in the background. After
+    /// compaction this happens automatically.
     pub fn written(&self, partition: &Partition) {
         let mut partitions = self.0.partitions.lock();
         let Some(views) = partitions.get_mut(&address(&partition.inner)) else { return };
@@ -103,6 +104,14 @@ impl AggregateCache {
     }
 
     fn view(&self, pin: &PinnedVersion, request: &AggregateRequest) -> Result<Arc<View>> {
+        pin.inner().on_replaced.get_or_init(|| {
+            let cache = Arc::downgrade(&self.0);
+            Box::new(move |inner: &Arc<Inner>| {
+                if let Some(cache) = cache.upgrade() {
+                    Self(cache).written(&Partition { inner: Arc::clone(inner) });
+                }
+            })
+        });
         let mut partitions = self.0.partitions.lock();
         let entry = partitions.entry(address(pin.inner())).or_insert_with(|| Views {
             partition: Arc::downgrade(pin.inner()),

@@ -74,6 +74,8 @@ pub(crate) struct Inner {
     pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
     /// Objects that a failed commit may have recorded.
     pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,
+    /// Called when files were replaced, with the metastore locked.
+    pub(crate) on_replaced: std::sync::OnceLock<Box<dyn Fn(&Arc<Inner>) + Send + Sync>>,
     read_only: bool,
     /// Its directory is given up.
     retired: AtomicBool,
@@ -252,6 +254,7 @@ impl Partition {
                 damage: Mutex::default(),
                 cold_tier: Mutex::default(),
                 maybe_cold: Mutex::default(),
+                on_replaced: std::sync::OnceLock::new(),
                 retired: AtomicBool::new(false),
                 closed: AtomicBool::new(false),
                 context: Arc::new(FileContext::new(dir, place, options, memory.bytes, lock)),

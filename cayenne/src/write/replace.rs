@@ -195,6 +195,9 @@ fn replace(
     state.replace(change);
     drop(state);
     inner.take_over_runs(&files.records);
+    if let Some(notify) = inner.on_replaced.get() {
+        notify(inner);
+    }
     inner.step(Step::Replaced)?;
     Ok(replaced)
 }

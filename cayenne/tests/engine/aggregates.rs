@@ -108,6 +108,15 @@ async fn check(cache: &AggregateCache, pin: &PinnedVersion, request: &AggregateR
         .map(|name| metrics.sum_by_name(&format!("aggregate_{name}")).unwrap().as_usize())
 }
 
+async fn wait_until(is_done: impl Fn() -> bool) {
+    let waiting = async {
+        while !is_done() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), waiting).await.unwrap();
+}
+
 async fn alter(partition: &Partition, change: SchemaChange) {
     let write_id = Uuid::new_v4();
     partition.alter(write_id, change).await.unwrap();
@@ -201,13 +210,21 @@ async fn only_changed_rows_are_read_until_an_extreme_is_deleted() {
     let before = cache.bytes();
     put(&partition, WriteMode::Append, &[rows(&partition, 1000, 1010)]).await;
     cache.written(&partition);
-    let kept = async {
-        while cache.bytes() <= before {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), kept).await.unwrap();
+    wait_until(|| cache.bytes() > before).await;
     assert_eq!(newest("in the background").await, [2, 0, 0, 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_state_of_a_compacted_file_is_computed_without_a_query() {
+    let dir = tempfile::tempdir().unwrap();
+    let (partition, cache) = (create(dir.path(), schema()), AggregateCache::new(64 << 20));
+    let wanted = request(&[GROUP], &SUMS);
+    // The view exists, and has no state yet.
+    put(&partition, WriteMode::Append, &[rows(&partition, 0, 100)]).await;
+    drop(cache.scan(&[partition.pin(None).unwrap()], &wanted, 1).unwrap());
+    rewrite_all(&partition).await.unwrap();
+    wait_until(|| cache.bytes() > 0).await;
+    assert_eq!(check(&cache, &partition.pin(None).unwrap(), &wanted, "compacted").await, [1, 0, 0, 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
