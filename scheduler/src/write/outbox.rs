@@ -25,6 +25,7 @@ use arrow::{
     error::ArrowError,
 };
 use datafusion::{error::Result as DfResult, physical_plan::stream::RecordBatchStreamAdapter};
+use futures::FutureExt;
 use serde::{Deserialize, de::IgnoredAny};
 use tokio::time::Instant;
 
@@ -181,7 +182,7 @@ impl Writer {
         let rows = Box::pin(RecordBatchStreamAdapter::new(entries.schema, futures::stream::iter(batches)));
         let (delivery, caller) = (Delivery { ahead: false, wait: self.partition_wait }, Caller::default());
         let staging = self.stage_stream((outbox, kind), target(&state, outbox, kind)?, rows, delivery, &caller);
-        let Sent { target, mut staged, rows: sent, unsent, .. } = Box::pin(staging).await?;
+        let Sent { target, mut staged, rows: sent, unsent, .. } = staging.boxed().await?;
         staged.touch(sent.values().flat_map(|sent| self.holders(&target, &sent.route)));
         let parts = self.seal(&target, &sent, unsent, None).await?;
         Ok((OwnWrite { target, sent, parts, keys: None, entries: None }, staged))

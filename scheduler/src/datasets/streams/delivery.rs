@@ -22,6 +22,7 @@ use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::writes::{Delivery, SourceWriter};
 use arrow::{array::RecordBatch, compute::concat_batches, util::display::array_value_to_string};
+use futures::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -87,7 +88,7 @@ pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
     let version = |state: &ClusterState| state.outbox(table).map(|outbox| outbox.version);
     loop {
         let (started, before) = (Instant::now(), version(&node.state()));
-        let error = Box::pin(deliverer.round()).await.err();
+        let error = deliverer.round().boxed().await.err();
         if let Err(error) = Box::pin(deliverer.report(error.as_ref())).await {
             tracing::debug!(dataset = deliverer.dataset.spec.name, %error, "the state of a delivery is not recorded");
         }
@@ -105,7 +106,7 @@ pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
 impl Deliverer {
     async fn round(&mut self) -> Result<()> {
         let (engine, id) = (Arc::clone(&self.engine), self.dataset.table);
-        Box::pin(maintain_outbox(&engine, id)).await?;
+        maintain_outbox(&engine, id).boxed().await?;
         let writes = engine.node().state().pending_writes(id);
         // An upper bound until they are counted, which a source or an executor that hangs would delay.
         if writes == 0 || !self.is_counted {
@@ -147,7 +148,7 @@ impl Deliverer {
             self.reject(&outbox, key, LOST.to_owned());
         }
         if is_halted && outbox.has_delivered() {
-            Box::pin(remove_delivered(&engine, id, delivered)).await?;
+            remove_delivered(&engine, id, delivered).boxed().await?;
         }
         if !keys.is_empty() {
             let outcome = source.deliver(&subscriber, last.number, &delivery).await?;
@@ -277,7 +278,7 @@ async fn maintain_outbox(engine: &QueryEngine, id: TableId) -> Result<()> {
     if params != outbox.params {
         let command =
             Command::SetParams { table: outbox.id, schema_version: outbox.schema_version, params, definition: None };
-        Box::pin(engine.define(command, &Caller::default())).await?;
+        engine.define(command, &Caller::default()).boxed().await?;
     }
     Ok(())
 }

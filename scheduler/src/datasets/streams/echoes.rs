@@ -16,7 +16,7 @@ use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::changes::Changes;
 use arrow::array::{Array, RecordBatch};
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 
 use super::{
     Fault,
@@ -104,7 +104,7 @@ impl Stage<'_> {
     async fn truncate(&self) -> PlanResult<()> {
         let mut write = self.transaction.write_unique(self.state, &self.table)?;
         let key = self.keys.columns();
-        let mut rows = Box::pin(self.attempt.stream(stored_rows(&self.table, key, None)?)).await?;
+        let mut rows = self.attempt.stream(stored_rows(&self.table, key, None)?).boxed().await?;
         while let Some(stored) = rows.try_next().await? {
             let keys = self.keys.encode(&stored.columns()[..key.len()])?;
             let is_gone = keys.iter().map(|key| !self.is_pending(key.data())).collect();

@@ -14,7 +14,7 @@ use arrow::{
     error::ArrowError,
     row::{RowConverter, Rows, SortField},
 };
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 
 use super::stage::{LOOKUP_KEYS, SCAN_SHARE, key_filter, stored_rows};
 use crate::write::{expressions::nullable, outbox::key_columns};
@@ -75,7 +75,7 @@ impl Keys {
         for keys in keys.chunks(if scans { keys.len() } else { LOOKUP_KEYS }) {
             let plan = stored_rows(table, &columns, key_filter(&self.decode(keys)?)?)?;
             let wanted: HashSet<&[u8]> = keys.iter().copied().collect();
-            let mut rows = Box::pin(attempt.stream(plan)).await?;
+            let mut rows = attempt.stream(plan).boxed().await?;
             while let Some(batch) = rows.try_next().await? {
                 let is_wanted: Vec<bool> =
                     self.of_rows(&batch)?.iter().map(|key| wanted.contains(key.data())).collect();

@@ -11,7 +11,7 @@ use arrow::{
     array::{AsArray, RecordBatch},
     datatypes::Int64Type,
 };
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 
 use super::{
     keyed::{Keys, filtered},
@@ -51,7 +51,7 @@ impl Outbox {
         let mut read = Self::default();
         let Some(outbox) = state.outbox(table.id).filter(|outbox| outbox.rows() > 0) else { return Ok(read) };
         let (keys, columns) = (Keys::of(table)?, Vec::from_iter(0..outbox.schema.0.fields().len()));
-        let mut rows = Box::pin(attempt.stream(stored_rows(outbox, &columns, None)?)).await?;
+        let mut rows = attempt.stream(stored_rows(outbox, &columns, None)?).boxed().await?;
         while let Some(batch) = rows.try_next().await? {
             read.add(&keys, &batch, delivered)?;
         }

@@ -16,7 +16,7 @@ use datafusion::{
     datasource::provider_as_source,
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident, lit},
 };
-use futures::TryStreamExt;
+use futures::{FutureExt, TryStreamExt};
 
 use super::{
     Fault,
@@ -48,7 +48,7 @@ pub(super) async fn stage(
     let inside = engine.inside(transaction.transaction());
     // The transaction's snapshot decides, since the dataset may have been applied again meanwhile.
     if inside.state().await?.tables.get(&table).is_some_and(|table| table.writes() == Writes::Back) {
-        return Box::pin(echoes::stage(engine, transaction, table, batch)).await;
+        return echoes::stage(engine, transaction, table, batch).boxed().await;
     }
     if batch.truncates() {
         let truncated = inside.attempts(|state, attempt| async move {

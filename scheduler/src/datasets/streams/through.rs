@@ -11,6 +11,7 @@ use ancho_control::{
 };
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_sources::writes::{RowChanges, SourceWriter};
+use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{checkpoint::Checkpoint, remote_of, subscription};
@@ -44,7 +45,7 @@ impl Through {
     pub(crate) async fn catch_up(&self) -> Result<()> {
         let (node, name) = (self.engine.node(), &self.table.name);
         if !self.spec.is_streamed() {
-            return Box::pin(refresh(&self.engine, &self.spec.name)).await.map(drop);
+            return refresh(&self.engine, &self.spec.name).boxed().await.map(drop);
         }
         let (mut table, deadline) = (self.table.id, Instant::now() + STREAM_WAIT);
         // A new copy has a stream of its own.
