@@ -222,7 +222,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
-    running.host.serve_cold_usage(&calls);
+    running.host.serve_cold_usage(&calls, running.task_calls.clone());
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);
     let tasks = tasks.tracked_by(running.task_calls.clone());

@@ -2,33 +2,41 @@
 use std::{collections::BTreeSet, fs, sync::Arc};
 
 use ancho_common::{
-    cold_tier::{ColdUsage, USAGE_CALL},
+    cold_tier::{ColdUsage, USAGE_CALL, parse_key},
     error::{Error, Result},
     ids::PartitionId,
     node_calls::{NodeCalls, decode, encode},
 };
+use tokio_util::task::TaskTracker;
 
 use crate::host::{PartitionHost, slot::Store};
 
 impl PartitionHost {
-    /// Answers [`USAGE_CALL`].
-    pub(crate) fn serve_cold_usage(self: &Arc<Self>, calls: &NodeCalls) {
+    /// Answers [`USAGE_CALL`]. `tasks` tracks the running tasks of queries.
+    pub(crate) fn serve_cold_usage(self: &Arc<Self>, calls: &NodeCalls, tasks: TaskTracker) {
         let host = Arc::clone(self);
         calls.serve(USAGE_CALL, move |body| {
-            let host = Arc::clone(&host);
+            let (host, is_idle) = (Arc::clone(&host), tasks.is_empty());
             Box::pin(async move {
                 let folders: Vec<String> = decode(&body)?;
-                let listing = tokio::task::spawn_blocking(move || host.cold_usage(&folders));
+                let listing = tokio::task::spawn_blocking(move || host.cold_usage(&folders, is_idle));
                 encode(&listing.await.map_err(|e| Error::internal(format!("listing cold files: {e}")))??)
             })
         });
     }
 
     /// Blocks.
-    fn cold_usage(&self, folders: &[String]) -> Result<ColdUsage> {
+    fn cold_usage(&self, folders: &[String], is_idle: bool) -> Result<ColdUsage> {
         // Before and after, for a partition that is opened or closed meanwhile.
         let mut unknown = self.unopened()?;
-        let keys = folders.iter().flat_map(|folder| cayenne::cold_keys_in_use(&format!("{folder}/"))).collect();
+        let mut keys = BTreeSet::new();
+        for folder in folders {
+            // The worker frees its last finished plan only with the next query, so that plan may hold a removed partition.
+            let is_removed =
+                |key: &String| parse_key(folder, &format!("{key}.meta")).is_some_and(|(id, _)| self.slot(id).is_none());
+            let held = cayenne::cold_keys_in_use(&format!("{folder}/"));
+            keys.extend(held.into_iter().filter(|key| !(is_idle && is_removed(key))));
+        }
         unknown.extend(self.unopened()?);
         Ok(ColdUsage { keys, unknown })
     }
