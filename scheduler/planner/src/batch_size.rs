@@ -111,7 +111,8 @@ fn rows_if_narrow(scan: &CayenneScanExec, state: &ClusterState) -> Option<u64> {
         }
         rows = rows.saturating_add(partition.rows);
     }
-    Some(rows)
+    // A maintained aggregate returns groups, which are few.
+    Some(if scan.aggregate().is_some() { 0 } else { rows })
 }
 
 #[cfg(test)]

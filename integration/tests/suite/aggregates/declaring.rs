@@ -39,7 +39,8 @@ fn views_follow_their_columns_and_mistakes_are_refused() {
         for column in ["g", "v", "w"] {
             refused(&client, &format!("ALTER TABLE t DROP COLUMN {column}"), "is in maintained_aggregates").await?;
         }
-        refused(&client, "ALTER TABLE t ALTER COLUMN v TYPE DOUBLE", "max(v) is not supported").await?;
+        client.update("CREATE TABLE p (d DECIMAL(20, 2)) WITH (maintained_aggregates = 'sum(d)')").await?;
+        refused(&client, "ALTER TABLE p ALTER COLUMN d TYPE DECIMAL(50, 2)", "sum(d) is not supported").await?;
         let changes = [
             "ALTER TABLE t RENAME COLUMN w TO \"W w\"",
             "ALTER TABLE t RENAME COLUMN v TO w",
