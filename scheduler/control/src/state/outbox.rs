@@ -256,7 +256,8 @@ mod tests {
         let drop = Command::DropTable { name: TableName::public("t"), if_exists: false };
         let replace = NewTable { or_replace: true, loading: true, ..new_table("t", 1, &["a"]) };
         let definition = Some(definition("", "write_through"));
-        let disable = Command::SetParams { table, schema_version: 0, params: Default::default(), definition };
+        let params = cluster.0.tables[&table].params.clone();
+        let disable = Command::SetParams { table, schema_version: 0, params, definition };
         for command in [drop.clone(), Command::CreateTable(Box::new(replace)), disable] {
             assert_eq!(refusal(&mut cluster, command), ErrorKind::Invalid);
         }

@@ -87,8 +87,11 @@ pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
     let mut backoff = pauses(ROUND_INTERVAL, LONGEST_PAUSE);
     let version = |state: &ClusterState| state.outbox(table).map(|outbox| outbox.version);
     loop {
-        let (started, before) = (Instant::now(), version(&node.state()));
-        let error = deliverer.round().boxed().await.err();
+        let (started, state) = (Instant::now(), node.state());
+        let (before, position) = (version(&state), state.position(table).map(str::to_owned));
+        drop(state);
+        let outcome = deliverer.round().boxed().await;
+        let (awaits_stream, error) = (matches!(outcome, Ok(true)), outcome.err());
         if let Err(error) = Box::pin(deliverer.report(error.as_ref())).await {
             tracing::debug!(dataset = deliverer.dataset.spec.name, %error, "the state of a delivery is not recorded");
         }
@@ -98,13 +101,18 @@ pub(super) async fn run(engine: Arc<QueryEngine>, dataset: Arc<Streamed>) {
             continue;
         }
         backoff = pauses(ROUND_INTERVAL, LONGEST_PAUSE);
-        let _ = wait_until(node.watch(), |state| version(state) != before, started + IDLE_INTERVAL).await;
+        // While a batch is unconfirmed, new writes are no reason to read the outbox again.
+        let has_news = |state: &ClusterState| {
+            version(state) != before && (!awaits_stream || state.position(table) != position.as_deref())
+        };
+        let _ = wait_until(node.watch(), has_news, Instant::now() + IDLE_INTERVAL).await;
         tokio::time::sleep_until(started + ROUND_INTERVAL).await;
     }
 }
 
 impl Deliverer {
-    async fn round(&mut self) -> Result<()> {
+    /// Delivers a batch if one is due. Returns whether the next one has to wait for the stream.
+    async fn round(&mut self) -> Result<bool> {
         let (engine, id) = (Arc::clone(&self.engine), self.dataset.table);
         maintain_outbox(&engine, id).boxed().await?;
         let writes = engine.node().state().pending_writes(id);
@@ -115,7 +123,7 @@ impl Deliverer {
         if writes == 0 {
             self.rejected.clear();
             self.is_counted = false;
-            return Ok(());
+            return Ok(false);
         }
         // A connection is kept only after calls that all succeeded.
         let connecting = async {
@@ -150,6 +158,7 @@ impl Deliverer {
         if is_halted && outbox.has_delivered() {
             remove_delivered(&engine, id, delivered).boxed().await?;
         }
+        let mut is_unconfirmed = outbox.has_delivered();
         if !keys.is_empty() {
             let outcome = source.deliver(&subscriber, last.number, &delivery).await?;
             let accepted: HashSet<i64> = outcome.receipt.entries.into_iter().collect();
@@ -164,9 +173,10 @@ impl Deliverer {
                 self.reject(&outbox, keys[row].clone(), cause);
             }
             metrics::delivered(&self.dataset.spec.name, accepted.len() as u64);
+            is_unconfirmed = !accepted.is_empty();
         }
         self.connection = Some(source);
-        Ok(())
+        Ok(is_unconfirmed && !is_halted)
     }
 
     /// The keys of the next batch. Rejected ones come last, so that they hold up no other.

@@ -114,6 +114,77 @@ fn a_new_copy_waits_for_pending_writes() {
     });
 }
 
+/// Stops the source, writes to all 20 rows of a new `t`, and returns the executor that has the outbox.
+async fn leave_pending(client: &Client, postgres: &mut Postgres, spec: &str) -> anyhow::Result<String> {
+    postgres
+        .execute("CREATE TABLE t (id int PRIMARY KEY, v bigint); INSERT INTO t SELECT generate_series(1, 20), 0")
+        .await?;
+    client.apply(spec).await?;
+    postgres.kill();
+    // Each key has an entry of a delete too.
+    changes(client, "DELETE FROM t", 20).await?;
+    changes(client, "INSERT INTO t SELECT value, 1 FROM generate_series(1, 20) g(value)", 20).await?;
+    here(client, "SELECT owners FROM system.partitions WHERE table_name <> 't'").await?.pop().context("no outbox")
+}
+
+#[test]
+fn a_pending_row_that_is_lost_is_not_deleted_in_the_source() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut postgres, mut cluster) =
+            tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(2).start())?;
+        let (client, spec) = (cluster.client()?, spec(&postgres, "t", BACK, "partition_by: ['bucket(2, id)'],"));
+        let holder = leave_pending(&client, &mut postgres, &spec).await?;
+        let of_other = |what: &str| format!("SELECT {what} FROM system.partitions WHERE owners <> '{holder}'");
+        let (partition, lost) =
+            (here(&client, &of_other("partition_id")).await?, here(&client, &of_other("rows")).await?);
+        ensure!(partition.len() == 1 && lost != ["0"], "the other executor has {lost:?} rows");
+        let other = usize::from(cluster.executors()[0].id().0 == holder);
+        cluster.stop_executor(other).await;
+        let accept = format!(r#"{{"partition": {}, "accept_loss": true}}"#, partition[0]);
+        wait_until("the loss is accepted", DEADLINE, || async {
+            Ok(Some(client.action("ancho.recover", accept.clone()).await?))
+        })
+        .await?;
+
+        postgres.restart().await?;
+        let listed = "SELECT count(*) FROM system.rejected_writes WHERE error_message LIKE '%was lost%'";
+        wait_for(&client, listed, &[lost[0].as_str()]).await?;
+        wait_for(&client, "SELECT pending_writes - 2 * rejected_keys = 0 FROM system.write_back", &["true"]).await?;
+        client.update("DISCARD PENDING WRITES OF t").await?;
+        ensure!(converged(&client, &postgres, ROWS).await?.len() == 20);
+        expect(&client, &postgres, "SELECT count(*) FROM t WHERE v = 0", &[lost[0].as_str()]).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn pending_writes_move_and_are_restored_from_a_journal() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut postgres, mut cluster) =
+            tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(2).start())?;
+        let (client, store) = (cluster.client()?, tempfile::tempdir()?);
+        let location = format!("runtime: {{state: {{location: 'file://{}/'}}}}", store.path().display());
+        let spec =
+            format!("{location}\n{}", spec(&postgres, "t", BACK, &format!("{BUCKETS} durability: object_store,")));
+        let holder = leave_pending(&client, &mut postgres, &spec).await?;
+        client.action("ancho.drain", format!(r#"{{"executor": "{holder}"}}"#)).await?;
+        wait_for(&client, &format!("SELECT count(*) FROM system.partitions WHERE owners LIKE '%{holder}%'"), &["0"])
+            .await?;
+        changes(&client, "UPDATE t SET v = 2 WHERE id <= 5", 5).await?;
+        ensure!(here(&client, "SELECT DISTINCT durability FROM system.tables").await? == ["object_store"]);
+
+        let other = usize::from(cluster.executors()[0].id().0 == holder);
+        cluster.add_executor().await?;
+        cluster.stop_executor(other).await;
+        postgres.restart().await?;
+        converged(&client, &postgres, ROWS).await?;
+        expect(&client, &postgres, "SELECT sum(v) FROM t", &["25"]).await?;
+        cluster.stop().await
+    });
+}
+
 #[test]
 fn values_and_names_arrive_as_they_are_and_what_the_source_makes_of_them_comes_back() {
     const COLUMNS: [(&str, &str); 21] = [
@@ -241,6 +312,7 @@ fn bulk_writes_full_refreshes_and_local_writes_follow_their_mode() {
             let ids: ArrayRef = Arc::new(Int32Array::from(vec![first, first + 1]));
             RecordBatch::try_from_iter([("id", ids), ("v", Arc::new(Int64Array::from(vec![1, 2])) as ArrayRef)])
         };
+        std::fs::create_dir_all(cluster.dir().join("files"))?;
         let full = ("access: read_write,", "refresh_mode: full, primary_key: id");
         for mode in [full, THROUGH, BACK] {
             client.apply(&spec(&postgres, "t", mode, "")).await?;
@@ -250,7 +322,12 @@ fn bulk_writes_full_refreshes_and_local_writes_follow_their_mode() {
             ensure!(returned == ["2", "3"], "{}: {returned:?}", mode.1);
             let rows = converged(&client, &postgres, ROWS).await?;
             ensure!(rows == ["1:10", "2:20", "3:1", "4:2", "5:2", "6:3"], "{}: {rows:?}", mode.1);
-            changes(&client, "DELETE FROM t WHERE id > 2", 4).await?;
+            let file = format!("file://{}/files/t.csv", cluster.dir().display());
+            client.update(&format!("COPY (SELECT id + 10 AS id, v FROM t) TO '{file}'")).await?;
+            changes(&client, &format!("COPY t FROM '{file}'"), 6).await?;
+            ensure!(converged(&client, &postgres, ROWS).await?.len() == 12);
+            std::fs::remove_file(cluster.dir().join("files/t.csv"))?;
+            changes(&client, "DELETE FROM t WHERE id > 2", 10).await?;
             ensure!(converged(&client, &postgres, ROWS).await? == ["1:10", "2:20"]);
         }
 
