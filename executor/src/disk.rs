@@ -1,6 +1,8 @@
 //! The disk of the data directory: how much room it has, and whether it is one.
 use std::path::Path;
 
+use tracing::warn;
+
 use crate::error::{Error, Result};
 
 /// Below this share of the disk an executor warns.
@@ -70,9 +72,58 @@ fn network_name(number: u32) -> Option<&'static str> {
     })
 }
 
+/// Logs what is wrong with the disk of the data directory. The executor starts anyway.
+pub(crate) fn warn_of_disk(dir: &Path) {
+    report(dir, network_file_system(dir), DiskSpace::of(dir));
+}
+
+fn report(dir: &Path, network: Option<&str>, space: Result<DiskSpace>) {
+    if let Some(kind) = network {
+        warn!(
+            dir = %dir.display(), kind,
+            "the data directory is on a network file system, where the locks of metastores cannot be relied on; use a local disk"
+        );
+    }
+    match space {
+        Ok(space) if space.is_low() => warn!(
+            dir = %dir.display(),
+            free_mib = space.free >> 20,
+            total_mib = space.total >> 20,
+            "the disk of the data directory is nearly full"
+        ),
+        Ok(_) => {}
+        Err(error) => warn!(%error, "cannot see how full the disk is"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+
+    fn logged(work: impl FnOnce()) -> String {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(Arc::new(log.reopen().unwrap()));
+        tracing::subscriber::with_default(subscriber.finish(), work);
+        std::fs::read_to_string(log.path()).unwrap()
+    }
+
+    #[test]
+    fn the_start_warns_of_a_network_file_system_and_of_a_full_disk() {
+        let log = |network: Option<&str>, free: u64| {
+            logged(|| report(Path::new("/data"), network, Ok(DiskSpace { total: 100 << 30, free: free << 30 })))
+        };
+        assert_eq!(log(None, 50), "");
+        for (log, parts) in [
+            (log(Some("NFS"), 50), ["network file system", "NFS"]),
+            (log(None, 1), ["nearly full", "free_mib=1024 total_mib=102400"]),
+        ] {
+            assert_eq!(log.lines().count(), 1, "{log}");
+            assert!(["WARN", "dir=/data"].iter().chain(&parts).all(|part| log.contains(*part)), "{log}");
+        }
+        assert!(logged(|| warn_of_disk(Path::new("/there/is/nothing"))).contains("cannot see how full"));
+    }
 
     #[test]
     fn network_file_systems_are_known_by_their_numbers() {

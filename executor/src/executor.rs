@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::{
     copy::TransferService,
-    disk::{DiskSpace, network_file_system},
+    disk::{DiskSpace, warn_of_disk},
     error::{Error, Result},
     host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
@@ -108,7 +108,7 @@ impl Executor {
             .await
             .map_err(|e| Error::Stopped(format!("opening the data directory: {e}")))??;
         let data_dir = Arc::new(data_dir);
-        warn_of_disk(&data_dir);
+        warn_of_disk(data_dir.path());
         let (listener, address) = server::listen(options.bind).await?;
         let url = advertised(options.advertise_url.as_deref(), address)?;
         let stop_server = CancellationToken::new();
@@ -263,25 +263,6 @@ fn advertised(given: Option<&str>, address: SocketAddr) -> Result<String> {
             "an executor that listens on {address} needs an advertised address at which others reach it"
         ))),
         None => Ok(format!("http://{address}")),
-    }
-}
-
-fn warn_of_disk(data_dir: &DataDir) {
-    if let Some(kind) = network_file_system(data_dir.path()) {
-        warn!(
-            dir = %data_dir.path().display(), kind,
-            "the data directory is on a network file system, where the locks of metastores cannot be relied on; use a local disk"
-        );
-    }
-    match DiskSpace::of(data_dir.path()) {
-        Ok(space) if space.is_low() => warn!(
-            dir = %data_dir.path().display(),
-            free_mib = space.free >> 20,
-            total_mib = space.total >> 20,
-            "the disk of the data directory is nearly full"
-        ),
-        Ok(_) => {}
-        Err(error) => warn!(%error, "cannot see how full the disk is"),
     }
 }
 
