@@ -291,7 +291,7 @@ impl QueryEngine {
         let outcome = work(Self { within: None, ..self.clone() }).await;
         transaction.renew();
         // Without a state the reads stay, which at worst causes a conflict.
-        if !transaction.reads().is_empty()
+        if !(transaction.reads().is_empty() && transaction.reads().views().is_empty())
             && let Ok(after) = self.node.linearizable().await
         {
             transaction.reads().forget_redefined(&before, &after);

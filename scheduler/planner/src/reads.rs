@@ -13,7 +13,7 @@ use ancho_common::{
     ids::{PartitionId, TableId},
     partition::{PartitionKey, Partitioner},
 };
-use ancho_control::state::{ClusterState, CommittedPart, Partition, ReadVersions, Table};
+use ancho_control::state::{ClusterState, CommittedPart, Partition, ReadVersions, Table, View, ViewRead};
 use datafusion::logical_expr::Expr;
 use parking_lot::Mutex;
 
@@ -25,6 +25,7 @@ const MAX_FILTERS: usize = 1024;
 pub struct ReadSet {
     /// By table and its version: DDL gives a transaction a new snapshot.
     tables: Mutex<BTreeMap<(TableId, u64), TableReads>>,
+    views: Mutex<BTreeSet<ViewRead>>,
 }
 
 /// A scan as it is planned.
@@ -57,7 +58,7 @@ pub struct Changed<'a> {
 }
 
 impl ReadSet {
-    /// Whether nothing was read.
+    /// Whether no table was read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tables.lock().is_empty()
@@ -75,9 +76,20 @@ impl ReadSet {
         self.tables.lock().keys().map(|(table, _)| *table).collect()
     }
 
-    /// Forgets the tables that the transaction's own DDL has dropped or altered between two states.
+    /// The views that were used.
+    #[must_use]
+    pub fn views(&self) -> Vec<ViewRead> {
+        self.views.lock().iter().cloned().collect()
+    }
+
+    /// Forgets the tables and views that the transaction's own DDL has dropped or altered between two states.
     pub fn forget_redefined(&self, before: &ClusterState, after: &ClusterState) {
         self.tables.lock().retain(|_, reads| reads.table_in(before).is_err() || reads.table_in(after).is_ok());
+        self.views.lock().retain(|view| !view.holds_in(before) || view.holds_in(after));
+    }
+
+    pub(crate) fn record_view(&self, view: &View) {
+        self.views.lock().insert(ViewRead::of(view));
     }
 
     pub(crate) fn record(&self, table: &Arc<Table>, scan: &Scan<'_>) {

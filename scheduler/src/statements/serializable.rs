@@ -23,6 +23,9 @@ use crate::{
 const RUNS_UNRESERVED: usize = 2;
 /// A statement that takes this long does so after one.
 const SLOW_RUN: Duration = Duration::from_secs(1);
+/// Bounds of the time after which a run is too slow to be repeated.
+const EARLIEST_WAIVER: Duration = Duration::from_secs(5);
+const LATEST_WAIVER: Duration = Duration::from_secs(30);
 
 /// What the earlier runs of a statement leave to the next.
 #[derive(Default)]
@@ -69,6 +72,13 @@ impl QueryEngine {
         self.node().linearizable().await?.require(ClusterVersion::V2, "serializable isolation")
     }
 
+    /// When a run that begins now falls back to snapshot isolation, as before cluster version 2. Otherwise it would hold
+    /// writers up for long, or never commit beside them. A session that has chosen its level keeps it.
+    fn waiver(&self) -> Option<Instant> {
+        let after = (self.partition_wait() / 2).clamp(EARLIEST_WAIVER, LATEST_WAIVER);
+        self.request.settings.isolation.is_none().then(|| Instant::now() + after)
+    }
+
     async fn run_once<T, F, Fut>(&self, runs: &Mutex<Runs>, work: &F) -> Result<T>
     where
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
@@ -85,7 +95,8 @@ impl QueryEngine {
         }
         let started = Instant::now();
         let attempts = self.attempts(|state, attempt| {
-            let reads = Arc::new(Reads::new(Arc::default(), runs.lock().reserved.is_some()));
+            let is_reserved = runs.lock().reserved.is_some();
+            let reads = Arc::new(Reads::new(Arc::default(), is_reserved).waived_from(self.waiver()));
             runs.lock().reads = Arc::clone(&reads);
             work(state, attempt.with_extension(Arc::clone(&reads.set)).with_extension(reads))
         });

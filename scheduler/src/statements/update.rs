@@ -2,15 +2,18 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
     plan::changes::WriteForm,
     release::ClusterVersion,
 };
 use ancho_control::state::{CONSTRAINTS, ClusterState, Command, Table, lookup::still_loading};
 use ancho_frontend::{caller::Caller, returned::not_kept};
 use ancho_planner::{
+    attempt::Attempt,
     catalog::{federation::writable, object_name, table_name},
     options::PlanOptions,
+    refusal::PlanResult,
 };
 use ancho_sql::{logical::result_types, passes::of_query};
 use arrow::array::RecordBatch;
@@ -32,6 +35,7 @@ use crate::{
         WriteKind,
         load::{Begun, given_up},
         optimize,
+        serializable::Reads,
     },
 };
 
@@ -198,14 +202,45 @@ impl QueryEngine {
             }
         };
         let id = load.id();
-        let filled = self.attempts(|state, attempt| async move {
-            // Planned again: what the query reads may have changed or moved since.
-            let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
-            let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
-            let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
-            self.writer().write(&attempt, &state, table, query, WriteKind::Fill, caller).await
+        let state = self.node().linearizable().await?;
+        let replaced = load.table(&state)?.load.and_then(|load| load.replaces);
+        // Nobody can have read a new table, so its load is serialized at its snapshot.
+        let Some(replaced) = replaced else {
+            let filled = self.attempts(|state, attempt| async move {
+                Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await
+            });
+            return load.run(Box::pin(filled)).await;
+        };
+        let filled = self.statement_attempts(|state, attempt| async move {
+            let outcome = Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await;
+            // A table that is made from itself is not reserved: the writers that waited would find it gone.
+            let reads = attempt.session().config().get_extension::<Reads>();
+            let runs_again =
+                reads.is_some_and(|reads| reads.is_outdated() && !reads.set.table_ids().contains(&replaced));
+            match outcome {
+                Err(failure) if failure.error.kind == ErrorKind::Conflict && !runs_again => Ok(Err(failure.error)),
+                other => other.map(Ok),
+            }
         });
-        load.run(filled).await
+        let filled = Box::pin(filled);
+        load.run(async move { filled.await? }).await
+    }
+
+    /// Writes the rows of `CREATE TABLE … AS`.
+    async fn fill(
+        &self,
+        attempt: &Attempt,
+        state: &ClusterState,
+        (id, create): (TableId, &datafusion::logical_expr::sqlparser::ast::CreateTable),
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> PlanResult<u64> {
+        // Planned again: what the query reads may have changed or moved since.
+        let request = ddl::create_request(attempt.session(), create.clone(), parameters).await?;
+        let query = request.query.ok_or_else(|| Error::internal("the query of a table went away"))?;
+        let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
+        let writer = self.writer().with_reads(attempt.session().config().get_extension::<Reads>());
+        writer.write(attempt, state, table, query, WriteKind::Fill, caller).await
     }
 }
 

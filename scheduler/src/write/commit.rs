@@ -5,6 +5,7 @@ use std::{
 };
 
 use ancho_common::{
+    clock::now_ms,
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     plan::{router::SentRows, write::WriteTarget},
@@ -21,7 +22,7 @@ use tokio::time::Instant;
 use super::{
     Commit, Staged, WriteKind, Writer,
     calls::{Calls, finish_all},
-    serializable::{Validation, behind},
+    serializable::{Unit, Validation, behind},
     transaction::{OwnWrite, OwnWrites},
     unique::WrittenKeys,
 };
@@ -52,8 +53,9 @@ impl Writer {
         let entries = commit.entries.as_ref().map(OwnWrite::transaction_parts).unwrap_or_default();
         let mut of_table: Vec<_> = parts.iter().map(|part| (target.table_id, part)).collect();
         of_table.extend(entries.iter().map(|part| (part.table, &part.staged)));
+        let unit = if commit.kind.fills() { Unit::Load } else { Unit::Statement };
         // It may wait for a reservation, which a timeout or KILL must be able to end.
-        let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, false).await) };
+        let turn = async { Ok::<_, Error>(Validation::begin(self, &of_table, unit).await) };
         let mut validation = caller.unless_gone(Box::pin(turn)).await?;
         for _ in 0..MOST_REBASES {
             if validation.is_needed() {
@@ -160,11 +162,17 @@ impl Writer {
         }
     }
 
-    /// Commits all that a transaction has staged. The `request` of a client is remembered.
+    /// Commits all that a transaction has staged. The `request` of a client is remembered, and its `caller` can end
+    /// the wait for a reservation.
     ///
     /// # Errors
     /// As [`write`](Self::write). What was not committed is discarded.
-    pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: Option<WriteRequest>) -> Result<()> {
+    pub(crate) async fn commit_transaction(
+        &self,
+        own: &mut OwnWrites,
+        request: Option<WriteRequest>,
+        caller: Option<&Caller>,
+    ) -> Result<()> {
         for entries in own.take_entries() {
             match Box::pin(self.seal_entries(entries)).await {
                 Ok((write, mut staged)) => {
@@ -186,7 +194,19 @@ impl Writer {
         }
         let parts = own.parts();
         let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
-        let mut validation = Box::pin(Validation::begin(self, &of_tables, true)).await;
+        let is_held_up = parts.iter().any(|part| self.node.state().reservation(part.table, now_ms()).is_some());
+        let turn = Box::pin(async { Ok::<_, Error>(Validation::begin(self, &of_tables, Unit::Transaction).await) });
+        let begun = match caller.filter(|_| is_held_up) {
+            Some(caller) => caller.unless_gone(turn).await,
+            None => turn.await,
+        };
+        let mut validation = match begun {
+            Ok(validation) => validation,
+            Err(error) => {
+                self.discard_transaction(own).await;
+                return Err(error);
+            }
+        };
         for _ in 0..MOST_ROUNDS {
             if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
                 drop(validation);

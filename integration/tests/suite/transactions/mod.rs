@@ -4,3 +4,4 @@ mod meaning;
 mod outside;
 pub(crate) mod random;
 mod serializable;
+mod slow;

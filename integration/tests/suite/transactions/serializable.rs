@@ -18,7 +18,7 @@ use super::{
 
 const LOG: &str = "CREATE TABLE log (n BIGINT)";
 
-async fn run_all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
+pub(super) async fn run_all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
     for sql in statements {
         client.update(sql).await.with_context(|| (*sql).to_owned())?;
     }
@@ -254,6 +254,25 @@ fn new_partitions_and_redefined_tables_conflict_and_compaction_does_not() {
             client.update("CREATE OR REPLACE TABLE r AS SELECT 1 AS k").await?;
             ensure!(!commits(&client, "SELECT k FROM r", &[change]).await?, "{change}");
         }
+
+        let views = [
+            "CREATE OR REPLACE VIEW below(a, b) AS SELECT 1, 2",
+            "CREATE OR REPLACE VIEW above AS SELECT a FROM below",
+        ];
+        for (change, is_same) in [
+            (views[0], true),
+            ("COMMENT ON VIEW below IS 'two numbers'", true),
+            ("CREATE OR REPLACE VIEW below(a, b) AS SELECT 3, 2", false),
+            ("CREATE OR REPLACE VIEW below(b, a) AS SELECT 1, 2", false),
+            ("DROP VIEW above", false),
+        ] {
+            run_all(&client, &views).await?;
+            ensure!(commits(&client, "SELECT a FROM above", &[change]).await? == is_same, "{change}");
+        }
+        let open = client.begin().await?;
+        open.query("SELECT a FROM below").await?;
+        run_all(&open, &["DROP VIEW below", "INSERT INTO log VALUES (3)"]).await?;
+        open.commit().await.context("it has dropped the view itself")?;
 
         // Its own DDL is no conflict, and what it read of other tables before still counts.
         for (write, is_applied) in [("INSERT INTO log VALUES (2)", true), ("DELETE FROM s WHERE k = 1", false)] {

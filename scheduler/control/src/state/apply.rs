@@ -150,7 +150,7 @@ impl ClusterState {
             Command::Named { request, command } => self.define_once(request, *command, now_ms),
             Command::CommitTransaction { parts, request } => self.end_transaction(parts, request, now_ms),
             Command::WithPositions { command, positions } => self.commit_with_positions(*command, positions, now_ms),
-            Command::WithReads { command, reads } => self.commit_with_reads(*command, &reads, now_ms),
+            Command::WithReads { command, reads, views } => self.commit_with_reads(*command, &reads, &views, now_ms),
             Command::Reserve { holder, tables, length_ms } => self.reserve(holder, &tables, length_ms, now_ms),
             Command::SetPositions { positions } => self.set_positions(positions),
             Command::WithOutbox { command, parts } => self.commit_with_outbox(*command, parts, now_ms),

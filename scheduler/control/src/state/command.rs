@@ -334,6 +334,9 @@ pub enum Command {
         command: Box<Command>,
         /// The versions on which its reads were validated.
         reads: Vec<super::reads::ReadVersions>,
+        /// The views through which it read.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        views: Vec<super::reads::ViewRead>,
     },
     /// Asks other writers of tables to wait. `Conflict` if another holder has one of them.
     Reserve {

@@ -78,7 +78,7 @@ pub use moves::{Move, MoveAction, MovePhase, MoveStep, NewMove, Relieves};
 pub use outbox::DeliveryReport;
 pub use partitions::Partitions;
 pub use positions::{PositionUpdate, Subscription};
-pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation};
+pub use reads::{MAX_RESERVATION_MS, ReadVersions, Reservation, ViewRead};
 pub use recovery::Waiting;
 pub use refreshes::{
     KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,

@@ -8,11 +8,13 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use xxhash_rust::xxh64::xxh64;
 
 use super::{
     apply::Applied,
-    cluster::ClusterState,
+    cluster::{ClusterState, TableName},
     command::{Command, CommittedPart, Outcome},
+    views::View,
 };
 
 /// Longest reservation.
@@ -31,6 +33,32 @@ pub struct ReadVersions {
     pub partitions: Option<Vec<CommittedPart>>,
     /// Its newest partition. A later one may hold rows that would have been read.
     pub newest_partition: PartitionId,
+}
+
+/// The definition of a view that a transaction has used.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ViewRead {
+    /// Which.
+    pub name: TableName,
+    /// A hash of all that decides its rows. Every release must compute the same one.
+    pub digest: u64,
+}
+
+impl ViewRead {
+    /// A read of this definition.
+    #[must_use]
+    pub fn of(view: &View) -> Self {
+        let columns = view.columns.0.fields().iter().map(|field| field.name());
+        let bindings = view.bindings.iter().flat_map(|(name, schema)| [name, schema]);
+        let parts = [&view.sql].into_iter().chain(columns).chain(&view.outputs).chain(bindings);
+        Self { name: view.name.clone(), digest: parts.fold(0, |seed, part| xxh64(part.as_bytes(), seed)) }
+    }
+
+    /// Whether the view has this definition in `state`.
+    #[must_use]
+    pub fn holds_in(&self, state: &ClusterState) -> bool {
+        state.view(&self.name).is_some_and(|view| Self::of(view) == *self)
+    }
 }
 
 /// Asks other writers of a table to wait. Schedulers honor it; no command is refused for it.
@@ -59,9 +87,16 @@ impl ClusterState {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn commit_with_reads(&mut self, command: Command, reads: &[ReadVersions], now_ms: u64) -> Applied {
+    pub(super) fn commit_with_reads(
+        &mut self,
+        command: Command,
+        reads: &[ReadVersions],
+        views: &[ViewRead],
+        now_ms: u64,
+    ) -> Applied {
+        let holds = reads.iter().all(|read| self.is_current(read)) && views.iter().all(|view| view.holds_in(self));
         // A commit that is sent again has outdated its own reads, and must get its first answer.
-        if self.is_repeated_commit(&command)? || reads.iter().all(|read| self.is_current(read)) {
+        if self.is_repeated_commit(&command)? || holds {
             return self.execute(command, now_ms);
         }
         Ok(Outcome::Outdated { parts: Vec::new() })

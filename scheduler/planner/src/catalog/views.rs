@@ -39,6 +39,7 @@ use super::{
     guard::Guard,
     names::{Names, Relations},
 };
+use crate::reads::ReadSet;
 
 /// Most operators of a plan with views. Each use of a view counts as a copy of it.
 const MAX_OPERATORS: usize = 20_000;
@@ -158,6 +159,9 @@ pub(super) async fn prepare(session: &SessionState, statement: &mut Statement) -
         reserve_stack().await;
     }
     for view in &below {
+        if let Some(reads) = session.config().get_extension::<ReadSet>() {
+            reads.record_view(view);
+        }
         let is_planned = views.planned.lock().contains_key(&view.name);
         if !is_planned {
             watch::checkpoint()?;

@@ -11,9 +11,12 @@ mod queue;
 mod reservation;
 mod validation;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
 };
 
 use ancho_planner::reads::ReadSet;
@@ -23,7 +26,7 @@ use super::Writer;
 pub(crate) use self::reservation::Reserved;
 pub(super) use self::{
     queue::CommitQueue,
-    validation::{Validation, behind},
+    validation::{Unit, Validation, behind},
 };
 
 /// The reads that a commit depends on.
@@ -33,11 +36,22 @@ pub(crate) struct Reads {
     /// The statement has reserved its tables, so it waits for no reservation.
     is_reserved: bool,
     is_outdated: AtomicBool,
+    /// A commit that begins later is not validated.
+    waived_from: Option<Instant>,
 }
 
 impl Reads {
     pub(crate) fn new(set: Arc<ReadSet>, is_reserved: bool) -> Self {
-        Self { set, is_reserved, is_outdated: AtomicBool::new(false) }
+        Self { set, is_reserved, is_outdated: AtomicBool::new(false), waived_from: None }
+    }
+
+    /// The same, under snapshot isolation if the commit begins after `from`.
+    pub(crate) fn waived_from(self, from: Option<Instant>) -> Self {
+        Self { waived_from: from, ..self }
+    }
+
+    fn is_waived(&self) -> bool {
+        self.waived_from.is_some_and(|from| Instant::now() >= from)
     }
 
     /// Whether the commit failed only because of them.

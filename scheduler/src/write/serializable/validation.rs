@@ -6,14 +6,14 @@ use std::{
 };
 
 use ancho_common::{
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     ids::{ExecutorId, PartitionId, TableId},
     plan::{session::plan_key, write::WriteTarget},
     trace,
 };
 use ancho_control::{
     sessions::unserved,
-    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table},
+    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table, ViewRead},
 };
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
@@ -26,10 +26,20 @@ use crate::write::Writer;
 /// Rounds after which a commit reserves its tables.
 const ROUNDS_UNRESERVED: usize = 4;
 
+/// What a commit ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unit {
+    Statement,
+    /// The load of a new table, which takes effect even without rows.
+    Load,
+    Transaction,
+}
+
 /// See the module. It does nothing for a commit without reads.
 pub(crate) struct Validation<'a> {
     writer: &'a Writer,
     tables: Vec<TableReads>,
+    views: Vec<ViewRead>,
     written: BTreeSet<TableId>,
     rounds: usize,
     /// How long the last round took.
@@ -48,29 +58,31 @@ struct Call {
 
 impl<'a> Validation<'a> {
     /// Waits for the turn of a commit of these parts. Only transactions and writes with reads queue.
-    pub(crate) async fn begin(writer: &'a Writer, parts: &[(TableId, &StagedPart)], is_transaction: bool) -> Self {
+    pub(crate) async fn begin(writer: &'a Writer, parts: &[(TableId, &StagedPart)], unit: Unit) -> Self {
         // Without parts it changes nothing, and is serialized at its snapshot.
-        let reads = writer.reads.as_ref().filter(|_| !parts.is_empty());
+        let has_effect = !parts.is_empty() || unit == Unit::Load;
+        let reads = writer.reads.as_ref().filter(|reads| has_effect && !reads.is_waived());
+        let views = reads.map(|reads| reads.set.views()).unwrap_or_default();
         let tables = reads.map(|reads| reads.set.tables()).unwrap_or_default();
         let written: BTreeSet<TableId> = parts.iter().map(|(table, _)| *table).collect();
-        if reads.is_none_or(|reads| !reads.is_reserved) {
+        if writer.reads.as_ref().is_none_or(|reads| !reads.is_reserved) {
             wait_for_others(&writer.node, &written).await;
         }
         let mut queued: BTreeSet<PartitionId> = BTreeSet::new();
         for (_, part) in parts {
-            let is_based = part.base.is_some() && (is_transaction || !tables.is_empty());
+            let is_based = part.base.is_some() && (unit == Unit::Transaction || !tables.is_empty());
             if is_based || tables.iter().any(|reads| reads.covers(part.partition)) {
                 queued.insert(part.partition);
             }
         }
         let read: Vec<PartitionId> = tables.iter().flat_map(TableReads::partitions).collect();
         let turn = writer.commit_queue.turn(&queued, &read).await;
-        Self { writer, tables, written, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
+        Self { writer, tables, views, written, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
     }
 
     /// Whether the commit has reads.
     pub(crate) fn is_needed(&self) -> bool {
-        !self.tables.is_empty()
+        !self.tables.is_empty() || !self.views.is_empty()
     }
 
     /// The state on which the next round is checked. After a refusal it is at least as new as the one that refused.
@@ -100,7 +112,10 @@ impl<'a> Validation<'a> {
         let (rebased, validated) = join(rebasing, self.validate(state)).await;
         self.took = started.elapsed();
         rebased?;
-        let Some(conflict) = validated? else { return Ok(()) };
+        let conflict = match validated {
+            Err(error) if error.kind == ErrorKind::Conflict => error,
+            other => return other,
+        };
         metrics::counter!("ancho_serialization_failures_total").increment(1);
         if let Some(reads) = &self.writer.reads {
             reads.is_outdated.store(true, Ordering::Relaxed);
@@ -113,20 +128,28 @@ impl<'a> Validation<'a> {
         if !self.is_needed() {
             return commit;
         }
-        Command::WithReads { command: Box::new(commit), reads: self.tables.iter().map(TableReads::versions).collect() }
+        let reads = self.tables.iter().map(TableReads::versions).collect();
+        Command::WithReads { command: Box::new(commit), reads, views: self.views.clone() }
     }
 
-    /// The conflict, if rows have changed.
-    async fn validate(&mut self, state: &ClusterState) -> Result<Option<Error>> {
+    /// Fails with `Conflict` if rows or definitions have changed.
+    async fn validate(&mut self, state: &ClusterState) -> Result<()> {
+        if let Some(view) = self.views.iter().find(|view| !view.holds_in(state)) {
+            return Err(Error::conflict(format!(
+                "could not serialize access to view {}: it was replaced, renamed or dropped after it was read; nothing \
+                 was changed, run the transaction again",
+                view.name
+            )));
+        }
         let writer = self.writer;
         let calls = self.calls(state)?;
         let calls: Vec<_> = calls.into_iter().map(|call| changed_table(writer, call)).collect();
         for answer in join_all(calls).await {
             if let Some(table) = answer? {
-                return Ok(Some(self.tables[table].conflict("another write changed rows")));
+                return Err(self.tables[table].conflict("another write changed rows"));
             }
         }
-        Ok(None)
+        Ok(())
     }
 
     fn calls(&mut self, state: &ClusterState) -> Result<Vec<Call>> {

@@ -20,7 +20,7 @@ fn insert(cluster: &Cluster, table: TableId, partition: usize) -> Command {
 }
 
 fn with(command: Command, read: &ReadVersions) -> Command {
-    Command::WithReads { command: Box::new(command), reads: vec![read.clone()] }
+    Command::WithReads { command: Box::new(command), reads: vec![read.clone()], views: Vec::new() }
 }
 
 #[test]
@@ -55,6 +55,15 @@ fn a_commit_is_applied_only_while_its_reads_are_current() {
     assert!(matches!(outcome, Outcome::Committed { .. }));
     assert_eq!(cluster.ok(command), outcome);
     assert!(!is_applied(&mut cluster, &second));
+}
+
+#[test]
+fn a_commit_is_refused_once_a_view_that_it_read_is_gone() {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    let t = cluster.create(new_table("t", 1, &["a"]));
+    let views = vec![ViewRead { name: TableName { schema: "public".into(), table: "v".into() }, digest: 1 }];
+    let command = Command::WithReads { command: Box::new(insert(&cluster, t, 0)), reads: Vec::new(), views };
+    assert_eq!(cluster.ok(command), Outcome::Outdated { parts: Vec::new() });
 }
 
 #[test]
