@@ -48,6 +48,11 @@ pub(crate) enum Section {
     Statistics,
 }
 
+impl Section {
+    /// In their order in the object.
+    pub(crate) const ALL: [Self; 3] = [Self::Checksums, Self::Keys, Self::Statistics];
+}
+
 impl ColdSection {
     pub(crate) fn of(content: &[u8]) -> Self {
         Self { bytes: content.len() as u64, sha256: Checksum::of(content) }
@@ -65,6 +70,14 @@ impl ColdObject {
 
     pub(crate) fn metadata_bytes(&self) -> u64 {
         self.section(Section::Statistics).0.end
+    }
+
+    /// Whether these bytes are its metadata object.
+    pub(crate) fn is_metadata(&self, bytes: &[u8]) -> bool {
+        Section::ALL.into_iter().all(|section| {
+            let (range, sha256) = self.section(section);
+            bytes.get(range.start as usize..range.end as usize).is_some_and(|found| Checksum::of(found) == sha256)
+        })
     }
 
     /// Where a section is in the metadata object, and its SHA-256.

@@ -17,9 +17,8 @@ use uuid::Uuid;
 use self::upload::{Uploaded, keep_metadata, upload};
 use crate::error::Result;
 use crate::failpoint::Step;
-use crate::file::cold::{Cold, ColdObject, Section};
+use crate::file::cold::{Cold, ColdObject};
 use crate::file::data_file::DataFile;
-use crate::format::encoding::Checksum;
 use crate::format::layout;
 use crate::partition::cold::{ColdTier, read_checked};
 use crate::partition::pin::PinnedVersion;
@@ -70,12 +69,7 @@ impl Partition {
         for file in &files {
             let Some(cold) = file.cold() else { continue };
             let object = &cold.object;
-            let is_intact = |bytes: &[u8]| {
-                [Section::Checksums, Section::Keys, Section::Statistics].into_iter().all(|section| {
-                    let (range, sha256) = object.section(section);
-                    Checksum::of(&bytes[range.start as usize..range.end as usize]) == sha256
-                })
-            };
+            let is_intact = |bytes: &[u8]| object.is_metadata(bytes);
             let read = read_checked(&self.inner, &object.metadata_key(), 0..object.metadata_bytes(), is_intact).await;
             let (id, bytes) = (file.id, read.map_err(|failure| failure.into_error(&self.inner, file))?);
             self.blocking("keeping cold metadata", move |inner| keep_metadata(&inner.dir, id, &bytes)).await?;

@@ -24,7 +24,7 @@ use crate::format::encoding::Checksum;
 use crate::format::layout;
 use crate::partition::{Inner, Partition};
 
-/// An object store for cold files. Only a [`Repair`](crate::Repair) overwrites an object, with the bytes it first had.
+/// An object store for cold files. Only a [`Repair`](crate::Repair) or a scrub overwrites an object, with the bytes it first had.
 /// Deleting is left to the caller: see
 /// [`cold_keys_in_use`](crate::cold_keys_in_use).
 #[async_trait]

@@ -53,7 +53,7 @@ pub enum FaultState {
     Corrupt,
     /// Reading failed, which says nothing about the content.
     Unreadable,
-    /// It was corrupt, and has been rewritten from memory.
+    /// It was corrupt, and has been rewritten from memory, or from the local copy of a cold file's metadata.
     Repaired,
 }
 
@@ -154,15 +154,32 @@ impl FileScrub<'_> {
     }
 
     async fn cold_object(&self, faults: &mut Vec<Fault>) -> Result<bool> {
-        if !self.admit(self.file.summary.bytes.min(BLOCK as u64)).await {
-            return Ok(false);
-        }
         // What was wrong with a local copy has gone with it.
         self.partition.inner.clear_damage(self.file.id);
-        if let Some(object) = self.file.cold()
-            && let Err(error) = cold::probe(&self.partition.inner, &self.file, object).await
-        {
-            faults.push(fault(FaultPart::ColdObject, error)?);
+        match self.read_cold(faults).await {
+            Ok(goes_on) => return Ok(goes_on),
+            Err(error) => faults.push(fault(FaultPart::ColdObject, error)?),
+        }
+        Ok(true)
+    }
+
+    async fn read_cold(&self, faults: &mut Vec<Fault>) -> Result<bool> {
+        let (inner, bytes) = (&self.partition.inner, self.file.summary.bytes);
+        let Some(object) = self.file.cold() else { return Ok(true) };
+        if !self.admit(object.object.metadata_bytes()).await {
+            return Ok(false);
+        }
+        if let Some(problem) = cold::check_metadata(inner, &self.file, object).await? {
+            faults.push(Fault { part: FaultPart::ColdObject, state: FaultState::Repaired, problem });
+        }
+        // Replicas share the object, so only the primary downloads all of it.
+        let first = if inner.tuning().follows { bytes.saturating_sub(1) / BLOCK as u64 * BLOCK as u64 } else { 0 };
+        for start in (first..bytes).step_by(STRIDE as usize) {
+            let end = bytes.min(start + STRIDE);
+            if !self.admit(end - start).await {
+                return Ok(false);
+            }
+            cold::check_range(inner, &self.file, object, start..end).await?;
         }
         Ok(true)
     }

@@ -210,6 +210,20 @@ struct Store {
     bytes_read: AtomicU64,
 }
 
+impl Store {
+    /// By `how`: flips a bit of the first block, truncates the object or removes it.
+    fn corrupt(&self, key: &str, how: u8) {
+        let mut objects = self.objects.lock().unwrap();
+        let mut bytes = objects.remove(key).unwrap().to_vec();
+        match how {
+            0 => bytes[1] ^= 1,
+            1 => bytes.truncate(bytes.len() - 1),
+            _ => return,
+        }
+        objects.insert(key.to_owned(), bytes.into());
+    }
+}
+
 #[async_trait]
 impl ColdStore for Store {
     async fn put_file(&self, key: &str, path: &Path, _: u64, _: Checksum) -> io::Result<()> {
@@ -233,7 +247,7 @@ impl ColdStore for Store {
 }
 
 #[tokio::test]
-async fn a_cold_file_is_probed_and_its_object_repaired() {
+async fn a_cold_file_is_read_whole_and_its_objects_are_repaired() {
     let dir = TempDir::new().unwrap();
     let (partition, id) = filled(dir.path()).await;
     let (store, path) = (Arc::new(Store::default()), path_of(dir.path(), id));
@@ -245,21 +259,31 @@ async fn a_cold_file_is_probed_and_its_object_repaired() {
     assert!(!path.exists(), "a repair that began before the upload leaves no local copy");
 
     assert!(scrub(&partition).await.unwrap().is_empty());
-    assert!((1..=16 << 10).contains(&store.bytes_read.load(Ordering::Relaxed)), "one block is read");
+    let stored: usize = store.objects.lock().unwrap().values().map(Bytes::len).sum();
+    assert_eq!(store.bytes_read.load(Ordering::Relaxed), stored as u64, "both objects are read once");
     store.is_down.store(true, Ordering::Relaxed);
     assert_eq!(scrub(&partition).await.unwrap(), [(id, FaultPart::ColdObject, FaultState::Unreadable)]);
     store.is_down.store(false, Ordering::Relaxed);
 
     let key = store.objects.lock().unwrap().keys().find(|key| key.ends_with(".vortex")).unwrap().clone();
-    for left in [None, Some(saved[..saved.len() - 1].to_vec()), Some(vec![0; saved.len()])] {
-        store.objects.lock().unwrap().remove(&key);
-        if let Some(left) = left {
-            store.put(&key, left.into()).await.unwrap();
-        }
+    let metadata_key = key.replace(".vortex", ".meta");
+    let metadata = store.objects.lock().unwrap()[&metadata_key].clone();
+    for how in 0..3 {
+        store.corrupt(&metadata_key, how);
+        assert_eq!(scrub(&partition).await.unwrap(), [(id, FaultPart::ColdObject, FaultState::Repaired)], "{how}");
+        assert_eq!(store.objects.lock().unwrap()[&metadata_key], metadata);
+
+        store.corrupt(&key, how);
         assert_eq!(scrub(&partition).await.unwrap(), [(id, FaultPart::ColdObject, FaultState::Corrupt)]);
         assert!(!partition.mark_corrupt(id), "no other replica has a better object");
         repair_with(&partition, id, &saved).await.unwrap();
         assert!(scrub(&partition).await.unwrap().is_empty() && !path.exists());
     }
     assert_eq!(ids(&partition, None).await.len(), 5_000);
+
+    // Without its local copy, the metadata is lost, and a valid data file is no repair.
+    fs::remove_dir_all(dir.path().join("cold")).unwrap();
+    store.corrupt(&metadata_key, 2);
+    assert_eq!(scrub(&partition).await.unwrap(), [(id, FaultPart::ColdObject, FaultState::Corrupt)]);
+    assert!(repair_with(&partition, id, &saved).await.is_err());
 }

@@ -89,6 +89,9 @@ impl Scrubber {
             FaultState::Unreadable if fault.part == FaultPart::ColdObject => return,
             // It may pass, so it is read again a little later.
             FaultState::Unreadable => (FindingState::Unreadable, "", 2000),
+            FaultState::Repaired if fault.part == FaultPart::ColdObject => {
+                (FindingState::Repaired, "uploaded again from its local copy", 0)
+            }
             FaultState::Repaired => (FindingState::Repaired, "rewritten from memory", 0),
         };
         let finding =

@@ -144,6 +144,25 @@ fn a_snapshot_repairs_a_file_and_newer_commits_stay() {
 }
 
 #[test]
+fn the_journal_repairs_a_file_that_no_snapshot_has() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let cluster = cluster_of(1).executor_flags(EAGER).start().await?;
+        let client = cluster.client(0)?;
+        let location = store.path().display();
+        fill(&client, "t", &format!("durability = 'object_store', snapshots_location = 'file://{location}'")).await?;
+        let (path, bytes) = file_of(&cluster, 0, "t").await?;
+        let from_journal = "state = 'repaired' AND kind = 'data' AND detail LIKE '%journals/%'";
+        flip(&path)?;
+        wait_for_findings(&client, 1, from_journal).await?;
+        ensure!(fs::read(&path)? == bytes);
+        check_rows(&client, "t", 5000).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
 fn the_scrub_keeps_to_its_rate_and_can_be_switched_off() {
     run(async {
         let _turn = turns::shared().await?;
@@ -216,6 +235,15 @@ mod full {
             wait_for_findings(&client, 1, repaired).await?;
             server.write(key, bytes[..bytes.len() / 2].to_vec().into()).await?;
             wait_for_findings(&client, 2, repaired).await?;
+            let mut changed = bytes.clone();
+            changed[bytes.len() / 2] ^= 1;
+            server.write(key, changed.into()).await?;
+            wait_for_findings(&client, 3, repaired).await?;
+            let metadata_key = key.replace(".vortex", ".meta");
+            let metadata = server.read(&metadata_key).await?;
+            server.remove(&metadata_key).await?;
+            wait_for_findings(&client, 1, "state = 'repaired' AND detail LIKE '%local copy%'").await?;
+            ensure!(server.read(&metadata_key).await? == metadata);
             ensure!(server.read(key).await? == bytes && !path.exists());
             check_rows(&client, "t", 5000).await?;
             cluster.stop().await
