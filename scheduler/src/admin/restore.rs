@@ -6,6 +6,7 @@ use std::{
 
 use ancho_common::{
     clock::now_ms,
+    cold_tier::claims_folder,
     error::{Error, Result},
     ids::PartitionId,
     recovery::Inventory,
@@ -78,6 +79,13 @@ pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     let mut restored = ClusterState::clone(&*node.linearizable().await?);
     let mut report = restored.restore(restore.clone(), now_ms())?;
     check_journals(&restored, &mut report).await;
+    if restored.cold_tiers().next().is_some() {
+        report.notes.push(format!(
+            "unless all executors of the old cluster join this one, no unused cold file is deleted; once the old \
+             cluster is gone for good, delete everything in {}/ below each cold tier's location",
+            claims_folder(&restored.cluster_id)
+        ));
+    }
     let applied = !wanted.dry_run && (wanted.accept_loss || report.losses.is_empty());
     if applied {
         propose(node, Command::Restore(Box::new(restore))).await?;

@@ -9,8 +9,10 @@ use ancho_common::{
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
 use ancho_control::state::{Command, NewTable, ObjectChange, TableName};
+use futures::FutureExt;
 
 use crate::{
+    cold_tier::probe,
     context::QueryEngine,
     files::Use,
     write::load::{Begun, TableLoad},
@@ -43,6 +45,8 @@ impl QueryEngine {
         let of_cold_tier = old.keys().chain(new.keys()).find(|key| names_store(key) && old.get(*key) != new.get(*key));
         if let Some(option) = of_cold_tier {
             self.access(&self.node().state())?.require_role(Role::Admin, &format!("table option {option}"))?;
+            let state = self.node().state();
+            probe::check_store(&state, new).boxed().await?;
         }
         let changed = [SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS].into_iter().find(|key| old.get(*key) != new.get(*key));
         let Some(option) = changed else { return Ok(()) };
@@ -64,8 +68,14 @@ impl QueryEngine {
                 &table.name
             }
             Command::SetParams { table, params, .. } => {
-                let old = self.node().state().tables.get(table).map(|table| table.params.clone());
-                return self.check_table_options(&old.unwrap_or_default(), params).await.map(|()| None);
+                let state = self.node().state();
+                let table = state.tables.get(table);
+                let old = table.map(|table| table.params.clone());
+                self.check_table_options(&old.unwrap_or_default(), params).await?;
+                if let Some(table) = table {
+                    probe::check_same_store(&state, table, params).boxed().await?;
+                }
+                return Ok(None);
             }
             Command::ChangeObjects(change) => match change.as_ref() {
                 ObjectChange::CreateView { view, .. } => &view.name,

@@ -3,6 +3,12 @@
 //!
 //! An executor holds a key from before its upload, and every upload has a new key. So an object that was listed before the
 //! question and is in no answer will never be used again. Snapshots and journals have their own copies.
+//!
+//! * `claims` – no deletes while a restored or copied cluster shares the folder
+//! * `probe` – tries a store before a table gets it
+//! * `unused` – which objects nobody uses; pure
+mod claims;
+pub(crate) mod probe;
 mod unused;
 
 use std::{
@@ -25,7 +31,10 @@ use ancho_control::{
 use futures::future::try_join_all;
 use tokio_util::task::AbortOnDropHandle;
 
-use self::unused::Answers;
+use self::{
+    claims::{Claimant, RENEW_EVERY},
+    unused::Answers,
+};
 
 const TICK: Duration = Duration::from_millis(250);
 
@@ -39,9 +48,24 @@ const DELETED: &str = "ancho_cold_objects_deleted_total";
 const FAILURES: &str = "ancho_cold_cleanup_failures_total";
 
 enum Cleanup {
-    /// The last sweep ended then, and found these objects unused.
-    Waiting(Instant, BTreeSet<String>),
-    Sweeping(AbortOnDropHandle<BTreeSet<String>>),
+    /// The last task ended then.
+    Waiting(Instant, Progress),
+    Working(AbortOnDropHandle<Progress>),
+}
+
+/// What one task of a table hands to the next.
+struct Progress {
+    claimant: Claimant,
+    /// When the last sweep ended.
+    swept: Instant,
+    /// What it found unused and left.
+    unused: BTreeSet<String>,
+}
+
+impl Progress {
+    fn new() -> Self {
+        Self { claimant: Claimant::default(), swept: Instant::now(), unused: BTreeSet::new() }
+    }
 }
 
 /// Cleans up for as long as it is polled. Each table has its own task, so a store that hangs delays no other.
@@ -57,14 +81,20 @@ pub(crate) async fn run(node: RaftNode, channels: Channels) {
         }
         let tiers: Vec<(TableId, ColdSettings)> = node.state().cold_tiers().collect();
         for (table, settings) in tiers {
+            let interval = settings.gc_interval;
+            let begin = |progress: Progress| {
+                let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings };
+                Cleanup::Working(AbortOnDropHandle::new(tokio::spawn(sweep.run(progress))))
+            };
             let next = match former.remove(&table) {
-                None => Cleanup::Waiting(Instant::now(), BTreeSet::new()),
-                Some(Cleanup::Sweeping(task)) if task.is_finished() => {
-                    Cleanup::Waiting(Instant::now(), task.await.unwrap_or_default())
+                None => begin(Progress::new()),
+                Some(Cleanup::Working(task)) if task.is_finished() => {
+                    Cleanup::Waiting(Instant::now(), task.await.unwrap_or_else(|_| Progress::new()))
                 }
-                Some(Cleanup::Waiting(since, earlier)) if since.elapsed() >= settings.gc_interval => {
-                    let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings, earlier };
-                    Cleanup::Sweeping(AbortOnDropHandle::new(tokio::spawn(sweep.run())))
+                Some(Cleanup::Waiting(since, progress))
+                    if since.elapsed() >= RENEW_EVERY || progress.swept.elapsed() >= interval =>
+                {
+                    begin(progress)
                 }
                 Some(unchanged) => unchanged,
             };
@@ -78,22 +108,37 @@ struct Sweep {
     channels: Channels,
     table: TableId,
     settings: ColdSettings,
-    /// What the sweep before found unused.
-    earlier: BTreeSet<String>,
 }
 
 impl Sweep {
-    /// Returns the objects that are unused and still there.
-    async fn run(self) -> BTreeSet<String> {
-        self.sweep().await.unwrap_or_else(|error| {
+    async fn run(self, mut progress: Progress) -> Progress {
+        let is_due = progress.swept.elapsed() >= self.settings.gc_interval;
+        if let Err(error) = Box::pin(self.work(&mut progress, is_due)).await {
             tracing::warn!(table = %self.table, %error, "unused objects of a cold tier stay for now");
             metrics::counter!(FAILURES).increment(1);
-            BTreeSet::new()
-        })
+            progress.unused.clear();
+        }
+        if is_due {
+            progress.swept = Instant::now();
+        }
+        progress
     }
 
-    async fn sweep(&self) -> Result<BTreeSet<String>> {
+    /// Renews the claim, and sweeps if that is due.
+    async fn work(&self, progress: &mut Progress, is_due: bool) -> Result<()> {
         let store = self.settings.location.open()?;
+        progress.claimant.renew(&self.node, &store, self.table).await?;
+        if is_due {
+            let earlier = std::mem::take(&mut progress.unused);
+            if progress.claimant.is_alone(&self.node, &store, self.table).await? {
+                progress.unused = Box::pin(self.sweep(&store, &earlier)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `earlier` is what the sweep before found unused. Returns the objects that are unused and still there.
+    async fn sweep(&self, store: &SnapshotStore, earlier: &BTreeSet<String>) -> Result<BTreeSet<String>> {
         let folders = self.node.state().cold_folders(self.table);
         let mut listed = Vec::new();
         for folder in &folders {
@@ -112,12 +157,12 @@ impl Sweep {
         }
         let after = self.node.linearizable().await?;
         let found = unused::among(&objects, &answers, self.table, &before, &after);
-        let due: Vec<String> = found.intersection(&self.earlier).cloned().collect();
+        let due: Vec<String> = found.intersection(earlier).cloned().collect();
         if !due.is_empty() {
             Box::pin(self.node.check_before_cleanup()).await?;
-            delete(&store, &due).await?;
+            delete(store, &due).await?;
         }
-        Ok(&found - &self.earlier)
+        Ok(&found - earlier)
     }
 
     /// Fails unless every executor that is up answers: any of them may have a reader.

@@ -4,6 +4,7 @@
 //! ```text
 //! <location>/v1/cold/<cluster ID>/<table ID>/<partition ID>/<UUID>.vortex   a data file
 //!                                                           <UUID>.meta     its checksums, key filter and statistics
+//! <location>/v1/cold/<cluster ID>/claims/<table ID>/<timeline>.json         a leader uses the table's objects
 //! ```
 //!
 //! * `settings` – the table options, read together
@@ -39,7 +40,16 @@ pub struct ColdUsage {
     pub unknown: BTreeSet<PartitionId>,
 }
 
-/// The folder of a table's objects. No other table or cluster writes there, so they can share a location.
+/// Where a store is tried out. Objects stay there only for a moment.
+pub const PROBES_FOLDER: &str = "v1/cold/probes";
+
+/// The folder of the claims of all clusters with this ID, with a subfolder for each table.
+#[must_use]
+pub fn claims_folder(cluster_id: &str) -> String {
+    format!("v1/cold/{}/claims", escaped(cluster_id))
+}
+
+/// The folder of a table's objects. Only a restored or copied cluster has the same, so others can share a location.
 #[must_use]
 pub fn folder(cluster_id: &str, table: TableId) -> String {
     format!("v1/cold/{}/{table}", escaped(cluster_id))

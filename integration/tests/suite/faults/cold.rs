@@ -109,8 +109,25 @@ fn old_rows_go_cold_and_an_outage_is_retryable() {
         let client = lake.cluster.client(0)?;
         client.update("CREATE TABLE t (k BIGINT PRIMARY KEY, s TEXT) PARTITION BY (bucket(2, k))").await?;
         insert(&client, 0, 10_000).await?;
+        for (right, wrong, cause) in
+            [(S3Server::KEY, "another-key", "not allowed"), ("LAKE_SECRET", "ANCHO_UNSET", "ANCHO_UNSET")]
+        {
+            let options = lake.options(1).replace(right, wrong);
+            for sql in [
+                format!("CREATE TABLE u (k BIGINT) WITH ({options})"),
+                format!("CREATE TABLE u WITH ({options}) AS SELECT 1 AS k"),
+                format!("ALTER TABLE t SET ({options})"),
+            ] {
+                let refused = client.update(&sql).await;
+                let names_cause = |message: &str| message.contains("cold tier") && message.contains(cause);
+                let is_clear =
+                    refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Invalid && names_cause(&f.error.message));
+                ensure!(is_clear, "{sql}: {refused:?}");
+            }
+        }
+        client.update(&format!("ALTER TABLE t SET ({})", lake.options(1 << 30))).await?;
         lake.proxy.set(Fault::HalvesUploads);
-        client.update(&format!("ALTER TABLE t SET ({})", lake.options(50_000))).await?;
+        client.update("ALTER TABLE t SET (cayenne_datalake_warm_max_bytes = '50000')").await?;
         wait_until("an upload fails", PATIENCE, || async {
             Ok((lake.cluster.metric("cayenne_cold_tiering_failures_total").await? > 0.0).then_some(()))
         })
@@ -205,6 +222,88 @@ fn replicas_and_moves_share_cold_files() {
 
 mod full {
     use super::*;
+    use crate::disaster::{lose_schedulers, restore};
+
+    const STATE: &str = "runtime:\n  state:\n    location: s3://lake/state\ndatasets: []\n";
+
+    /// A cluster with its catalog in the store, and a table whose rows are all cold.
+    async fn with_catalog() -> Result<Lake> {
+        let lake = Lake::start(cluster_of(1)).await?;
+        let client = lake.cluster.client(0)?;
+        client.apply(STATE).await?;
+        client.update(&format!("CREATE TABLE t (k BIGINT, s TEXT) WITH ({})", lake.options(1))).await?;
+        insert(&client, 0, 10_000).await?;
+        lake.wait_for_disks(&[0], 0).await?;
+        let objects = lake.objects().await?;
+        ensure!(!objects.is_empty());
+        lake.wait_for_cleanup(&objects[0]).await?;
+        Ok(lake)
+    }
+
+    async fn wait_for_refused_cleanups(cluster: &Processes) -> Result<()> {
+        let refusals = || anyhow::Ok(cluster.log("scheduler-1")?.matches("gone for good").count());
+        let before = refusals()?;
+        wait_until("clean-ups are refused", PATIENCE, || async { Ok((refusals()? >= before + 6).then_some(())) }).await
+    }
+
+    #[test]
+    fn a_restored_cluster_deletes_nothing_until_the_original_is_declared_gone() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut lake = with_catalog().await?;
+            let objects = lake.objects().await?;
+            lake.cluster.kill_scheduler(0)?;
+            lake.cluster.kill_executor(0)?;
+
+            let builder = cluster_of(1).s3(&lake.server, &lake.server.endpoint());
+            let copy = builder.env("LAKE_SECRET", S3Server::SECRET).start().await?;
+            let client = copy.client(0)?;
+            wait_until("the restore", PATIENCE, || async {
+                let (restored, report) = restore(&copy, "--from s3://lake/state").await?;
+                ensure!(restored && report.contains("/claims/"), "{report}");
+                Ok(Some(()))
+            })
+            .await?;
+            check_rows(&client, 0, 10_000).await?;
+            wait_for_refused_cleanups(&copy).await?;
+            client.update("DROP TABLE t").await?;
+            wait_for_refused_cleanups(&copy).await?;
+            let left = lake.objects().await?;
+            ensure!(objects.iter().all(|key| left.contains(key)), "of {objects:?}, only {left:?} are left");
+
+            for key in lake.server.keys("cold").await?.iter().filter(|key| key.contains("/claims/")) {
+                lake.server.remove(key).await?;
+            }
+            wait_until("the original's objects are deleted", PATIENCE, || async {
+                Ok(lake.objects().await?.iter().all(|key| !objects.contains(key)).then_some(()))
+            })
+            .await?;
+            copy.stop().await
+        });
+    }
+
+    #[test]
+    fn the_clean_up_goes_on_after_a_restore_with_all_executors() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut lake = with_catalog().await?;
+            let objects = lake.objects().await?;
+            lose_schedulers(&mut lake.cluster, false).await?;
+            let (restored, report) = restore(&lake.cluster, "--from s3://lake/state").await?;
+            ensure!(restored, "{report}");
+            lake.wait_for_cleanup(&objects[0]).await?;
+            ensure!(lake.objects().await? == objects);
+            check_rows(&lake.cluster.client(0)?, 0, 10_000).await?;
+
+            // Another way to the same store is taken, and another store is not.
+            let (client, other) = (lake.cluster.client(0)?, S3Server::start().await?);
+            let alter = |endpoint: String| format!("ALTER TABLE t SET (cayenne_datalake_s3_endpoint = '{endpoint}')");
+            let refused = client.update(&alter(other.endpoint())).await;
+            ensure!(refused.as_ref().is_err_and(|f| f.error.message.contains("copy them there")), "{refused:?}");
+            client.update(&alter(lake.server.endpoint())).await?;
+            lake.cluster.stop().await
+        });
+    }
 
     #[test]
     fn snapshots_and_journals_have_their_own_copies_and_restores_go_cold() {

@@ -50,7 +50,7 @@ pub fn fixed_difference<'a>(a: &'a BTreeMap<String, String>, b: &'a BTreeMap<Str
         Some(Alter::Allowed) => true,
         Some(Alter::OnlyOff) => !detects_again,
         // A cold tier can be added. Once files are there, it cannot be changed or removed.
-        Some(Alter::Fixed) => ancho_core::table_options::cold::is_location(name) && !a.contains_key(name),
+        Some(Alter::Fixed) => ancho_core::table_options::cold::is_location(name) && !super::cold::has_cold_tier(a),
         None => is_of_snapshots(name),
     };
     let differs = |name: &&String| a.get(*name) != b.get(*name) && !changeable(name);

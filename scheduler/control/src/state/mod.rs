@@ -64,6 +64,7 @@ pub use cluster::{
     Awaited, ClusterState, ColumnSummary, CommitRecord, Dataset, Executor, Liveness, Load, Partition, Schema, Table,
     TableName,
 };
+pub use cold::ColdClaim;
 pub use command::{
     AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Protection, Refusal,
     Request, Response, StagedPart, TransactionPart, WriteRequest,
