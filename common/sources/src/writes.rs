@@ -68,6 +68,15 @@ pub struct RowChanges {
     pub rows: u64,
 }
 
+/// What a source made of [`RowChanges`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Staged {
+    /// The rows that it changed.
+    pub rows: u64,
+    /// The request was committed before, with this count, so nothing was applied now.
+    pub was_committed: bool,
+}
+
 /// A connection to one source table. After an error, or a call that was dropped, it must not be used.
 #[async_trait]
 pub trait SourceWriter: Send + Sync {
@@ -78,9 +87,8 @@ pub trait SourceWriter: Send + Sync {
     /// It is `Conflict` if another batch has followed that one, which fences a former leader.
     async fn deliver(&self, subscriber: &str, after: i64, delivery: &Delivery) -> Result<Delivered>;
 
-    /// Applies changes in a transaction that stays open. If `request` was committed before, it applies nothing and
-    /// returns the row count of that time.
-    async fn stage(&self, request: &str, changes: &RowChanges) -> Result<Option<u64>>;
+    /// Applies changes in a transaction that stays open, unless `request` was committed before.
+    async fn stage(&self, request: &str, changes: &RowChanges) -> Result<Staged>;
 
     /// Commits what is staged. The error is `Unknown` if it may have been committed.
     async fn commit(&self) -> Result<()>;

@@ -1,6 +1,9 @@
 //! Statements on a dataset with write-through. Their row changes are computed from the stored rows, and the source applies
 //! them only if it still has the rows that they change.
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use ancho_common::{
     convert::match_names,
@@ -154,6 +157,17 @@ impl QueryEngine {
         if expected.num_rows() != changed.len() {
             let text = format!("the statement changes a row of {} more than once; nothing was changed", table.name);
             return Err(Error::invalid(text).into());
+        }
+        // The source would report these as a conflict, which no retry resolves. Where a key is NULL, it gives its default.
+        let has_key = |row: usize| keys.columns().iter().all(|column| inserted.column(*column).is_valid(row));
+        let new_keys = keys.of_rows(&filtered(&inserted, (0..inserted.num_rows()).map(has_key).collect())?)?;
+        let freed: HashSet<&[u8]> = listed(&deleted_keys).into_iter().collect();
+        let mut new_keys = listed(&new_keys);
+        let is_repeated = new_keys.iter().collect::<HashSet<_>>().len() < new_keys.len();
+        new_keys.retain(|key| !freed.contains(key));
+        if is_repeated || keys.look_up(&attempt, table, &new_keys).await?.num_rows() > 0 {
+            let text = format!("two rows of {} would have the same key; nothing was changed", table.name);
+            return Err(Error::invalid(text).with(Condition::DuplicateKey).into());
         }
         let updates = updated.project(&differing(&keys, &updated, &expected)?).map_err(failed)?;
         Ok(RowChanges {

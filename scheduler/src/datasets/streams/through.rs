@@ -76,8 +76,8 @@ impl Through {
         let (engine, table) = (self.engine.clone(), Arc::clone(&self.table));
         let statement = caller.statement().and_then(|statement| serde_json::to_string(&statement).ok());
         let request = format!("{} {} {}", caller.request(), table.name, statement.unwrap_or_default());
-        let earlier = match caller.unless_gone(self.source.stage(&request, changes)).await {
-            Ok(earlier) => earlier,
+        let staged = match caller.unless_gone(self.source.stage(&request, changes)).await {
+            Ok(staged) => staged,
             Err(error) if error.kind == ErrorKind::Conflict => {
                 // Closing the connection frees its locks.
                 drop(self);
@@ -86,7 +86,7 @@ impl Through {
             }
             Err(error) => return Err(of_source(error)),
         };
-        let committed = if earlier.is_some() { Ok(()) } else { self.source.commit().await };
+        let committed = if staged.was_committed { Ok(()) } else { self.source.commit().await };
         let through = match committed {
             Ok(()) => self,
             Err(error) if error.kind == ErrorKind::Unknown => {
@@ -103,10 +103,7 @@ impl Through {
                 error.message
             ))
         })?;
-        match earlier {
-            Some(rows) if caller.returned().is_some() => Err(not_kept(rows)),
-            earlier => Ok(earlier.unwrap_or(changes.rows)),
-        }
+        if staged.was_committed && caller.returned().is_some() { Err(not_kept(staged.rows)) } else { Ok(staged.rows) }
     }
 
     /// A new connection, if the commit whose answer was lost has gone through.

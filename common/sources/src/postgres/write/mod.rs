@@ -16,17 +16,21 @@ use tokio_postgres::types::{ToSql, Type};
 
 use self::statement::{Action, Statement};
 use super::{
-    catalog::{Description, describe, get},
+    catalog::{Description, describe, get, rows_of},
     connection::{Connection, connect, timed},
     error::of_client,
 };
-use crate::writes::{Delivered, Delivery, LastBatch, Receipt, RowChanges, SourceWriter};
+use crate::writes::{Delivered, Delivery, LastBatch, Receipt, RowChanges, SourceWriter, Staged};
 
 /// The timeouts free the locks of a scheduler that hangs. A commit must be durable before it is acknowledged.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '10s'; \
     SET LOCAL idle_in_transaction_session_timeout = '20s'; SET LOCAL IntervalStyle = postgres; \
+    SET LOCAL extra_float_digits = 3; \
     SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 const EMIT: &str = "SELECT (pg_catalog.pg_logical_emit_message(true, $1, $2) - '0/0')::int8";
+const ALWAYS_IDENTITY: &str =
+    "SELECT attname::text FROM pg_attribute WHERE attrelid = $1 AND attidentity = 'a' AND NOT attisdropped";
+const SKIPPED: &str = "a trigger of the source skipped the row, or it would set a column that is GENERATED ALWAYS";
 /// Rows of one statement of a write-through.
 const STATEMENT_ROWS: usize = 10_000;
 /// The search for rejected rows ends after so many failed statements in a batch. Later batches go on with it.
@@ -76,8 +80,11 @@ impl Writer {
     }
 
     /// The number of rows that it concerned. The inner error is one that the rows caused.
-    async fn execute(&self, statement: &Statement, rows: &Range<usize>) -> Result<Result<usize>> {
-        let values = statement.parameters(rows);
+    async fn execute(&self, statement: &Statement, rows: &RecordBatch) -> Result<Result<usize>> {
+        let values = match statement.parameters(rows) {
+            Ok(values) => values,
+            Err(error) => return Ok(Err(error)),
+        };
         let parameters: Vec<(&(dyn ToSql + Sync), Type)> =
             values.iter().map(|column| (column as &(dyn ToSql + Sync), Type::TEXT_ARRAY)).collect();
         let executed = async {
@@ -92,7 +99,7 @@ impl Writer {
     /// Applies the rows that the source accepts, halving what it rejects. Returns the ranges that it took.
     async fn apply_accepted(
         &self,
-        (action, key, rows): (Action, &[String], &RecordBatch),
+        (action, key, rows): (Action<'_>, &[String], &RecordBatch),
         first_number: usize,
         rejected: &mut Vec<(usize, String)>,
     ) -> Result<Vec<Range<usize>>> {
@@ -100,21 +107,32 @@ impl Writer {
         if rows.num_rows() == 0 {
             return Ok(accepted);
         }
-        let statement = Statement::new(&self.table, action, key, rows)?;
+        let prepared = |action| Statement::new(&self.table, action, key, rows.schema_ref());
+        let (statement, is_delete) = (prepared(action)?, action == Action::Delete);
+        let numbers = |range: &Range<usize>| first_number + range.start..first_number + range.end;
         let mut open: Vec<Range<usize>> = std::iter::once(0..rows.num_rows()).collect();
         while let Some(range) = open.pop().filter(|_| failures < MAX_FAILURES) {
-            let cause = match self.execute(&statement, &range).await? {
-                Ok(count) if action == Action::Delete || count == range.len() => {
-                    self.run("RELEASE part; SAVEPOINT part").await?;
-                    accepted.push(first_number + range.start..first_number + range.end);
-                    continue;
+            let part = rows.slice(range.start, range.len());
+            let cause = match self.execute(&statement, &part).await? {
+                Ok(count) if count == range.len() => None,
+                // The row may be gone already. If a trigger updated it instead, the stream brings it back.
+                Ok(_) if is_delete => {
+                    let kept = self.execute(&prepared(Action::FindUntouched)?, &part).await??;
+                    (kept > 0).then(|| SKIPPED.to_owned())
                 }
-                Ok(_) => "a trigger of the source skipped the row".to_owned(),
-                Err(error) => error.message,
+                Ok(_) => Some(SKIPPED.to_owned()),
+                Err(error) => Some(error.message),
+            };
+            let Some(cause) = cause else {
+                self.run("RELEASE part; SAVEPOINT part").await?;
+                accepted.push(numbers(&range));
+                continue;
             };
             self.run("ROLLBACK TO part").await?;
             failures += 1;
-            if range.len() == 1 {
+            if range.len() == 1 && is_delete && self.is_impossible(&prepared(Action::Convert)?, &part).await? {
+                accepted.push(numbers(&range));
+            } else if range.len() == 1 {
                 rejected.push((first_number + range.start, cause));
             } else {
                 let middle = range.start + range.len() / 2;
@@ -124,21 +142,28 @@ impl Writer {
         Ok(accepted)
     }
 
-    /// Applies all rows, and returns whether each concerned a row of the source.
-    async fn apply_all(&self, action: Action, key: &[String], rows: Option<&RecordBatch>) -> Result<bool> {
-        let Some(rows) = rows else { return Ok(true) };
-        let mut is_complete = true;
+    /// Whether no row of the source can have a key, which is not of the column's type.
+    async fn is_impossible(&self, conversion: &Statement, key: &RecordBatch) -> Result<bool> {
+        let Err(error) = self.execute(conversion, key).await? else { return Ok(false) };
+        self.run("ROLLBACK TO part").await?;
+        // Stored rows need not meet the check of a domain.
+        Ok(error.condition != Some(Condition::CheckViolation))
+    }
+
+    /// Applies all rows, and returns how many of them concerned no row of the source.
+    async fn apply_all(&self, action: Action<'_>, key: &[String], rows: Option<&RecordBatch>) -> Result<u64> {
+        let Some(rows) = rows.filter(|rows| rows.num_rows() > 0) else { return Ok(0) };
+        let (statement, mut skipped) = (Statement::new(&self.table, action, key, rows.schema_ref())?, 0);
         for first in (0..rows.num_rows()).step_by(STATEMENT_ROWS) {
             let count = STATEMENT_ROWS.min(rows.num_rows() - first);
-            let statement = Statement::new(&self.table, action, key, &rows.slice(first, count))?;
-            let concerned = self.execute(&statement, &(0..count)).await??;
+            let concerned = self.execute(&statement, &rows.slice(first, count)).await??;
             if concerned > count {
                 let table = self.table.qualified_name();
                 return Err(Error::invalid(format!("{table} has several rows for one `primary_key`")));
             }
-            is_complete &= concerned == count;
+            skipped += (count - concerned) as u64;
         }
-        Ok(is_complete)
+        Ok(skipped)
     }
 
     /// Begins a transaction that records `request`, unless that was committed: then it returns the row count.
@@ -184,11 +209,16 @@ impl SourceWriter for Writer {
         {
             return Err(Error::conflict("another batch was delivered meanwhile"));
         }
+        let fixed = rows_of(&self.connection, ALWAYS_IDENTITY, self.table.oid).await?;
+        let fixed: Vec<String> = fixed.iter().map(|row| get(row, 0)).collect::<Result<_>>()?;
         self.run("SAVEPOINT part").await?;
         let mut rejected = Vec::new();
         let mut accepted = self.apply_accepted((Action::Delete, key.as_slice(), deletes), 0, &mut rejected).await?;
-        let upserting =
-            self.apply_accepted((Action::Upsert, key.as_slice(), upserts), deletes.num_rows(), &mut rejected);
+        let upserting = self.apply_accepted(
+            (Action::Upsert { fixed: &fixed }, key.as_slice(), upserts),
+            deletes.num_rows(),
+            &mut rejected,
+        );
         accepted.extend(upserting.await?);
         let settled = accepted.into_iter().flatten().filter_map(|row| entries.get(row)).flatten();
         let receipt = Receipt { entries: settled.copied().collect() };
@@ -203,28 +233,39 @@ impl SourceWriter for Writer {
         Ok(Delivered { receipt, rejected })
     }
 
-    async fn stage(&self, request: &str, changes: &RowChanges) -> Result<Option<u64>> {
+    async fn stage(&self, request: &str, changes: &RowChanges) -> Result<Staged> {
         let RowChanges { key, expected, deletes, updates, inserts, expects_new_keys, rows } = changes;
         if let Some(rows) = self.claim(request, *rows).await? {
             self.run("ROLLBACK").await?;
-            return Ok(Some(rows));
+            return Ok(Staged { rows, was_committed: true });
         }
-        let outdated = || Error::conflict("rows changed in the source meanwhile; nothing was changed, try again");
-        if !self.apply_all(Action::LockEqual, key, expected.as_ref()).await? {
-            return Err(outdated());
+        if self.apply_all(Action::LockEqual, key, expected.as_ref()).await? > 0 {
+            return Err(Error::conflict("rows changed in the source meanwhile; nothing was changed, try again"));
         }
-        self.apply_all(Action::Delete, key, deletes.as_ref()).await?;
-        self.apply_all(Action::Update, key, updates.as_ref()).await?;
+        let mut skipped = self.apply_all(Action::Delete, key, deletes.as_ref()).await?;
+        skipped += self.apply_all(Action::Update, key, updates.as_ref()).await?;
         let action = if *expects_new_keys { Action::InsertNew } else { Action::Insert };
-        if !self.apply_all(action, key, inserts.as_ref()).await? && *expects_new_keys {
-            return Err(outdated());
+        let not_inserted = self.apply_all(action, key, inserts.as_ref()).await?;
+        if not_inserted > 0 && *expects_new_keys {
+            return Err(Error::conflict(
+                "a new key was inserted in the source meanwhile; nothing was changed, try again. If this persists, the \
+                 source spells the key differently, `refresh_sql` leaves its row out, or a trigger skips the row",
+            ));
+        }
+        // As in PostgreSQL, rows that a trigger skipped do not count.
+        skipped += not_inserted;
+        let rows = rows.saturating_sub(skipped);
+        if skipped > 0 {
+            let number = i64::try_from(rows).unwrap_or(i64::MAX);
+            let record = format!("UPDATE {} SET number = $2 WHERE id = $1", self.records);
+            timed(self.connection.execute_typed(&record, &[(&request, Type::TEXT), (&number, Type::INT8)])).await?;
         }
         if rand::random::<u32>().is_multiple_of(CLEAN_ONE_IN) {
             let records = &self.records;
             let old = "receipt IS NULL AND written_at < now() - interval '1 day' LIMIT 10000 FOR UPDATE SKIP LOCKED";
             self.run(&format!("DELETE FROM {records} WHERE id IN (SELECT id FROM {records} WHERE {old})")).await?;
         }
-        Ok(None)
+        Ok(Staged { rows, was_committed: false })
     }
 
     async fn commit(&self) -> Result<()> {

@@ -1,8 +1,6 @@
 //! Statements over many rows. Each column is one parameter, an array of texts, so no value is ever part of the SQL.
-use std::ops::Range;
-
 use ancho_common::error::{Error, Result};
-use arrow::array::RecordBatch;
+use arrow::{array::RecordBatch, datatypes::Schema};
 use postgres_protocol::escape::escape_identifier;
 
 use super::text::{Texts, texts};
@@ -13,7 +11,7 @@ use crate::postgres::{
 
 /// What a statement does with its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Action {
+pub(super) enum Action<'a> {
     /// Locks the stored rows that equal them in all columns.
     LockEqual,
     Delete,
@@ -21,20 +19,29 @@ pub(super) enum Action {
     Insert,
     /// Skips the keys that exist.
     InsertNew,
-    Upsert,
+    /// Updates the rows that exist and inserts the others. It skips a row that would change one of these columns.
+    Upsert {
+        fixed: &'a [String],
+    },
+    /// Finds the stored rows with these keys that this transaction has not changed.
+    FindUntouched,
+    /// Only converts the values to the types of their columns.
+    Convert,
 }
 
-/// A statement and the values of all its rows.
+/// A statement and the types of its columns.
 #[derive(Debug)]
 pub(super) struct Statement {
     pub(super) sql: String,
-    columns: Vec<Texts>,
+    types: Vec<PgType>,
 }
 
 /// A column of the rows, in SQL.
 struct Given {
     name: String,
     is_key: bool,
+    /// No `UPDATE` may set it.
+    is_fixed: bool,
     /// The casts from text to its type.
     cast: String,
     /// Equal values can print differently.
@@ -43,9 +50,9 @@ struct Given {
 }
 
 impl Statement {
-    pub(super) fn new(table: &Description, action: Action, key: &[String], rows: &RecordBatch) -> Result<Self> {
-        let (mut given, mut columns) = (Vec::new(), Vec::new());
-        for (index, (field, values)) in rows.schema_ref().fields().iter().zip(rows.columns()).enumerate() {
+    pub(super) fn new(table: &Description, action: Action<'_>, key: &[String], columns: &Schema) -> Result<Self> {
+        let (mut given, mut types) = (Vec::new(), Vec::new());
+        for (index, field) in columns.fields().iter().enumerate() {
             let name = field.name();
             let found = table.columns.iter().find(|column| column.name == *name);
             let Some((column, pg_type)) = found.and_then(|column| Some((column, column.pg_type.as_ref()?))) else {
@@ -55,40 +62,47 @@ impl Statement {
             given.push(Given {
                 name: escape_identifier(name),
                 is_key: key.contains(name),
+                is_fixed: matches!(action, Action::Upsert { fixed } if fixed.contains(name)),
                 is_numeric: matches!(element(pg_type).0, PgType::Numeric { .. }),
                 value: format!("v.c{index}{cast}"),
                 cast,
             });
-            columns.push(texts(name, values, pg_type)?);
+            types.push(pg_type.clone());
         }
-        Ok(Self { sql: sql(&table.qualified_name(), action, &given), columns })
+        Ok(Self { sql: sql(&table.qualified_name(), action, key, &given), types })
     }
 
-    /// The parameters for some of the rows.
-    pub(super) fn parameters(&self, rows: &Range<usize>) -> Vec<&[Option<String>]> {
-        self.columns.iter().map(|column| &column[rows.clone()]).collect()
+    /// The parameters for rows that have its columns.
+    pub(super) fn parameters(&self, rows: &RecordBatch) -> Result<Vec<Texts>> {
+        let columns = rows.schema_ref().fields().iter().zip(rows.columns()).zip(&self.types);
+        columns.map(|((field, values), pg_type)| texts(field.name(), values, pg_type)).collect()
     }
 }
 
-fn sql(table: &str, action: Action, given: &[Given]) -> String {
+fn sql(table: &str, action: Action<'_>, key: &[String], given: &[Given]) -> String {
     let list = |wanted: &dyn Fn(&Given) -> bool, text: &dyn Fn(&Given) -> String, between: &str| {
         given.iter().filter(|column| wanted(column)).map(text).collect::<Vec<_>>().join(between)
     };
     let numbered = |text: &dyn Fn(usize) -> String| (0..given.len()).map(text).collect::<Vec<_>>().join(", ");
     let arrays = numbered(&|index| format!("pg_catalog.unnest(${})", index + 1));
-    let rows = format!("ROWS FROM ({arrays}) AS v ({})", numbered(&|index| format!("c{index}")));
+    let aliases = numbered(&|index| format!("c{index}"));
+    let rows = format!("ROWS FROM ({arrays}) WITH ORDINALITY AS v ({aliases}, n)");
     let same_key = list(&|c| c.is_key, &|c| format!("t.{} = {}", c.name, c.value), " AND ");
-    let key = list(&|c| c.is_key, &|c| c.name.clone(), ", ");
-    let insert = |overriding: &str| {
-        let (names, values) = (list(&|_| true, &|c| c.name.clone(), ", "), list(&|_| true, &|c| c.value.clone(), ", "));
-        format!("INSERT INTO {table} AS t ({names}){overriding} SELECT {values} FROM {rows}")
-    };
+    // New rows may leave key columns to their defaults.
+    let key = key.iter().map(|name| escape_identifier(name)).collect::<Vec<_>>().join(", ");
+    let (names, values) = (list(&|_| true, &|c| c.name.clone(), ", "), list(&|_| true, &|c| c.value.clone(), ", "));
+    let insert =
+        |overriding: &str| format!("INSERT INTO {table} AS t ({names}){overriding} SELECT {values} FROM {rows}");
     match action {
         Action::LockEqual => {
-            // Not every type has an equality operator, and some operators ignore case or padding.
-            let same = |c: &Given| {
-                let text = if c.is_numeric { "" } else { "::text" };
-                format!(" AND t.{}{}{text} IS NOT DISTINCT FROM {}{text}", c.name, c.cast, c.value)
+            // Not every type has an equality operator, and some operators ignore case or padding. A cast to text would
+            // keep the declaration of an XML document, which the server does not send.
+            let same = |c: &Given| match c.is_numeric {
+                true => format!(" AND t.{}{} IS NOT DISTINCT FROM {}", c.name, c.cast, c.value),
+                false => format!(
+                    " AND pg_catalog.format('%L', t.{}{}) = pg_catalog.format('%L', {})",
+                    c.name, c.cast, c.value
+                ),
             };
             let same_values = list(&|c| !c.is_key, &same, "");
             format!("SELECT FROM {table} AS t, {rows} WHERE {same_key}{same_values} FOR NO KEY UPDATE OF t")
@@ -100,12 +114,38 @@ fn sql(table: &str, action: Action, given: &[Given]) -> String {
         }
         Action::Insert => insert(""),
         Action::InsertNew => format!("{} ON CONFLICT ({key}) DO NOTHING", insert("")),
-        Action::Upsert => {
+        Action::Upsert { .. } => {
             // A row that is all key is updated too, since the stream must show it.
-            let is_all_key = given.iter().all(|column| column.is_key);
-            let set = list(&|c| is_all_key || !c.is_key, &|c| format!("{0} = EXCLUDED.{0}", c.name), ", ");
-            format!("{} ON CONFLICT ({key}) DO UPDATE SET {set}", insert(" OVERRIDING SYSTEM VALUE"))
+            let is_all_key = given.iter().all(|c| c.is_key || c.is_fixed);
+            let is_set = |c: &Given| !c.is_fixed && (is_all_key || !c.is_key);
+            let assigned = |c: &Given| match (c.is_key, c.is_numeric) {
+                (true, _) => format!("{0} = t.{0}", c.name),
+                // An equal number keeps its decimal places.
+                (_, true) => format!("{0} = CASE WHEN t.{0} = {1} THEN t.{0} ELSE {1} END", c.name, c.value),
+                _ => format!("{} = {}", c.name, c.value),
+            };
+            let (set, insert) = (list(&is_set, &assigned, ", "), insert(" OVERRIDING SYSTEM VALUE"));
+            if set.is_empty() {
+                return format!("{insert} ON CONFLICT ({key}) DO NOTHING");
+            }
+            let is_kept = |c: &Given| c.is_fixed && !c.is_key;
+            let kept = list(&is_kept, &|c| format!(" AND t.{} = {}", c.name, c.value), "");
+            let kept_again = list(&is_kept, &|c| format!(" AND t.{0} = EXCLUDED.{0}", c.name), "");
+            let set_again = list(&is_set, &|c| format!("{0} = EXCLUDED.{0}", c.name), ", ");
+            // The INSERT alone would run insert triggers on the rows that exist, and check NOT NULL in the columns that
+            // the dataset lacks. Its conflict clause is for a row that was inserted meanwhile. The limit keeps the
+            // planner's estimate small enough for a hash table.
+            format!(
+                "WITH updated AS (UPDATE {table} AS t SET {set} FROM {rows} WHERE {same_key}{kept} RETURNING v.n), \
+                 inserted AS ({insert} WHERE v.n NOT IN (SELECT n FROM updated LIMIT pg_catalog.cardinality($1)) \
+                 ON CONFLICT ({key}) DO UPDATE SET {set_again} WHERE true{kept_again} RETURNING 1) \
+                 SELECT FROM updated UNION ALL SELECT FROM inserted"
+            )
         }
+        Action::FindUntouched => {
+            format!("SELECT FROM {table} AS t, {rows} WHERE {same_key} AND pg_catalog.age(t.xmin) > 0")
+        }
+        Action::Convert => format!("SELECT {values} FROM {rows}"),
     }
 }
 

@@ -12,6 +12,9 @@ use chrono::{Datelike, NaiveDateTime};
 
 use crate::postgres::types::PgType;
 
+/// The calendar repeats after 400 years.
+const CYCLE_DAYS: i32 = 146_097;
+
 /// The values of one column; `None` is NULL.
 pub(super) type Texts = Vec<Option<String>>;
 
@@ -30,13 +33,16 @@ fn printed(values: &ArrayRef) -> Result<Texts, ArrowError> {
         Ok(match values.data_type() {
             DataType::Binary => format!("\\x{}", hex::encode(values.as_binary::<i32>().value(row))),
             DataType::Date32 => {
-                let date = date32_to_datetime(values.as_primitive::<Date32Type>().value(row));
-                with_era(date.ok_or_else(out_of_range)?, "%m-%d")
+                // The server has later dates than chrono.
+                let days = values.as_primitive::<Date32Type>().value(row);
+                let date = date32_to_datetime(days.rem_euclid(CYCLE_DAYS)).ok_or_else(out_of_range)?;
+                with_era(date.year() + 400 * days.div_euclid(CYCLE_DAYS), date, "%m-%d")
             }
             DataType::Timestamp(_, zone) => {
                 let time = timestamp_us_to_datetime(values.as_primitive::<TimestampMicrosecondType>().value(row));
                 let rest = if zone.is_some() { "%m-%d %H:%M:%S%.6f+00" } else { "%m-%d %H:%M:%S%.6f" };
-                with_era(time.ok_or_else(out_of_range)?, rest)
+                let time = time.ok_or_else(out_of_range)?;
+                with_era(time.year(), time, rest)
             }
             // A `numeric` without a declared scale would keep the padding.
             DataType::Decimal128(_, 1..) | DataType::Decimal256(_, 1..) => {
@@ -53,9 +59,9 @@ fn printed(values: &ArrayRef) -> Result<Texts, ArrowError> {
 }
 
 /// PostgreSQL has no year 0 and no signed years.
-fn with_era(time: NaiveDateTime, rest: &str) -> String {
-    let (is_common_era, year) = time.year_ce();
-    format!("{year:04}-{}{}", time.format(rest), if is_common_era { "" } else { " BC" })
+fn with_era(year: i32, time: NaiveDateTime, rest: &str) -> String {
+    let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
+    format!("{year:04}-{}{era}", time.format(rest))
 }
 
 fn item(text: Option<String>) -> String {
@@ -80,8 +86,8 @@ mod tests {
         let decimals = Decimal128Array::from(vec![Some(10_000), Some(-150), Some(0), None]);
         let decimals = decimals.with_precision_and_scale(9, 2).unwrap();
         assert_eq!(shown(decimals, &PgType::Numeric { precision: 9, scale: 2 }), ["100", "-1.5", "0", "-"]);
-        let dates = Date32Array::from(vec![0, -719_163, 2_932_897]);
-        assert_eq!(shown(dates, &PgType::Date), ["1970-01-01", "0001-12-31 BC", "10000-01-01"]);
+        let dates = Date32Array::from(vec![0, -719_163, 2_932_897, 2_145_042_905]);
+        assert_eq!(shown(dates, &PgType::Date), ["1970-01-01", "0001-12-31 BC", "10000-01-01", "5874897-12-31"]);
         assert_eq!(shown(BinaryArray::from_vec(vec![&[0, 255]]), &PgType::Bytea), ["\\x00ff"]);
 
         let mut lists = ListBuilder::new(StringBuilder::new());

@@ -1,4 +1,6 @@
 //! Writes to a source that is down, rejects rows, changes its columns, or is written to at the same time.
+mod rules;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::error::ErrorKind;
