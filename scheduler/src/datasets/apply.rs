@@ -374,9 +374,9 @@ impl<'a> Applier<'a> {
         table.or_replace = former.is_some();
         let load = self.engine.begin_load(table).await?;
         let replaces = load.table(&self.engine.node().state())?.load.and_then(|l| l.replaces);
-        if replaces.is_some_and(|id| Some(id) != former) {
+        if replaces != former {
             return Err(Error::conflict(format!(
-                "table {name} was replaced by another statement meanwhile; nothing was changed, try again"
+                "table {name} was dropped or replaced by another statement meanwhile; nothing was changed, try again"
             )));
         }
         let id = load.id();

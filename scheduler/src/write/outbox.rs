@@ -206,7 +206,7 @@ impl Writer {
         // The copy waits for an empty backlog, which new writes would keep it from.
         if is_halted(&state, table) {
             return Err(Error::unavailable(format!(
-                "dataset {name} takes no writes until it is copied from its source again; `ancho status` says why"
+                "dataset {name} takes no writes until it is copied from its source again; `ancho datasets` says why"
             )));
         }
         let is_stuck = |state: &ClusterState| state.delivery_report(table) != DeliveryReport::default();

@@ -3,7 +3,7 @@
 //! unseen, and takes its place with the commit of its rows.
 use std::sync::Arc;
 
-use ancho_core::{error::Error, ids::TableId};
+use ancho_core::{error::Error, ids::TableId, release::ClusterVersion};
 
 use super::{
     apply::Applied,
@@ -30,6 +30,18 @@ impl ClusterState {
             self.remove_table(id);
         }
         Ok(Outcome::Dropped { existed: dead })
+    }
+
+    /// Drops the new copies of a dropped dataset, which would bring it back.
+    pub(super) fn abandon_copies(&mut self, dropped: TableId) {
+        if self.cluster_version() < ClusterVersion::V2 {
+            return;
+        }
+        let replacing = self.tables.values().filter(|t| t.load.is_some_and(|load| load.replaces == Some(dropped)));
+        let copies: Vec<TableId> = replacing.filter(|t| t.dataset.is_some()).map(|t| t.id).collect();
+        for copy in copies {
+            self.remove_table(copy);
+        }
     }
 
     /// The table that goes when this one has been loaded: the one that it was made to replace, if that still has the

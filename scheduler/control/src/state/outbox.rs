@@ -270,6 +270,17 @@ mod tests {
     }
 
     #[test]
+    fn the_copy_that_follows_a_discard_does_not_bring_a_dropped_dataset_back() {
+        let (mut cluster, table, _) = cluster();
+        cluster.0.cluster_version = ancho_core::release::ClusterVersion::V2;
+        cluster.ok(Command::DiscardPending { table });
+        let dataset = cluster.0.tables[&table].dataset.clone();
+        cluster.create(NewTable { or_replace: true, loading: true, dataset, ..new_table("t", 1, &["a"]) });
+        cluster.ok(Command::DropTable { name: TableName::public("t"), if_exists: false });
+        assert!(cluster.0.tables.is_empty());
+    }
+
+    #[test]
     fn a_table_that_is_being_replaced_takes_no_write() {
         let (mut cluster, table, outbox) = cluster();
         let commit = written(&cluster, table, outbox);

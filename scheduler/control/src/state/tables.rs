@@ -286,6 +286,7 @@ impl ClusterState {
         match self.table(name).map(|t| t.id) {
             Some(id) => {
                 self.remove_table(id);
+                self.abandon_copies(id);
                 Ok(Outcome::Dropped { existed: true })
             }
             None if awaited => Ok(Outcome::Dropped { existed: true }),

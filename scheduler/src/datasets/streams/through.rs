@@ -57,7 +57,7 @@ impl Through {
             let ended =
                 wait_until(node.watch(), |state| has_passed(state) || !state.tables.contains_key(&table), deadline);
             let state = ended.await.map_err(|_| {
-                let text = format!("dataset {name} has not caught up with its source; `ancho status` says why");
+                let text = format!("dataset {name} has not caught up with its source; `ancho datasets` says why");
                 Error::unavailable(text).with(Condition::SourceUnavailable)
             })?;
             if has_passed(&state) {
