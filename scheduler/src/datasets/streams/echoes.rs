@@ -120,6 +120,13 @@ impl Stage<'_> {
             Err(error) if error.kind == ErrorKind::Corrupt => return Ok(Err(error.message)),
             merged => merged?,
         };
+        let changed = self.keys.of_rows(&changes.rows)?;
+        let changed = listed(&changed);
+        // The stored row of such a key has Ancho's values, not those that moved to the new key in the source.
+        let is_written = |key: &[u8]| self.is_pending(key) || self.outbox.settled.contains(key);
+        if changes.unchanged.iter().filter_map(|update| update.old_key_row).any(|row| is_written(changed[row])) {
+            return Ok(Err("an update changed the key of a pending row and left out unchanged values".to_owned()));
+        }
         merged.skip(|key| self.is_pending(key))?;
         let mut write = self.transaction.write_unique(self.state, &self.table)?;
         self.replace(&mut write, &merged.upserts()?).await?;
@@ -137,8 +144,7 @@ impl Stage<'_> {
             return Ok(Err("an update left out unchanged values of a row that is not stored".to_owned()));
         }
         write.finish().await?;
-        let changed = self.keys.of_rows(&changes.rows)?;
-        let echoed = listed(&changed).into_iter().filter(|key| self.outbox.settled.contains(*key));
+        let echoed = changed.into_iter().filter(|key| self.outbox.settled.contains(*key));
         Ok(Ok(echoed.map(<[u8]>::to_vec).collect()))
     }
 

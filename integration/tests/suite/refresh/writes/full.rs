@@ -116,6 +116,31 @@ fn a_new_copy_waits_for_pending_writes() {
     });
 }
 
+#[test]
+fn a_large_value_that_moves_to_another_key_is_not_taken_from_a_pending_row() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(2).start())?;
+        let client = cluster.client()?;
+        postgres
+            .execute(
+                "CREATE TABLE t (id int PRIMARY KEY, v bigint CHECK (v >= 0), large text);
+                 ALTER TABLE t ALTER large SET STORAGE EXTERNAL;
+                 INSERT INTO t VALUES (1, 10, repeat('x', 10000))",
+            )
+            .await?;
+        client.apply(&spec(&postgres, "t", BACK, BUCKETS)).await?;
+        changes(&client, "UPDATE t SET v = -1, large = 'mine' WHERE id = 1", 1).await?;
+        wait_for(&client, REJECTED, &["id = 1"]).await?;
+        postgres.execute("UPDATE t SET id = 3").await?;
+        postgres.execute("ALTER TABLE t DROP CONSTRAINT t_v_check").await?;
+        let rows = "SELECT concat(id, ':', v, ':', length(large)) FROM t";
+        wait_for(&client, &format!("{rows} ORDER BY id"), &["1:-1:4", "3:10:10000"]).await?;
+        ensure!(converged(&client, &postgres, rows).await? == ["1:-1:4", "3:10:10000"]);
+        cluster.stop().await
+    });
+}
+
 /// Stops the source, writes to all 20 rows of a new `t`, and returns the executor that has the outbox.
 async fn leave_pending(client: &Client, postgres: &mut Postgres, spec: &str) -> anyhow::Result<String> {
     postgres
