@@ -5,7 +5,6 @@ use std::{
 };
 
 use ancho_common::{
-    clock::now_ms,
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
     plan::{router::SentRows, write::WriteTarget},
@@ -162,17 +161,11 @@ impl Writer {
         }
     }
 
-    /// Commits all that a transaction has staged. The `request` of a client is remembered, and its `caller` can end
-    /// the wait for a reservation.
+    /// Commits all that a transaction has staged. The `request` of a client is remembered.
     ///
     /// # Errors
     /// As [`write`](Self::write). What was not committed is discarded.
-    pub(crate) async fn commit_transaction(
-        &self,
-        own: &mut OwnWrites,
-        request: Option<WriteRequest>,
-        caller: Option<&Caller>,
-    ) -> Result<()> {
+    pub(crate) async fn commit_transaction(&self, own: &mut OwnWrites, request: Option<WriteRequest>) -> Result<()> {
         for entries in own.take_entries() {
             match Box::pin(self.seal_entries(entries)).await {
                 Ok((write, mut staged)) => {
@@ -194,19 +187,7 @@ impl Writer {
         }
         let parts = own.parts();
         let of_tables: Vec<_> = parts.iter().map(|part| (part.table, &part.staged)).collect();
-        let is_held_up = parts.iter().any(|part| self.node.state().reservation(part.table, now_ms()).is_some());
-        let turn = Box::pin(async { Ok::<_, Error>(Validation::begin(self, &of_tables, Unit::Transaction).await) });
-        let begun = match caller.filter(|_| is_held_up) {
-            Some(caller) => caller.unless_gone(turn).await,
-            None => turn.await,
-        };
-        let mut validation = match begun {
-            Ok(validation) => validation,
-            Err(error) => {
-                self.discard_transaction(own).await;
-                return Err(error);
-            }
-        };
+        let mut validation = Box::pin(Validation::begin(self, &of_tables, Unit::Transaction)).await;
         for _ in 0..MOST_ROUNDS {
             if let Err(error) = Box::pin(self.catch_up(own, &mut validation)).await {
                 drop(validation);

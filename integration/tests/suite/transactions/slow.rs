@@ -82,17 +82,17 @@ fn a_reservation_is_renewed_and_those_who_wait_can_time_out() {
         drop(first);
         let second = gate.next_run().await?;
         let waiting = begin(cluster.client()?, INSERT);
+        let committing = tokio::spawn(async move { open.commit().await });
         let lease = sleep(Duration::from_secs(7));
         refused(impatient.update(INSERT).await, ErrorKind::Deadline, "timeout")?;
-        let late = open.with_server_deadline(Duration::from_secs(1)).commit().await;
-        ensure!(late.is_err(), "a COMMIT outlasts its deadline");
         ensure!(number(&client, "SELECT count(*) FROM t").await? == 2, "queries do not wait");
         lease.await;
-        ensure!(!waiting.is_finished(), "the reservation has ended with its first lease");
+        ensure!(!waiting.is_finished() && !committing.is_finished(), "the reservation has ended with its first lease");
         drop((second, gate));
         ensure!(copying.await?? == 1 && waiting.await?? == 1);
+        committing.await??;
         ensure!(number(&client, "SELECT sum(n) FROM copied").await? == 2);
-        ensure!(number(&client, "SELECT count(*) FROM t").await? == 3, "what has timed out is not applied");
+        ensure!(number(&client, "SELECT count(*) FROM t").await? == 4, "what has timed out is not applied");
         cluster.stop().await
     });
 }

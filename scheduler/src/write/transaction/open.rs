@@ -365,7 +365,7 @@ impl Transactions {
             return Err(error);
         }
         let reads = is_serializable.then(|| Arc::new(Reads::new(Arc::clone(&transaction.reads), false)));
-        self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows)), Some(caller)).await
+        self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
     /// Waits until the transactions that are open now have ended. Drivers keep unused ones open, which do not count.
