@@ -40,6 +40,11 @@ impl PartitionHost {
         }
     }
 
+    /// Makes failures retryable for a while: a file may be repaired before the reader that met it asks for its partition's state.
+    pub(super) fn note_repair(&self) {
+        *self.damaged_at.lock() = Some(Instant::now());
+    }
+
     /// Looks at partitions again as soon as they are reported or verified, for as long as it is polled.
     pub(crate) async fn replace_damaged(self: Arc<Self>) {
         loop {

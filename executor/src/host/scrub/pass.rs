@@ -110,6 +110,9 @@ impl Scrubber {
         if !self.record.lock().add(finding, is_fresh, now_ms() + delay_ms) {
             return;
         }
+        if state == FindingState::Repairing && kind == FindingKind::Data {
+            self.host.note_repair();
+        }
         if state == FindingState::Unreadable {
             warn!(%partition, kind = kind.name(), problem, "the scrub cannot read a file");
         } else {

@@ -138,6 +138,9 @@ impl Scrubber {
             None => resolved("the partition is not on this executor any more"),
         };
         let is_closed = outcome.as_ref().is_none_or(|(state, _)| !state.is_open());
+        if is_closed && entry.finding.kind == FindingKind::Data {
+            self.host.note_repair();
+        }
         match outcome {
             None => self.record.lock().forget(entry.key()),
             Some((state, detail)) => match state {
