@@ -19,8 +19,6 @@ use vortex_btrblocks::SchemeExt;
 use vortex_btrblocks::schemes::integer::IntDictScheme;
 use vortex_btrblocks::schemes::string::FSSTScheme;
 
-/// Uncompressed bytes of a block of text. Each block trains and stores a dictionary, so it is twice the usual size.
-const TEXT_BLOCK_BYTES: u64 = 2 << 20;
 /// A smaller block does not pay for OnPair's dictionary of up to 40 KB.
 const MIN_TEXT_BYTES: u64 = 512 << 10;
 /// Text that shrinks this many times consists of repeated words.
@@ -38,10 +36,7 @@ pub(super) fn strategy(
 ) -> Option<WriteStrategyBuilder> {
     let builder = || WriteStrategyBuilder::from_session(session);
     match column {
-        DType::Utf8(_) => {
-            let text = TextCompressor::new(schemes);
-            Some(builder().with_compressor(text).with_data_block_target_bytes(Some(TEXT_BLOCK_BYTES)))
-        }
+        DType::Utf8(_) => Some(builder().with_compressor(TextCompressor::new(schemes))),
         // Vortex leaves dictionaries of integers to a layout, which does not take decimals.
         DType::Decimal(..) => Some(builder().with_compressor(schemes.clone().build())),
         DType::Primitive(..) if column.is_int() => {
