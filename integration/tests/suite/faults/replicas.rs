@@ -46,7 +46,9 @@ fn disks_are_lost_one_after_the_other_and_no_statement_fails() {
 fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
     run(async {
         let _turn = turns::shared().await?;
-        let mut cluster = cluster_of(2).partition_wait(Duration::from_secs(3)).start().await?;
+        // A copy that the scrub repairs is not replaced, and keeps its old versions.
+        let builder = cluster_of(2).executor_flags("--no-scrub");
+        let mut cluster = builder.partition_wait(Duration::from_secs(3)).start().await?;
         let client = cluster.client(0)?;
         let sum = async || anyhow::Ok(single_integer(&client.query("SELECT sum(k) FROM t").await?)?);
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;

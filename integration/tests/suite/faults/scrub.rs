@@ -35,6 +35,14 @@ async fn check_rows(client: &Client, table: &str, rows: i64) -> Result<()> {
     Ok(())
 }
 
+/// A repair is reported before its partition is served again.
+async fn check_rows_when_served(client: &Client, table: &str, rows: i64) -> Result<()> {
+    let sql = format!("SELECT count(*) FROM {table} WHERE s = md5(CAST(k AS TEXT))");
+    let found = wait_until("an answer", PATIENCE, || async { number(client, &sql).await.map(Some) }).await?;
+    ensure!(found == rows, "{table} has {found} valid rows instead of {rows}");
+    Ok(())
+}
+
 /// The data files in the directory of a partition.
 fn files_in(partition: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(partition.join("files")).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -101,7 +109,12 @@ fn files_are_repaired_from_a_replica_before_a_query_reads_them() {
         }
         check_rows(&client, "t", 5000).await?;
         ensure!(cluster.metric(r#"ancho_executor_scrub_repairs_total{source="replica"}"#).await? >= 2.0);
-        ensure!(number(&client, "SELECT count(*) FROM system.scrubs WHERE open_findings = 0").await? == 2);
+        // A pass that overlaps a repair reports the file once more.
+        wait_until("no finding is open", PATIENCE, || async {
+            let sql = "SELECT count(*) FROM system.scrubs WHERE open_findings = 0";
+            Ok((number(&client, sql).await? == 2).then_some(()))
+        })
+        .await?;
         cluster.stop().await
     });
 }
@@ -133,7 +146,7 @@ fn a_snapshot_repairs_a_file_and_newer_commits_stay() {
         cluster.start_executor(0)?;
         wait_for_findings(&client, 2, from_store).await?;
         ensure!(fs::read(&path)? == bytes);
-        check_rows(&client, "t", 4990).await?;
+        check_rows_when_served(&client, "t", 4990).await?;
         wait_for_findings(&client, 1, unrepaired).await?;
 
         flip(&alone)?;

@@ -249,7 +249,9 @@ fn a_local_file_that_is_found_damaged_is_fetched_again() {
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let cluster = ProcessBuilder::default().executors(1).partition_wait(PATIENCE).start().await?;
+        // The scrub rereads a restored partition, and could repair the next round's file without a restore.
+        let builder = ProcessBuilder::default().executors(1).executor_flags("--no-scrub");
+        let cluster = builder.partition_wait(PATIENCE).start().await?;
         let client = cluster.client(0)?;
         let place = format!("snapshots_location = 'file://{}'", store.path().display());
         fill(&client, "t", 20_000, &format!(" WITH ({place}, durability = 'object_store')")).await?;

@@ -23,7 +23,9 @@ fn a_query_that_meets_changed_bytes_gets_the_right_rows_or_their_name() {
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let cluster = ProcessBuilder::default().executors(1).partition_wait(PATIENCE).start().await?;
+        // A repair would make and remove files in the directories that are put back below.
+        let builder = ProcessBuilder::default().executors(1).executor_flags("--no-scrub");
+        let cluster = builder.partition_wait(PATIENCE).start().await?;
         let (client, disk) = (cluster.client(0)?, cluster.executor_dir(0).join("partitions"));
         let place = format!("snapshots_location = 'file://{}'", store.path().display());
         for (table, more) in [("bare", ""), ("published", ""), ("journaled", ", durability = 'object_store'")] {
@@ -88,7 +90,8 @@ fn what_has_gone_bad_in_the_store_is_uploaded_again() {
     run(async {
         let _turn = turns::shared().await?;
         let store = tempfile::tempdir()?;
-        let cluster = ProcessBuilder::default().executors(1).start().await?;
+        // The scrub would repair the local files from the store, and the last snapshot would succeed.
+        let cluster = ProcessBuilder::default().executors(1).executor_flags("--no-scrub").start().await?;
         let client = cluster.client(0)?;
         fails(fill(&client, "t", 1, " WITH (snapshots = 'enabled')").await, "no place")?;
         fill(&client, "t", 20_000, &format!(" WITH (snapshots_location = 'file://{}')", store.path().display()))
