@@ -10,7 +10,7 @@ pub(crate) mod tail;
 pub(crate) mod tuning;
 pub(crate) mod verify;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::ops::Deref;
 use std::path::Path;
@@ -69,8 +69,8 @@ pub(crate) struct Inner {
     pub(crate) state: Mutex<State>,
     /// Runs of indexes.
     pub(crate) lookup: Catalog,
-    /// What a reader or a verification has found to be damaged.
-    pub(crate) damage: Mutex<Option<Arc<DataFile>>>,
+    /// The local files that a reader or a verification has found corrupt. Not locked together with `state`.
+    pub(crate) damage: Mutex<BTreeSet<Uuid>>,
     pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
     /// Objects that a failed commit may have recorded.
     pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,

@@ -1,6 +1,6 @@
 //! Reading a whole partition again to see whether it still holds what was written.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -47,9 +47,7 @@ impl Partition {
         if inner.metastore.try_lock().is_some_and(|metastore| metastore.is_replaced()) {
             return Some(format!("{} or its log was replaced", inner.dir.join(layout::METASTORE).display()));
         }
-        let file = inner.damage.lock().clone()?;
-        let needed = inner.state.lock().living_files().any(|living| living.id == file.id);
-        needed.then(|| format!("data file '{}' is missing or damaged", file.name))
+        inner.corrupt_files().first().map(|file| format!("data file '{}' is missing or damaged", file.name))
     }
     /// Reads every file and every deletion vector of every version and staged write and compares it with its recorded SHA-256.
     ///
@@ -71,9 +69,20 @@ impl Inner {
         state.file(id).or_else(|| state.staged_file(id)).cloned()
     }
 
+    /// The corrupt files that the current version or a staged write needs. Forgets those that no version has.
+    pub(crate) fn corrupt_files(&self) -> Vec<Arc<DataFile>> {
+        let marked = self.damage.lock().clone();
+        if marked.is_empty() {
+            return Vec::new();
+        }
+        let known: HashSet<Uuid> = self.state.lock().all_files().iter().map(|file| file.id).collect();
+        self.damage.lock().retain(|id| known.contains(id) || !marked.contains(id));
+        self.state.lock().living_files().filter(|file| marked.contains(&file.id)).cloned().collect()
+    }
+
     /// A file is known to be valid again.
     pub(crate) fn clear_damage(&self, id: Uuid) {
-        self.damage.lock().take_if(|known| known.id == id);
+        self.damage.lock().remove(&id);
     }
 }
 
@@ -115,12 +124,13 @@ pub(crate) fn verify_file(inner: &Inner, file: &Arc<DataFile>) -> Result<u64> {
     // A cold file is not downloaded. One that went cold during the check is not missing.
     let checked = if file.cold().is_some() { Ok(0) } else { check_file(inner, file) };
     let checked = checked.or_else(|error| if file.cold().is_some() { Ok(0) } else { Err(error) });
-    let mut damage = inner.damage.lock();
     match &checked {
-        Err(error) if error.is_damage() => *damage = Some(Arc::clone(file)),
+        Err(error) if error.is_damage() => {
+            inner.damage.lock().insert(file.id);
+        }
         Err(_) => {}
         // It may have been put right.
-        Ok(_) => drop(damage.take_if(|known| known.id == file.id)),
+        Ok(_) => inner.clear_damage(file.id),
     }
     checked
 }

@@ -94,19 +94,19 @@ impl Partition {
         Ok((complete && scrub.is_known()).then_some(faults))
     }
 
-    /// The file for which [`damage`](Self::damage) reports the partition.
-    pub fn corrupt_file(&self) -> Option<Uuid> {
-        let id = self.inner.damage.lock().as_ref()?.id;
-        self.inner.state.lock().living_files().any(|file| file.id == id).then_some(id)
+    /// The files for which [`damage`](Self::damage) reports the partition.
+    pub fn corrupt_files(&self) -> Vec<Uuid> {
+        self.inner.corrupt_files().iter().map(|file| file.id).collect()
     }
 
     /// Makes [`damage`](Self::damage) report a file, as if a reader had found it corrupt. Does nothing, and answers `false`, if
     /// only superseded versions have it, or it is cold.
     pub fn mark_corrupt(&self, id: Uuid) -> bool {
-        let found = self.inner.state.lock().living_files().find(|file| file.id == id).cloned();
-        let Some(file) = found.filter(|file| file.cold().is_none()) else { return false };
-        *self.inner.damage.lock() = Some(file);
-        true
+        let is_local = self.inner.state.lock().living_files().any(|file| file.id == id && file.cold().is_none());
+        if is_local {
+            self.inner.damage.lock().insert(id);
+        }
+        is_local
     }
 }
 

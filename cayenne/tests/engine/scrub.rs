@@ -119,7 +119,7 @@ async fn an_older_replica_repairs_a_file_and_newer_commits_stay() {
         corrupt(&path, how);
         assert_eq!(scrub(&partition).await.unwrap(), [(id, FaultPart::Data, FaultState::Corrupt)], "{how}");
         assert_eq!(partition.damage(), None, "it is still served");
-        assert!(partition.mark_corrupt(id) && partition.corrupt_file() == Some(id));
+        assert!(partition.mark_corrupt(id) && partition.corrupt_files() == [id]);
         repair(&partition, id, Arc::new(replica.clone())).await.unwrap();
         assert!(scrub(&partition).await.unwrap().is_empty() && partition.damage().is_none());
         assert_eq!(ids(&partition, None).await, (10..5_100).collect::<Vec<_>>());
@@ -132,6 +132,29 @@ async fn an_older_replica_repairs_a_file_and_newer_commits_stay() {
     let refused = repair(&partition, id, Arc::new(replica)).await;
     assert!(matches!(refused, Err(Error::CopyDamaged { .. })), "{refused:?}");
     assert!(fs::read(&path).unwrap() == before && !dir.path().join("repair").exists());
+}
+
+#[tokio::test]
+async fn a_partition_is_corrupt_until_all_its_files_are_repaired() {
+    let dir = TempDir::new().unwrap();
+    let (partition, superseded) = filled(dir.path()).await;
+    let _reader = partition.pin(None).unwrap();
+    put(&partition, WriteMode::Overwrite, &[numbers(0, 5_000)]).await;
+    put(&partition, WriteMode::Append, &[numbers(5_000, 10_000)]).await;
+    let live: Vec<Uuid> = partition.files_to_scrub().into_iter().filter(|id| *id != superseded).collect();
+    let saved: Vec<Vec<u8>> = live.iter().map(|id| fs::read(path_of(dir.path(), *id)).unwrap()).collect();
+    for id in partition.files_to_scrub() {
+        corrupt(&path_of(dir.path(), id), 0);
+    }
+    assert_eq!(partition.verify().await.unwrap().damaged.len(), 3);
+    assert_eq!(partition.corrupt_files().len(), 2, "only an old version needs the third");
+
+    repair_with(&partition, live[1], &saved[1]).await.unwrap();
+    assert_eq!(partition.corrupt_files(), [live[0]]);
+    assert!(partition.damage().unwrap().contains(&live[0].simple().to_string()));
+    repair_with(&partition, live[0], &saved[0]).await.unwrap();
+    assert_eq!(partition.damage(), None);
+    assert_eq!(ids(&partition, None).await, (0..10_000).collect::<Vec<_>>());
 }
 
 #[tokio::test]

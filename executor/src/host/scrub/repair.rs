@@ -115,8 +115,8 @@ impl Scrubber {
     async fn inspect(&self, id: PartitionId) -> bool {
         let Some(slot) = self.host.slot(id).filter(|slot| is_held(slot)) else { return false };
         let files: Vec<Uuid> = match slot.store() {
-            Store::Open(partition) if partition.corrupt_file().is_none() => return false,
-            Store::Open(partition) => partition.corrupt_file().into_iter().collect(),
+            Store::Open(partition) if partition.corrupt_files().is_empty() => return false,
+            Store::Open(partition) => partition.corrupt_files(),
             Store::Damaged(_) => closed_repairs(&slot).await.unwrap_or_default().iter().map(Repair::file).collect(),
             Store::Missing | Store::Unsupported(_) => return false,
         };
