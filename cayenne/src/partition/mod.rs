@@ -71,6 +71,8 @@ pub(crate) struct Inner {
     pub(crate) lookup: Catalog,
     /// The local files that a reader or a verification has found corrupt. Not locked together with `state`.
     pub(crate) damage: Mutex<BTreeSet<Uuid>>,
+    /// The cold files whose objects have failed a reader's checksum.
+    pub(crate) corrupt_cold: Mutex<BTreeSet<Uuid>>,
     pub(crate) cold_tier: Mutex<Option<Arc<cold::ColdTier>>>,
     /// Objects that a failed commit may have recorded.
     pub(crate) maybe_cold: Mutex<Vec<crate::file::cold::Cold>>,
@@ -252,6 +254,7 @@ impl Partition {
                 state: Mutex::new(state),
                 read_only,
                 damage: Mutex::default(),
+                corrupt_cold: Mutex::default(),
                 cold_tier: Mutex::default(),
                 maybe_cold: Mutex::default(),
                 on_replaced: std::sync::OnceLock::new(),

@@ -56,6 +56,9 @@ impl VortexReadAt for ColdReads {
             }
             let cold = file.cold().ok_or_else(|| std::io::Error::other("the file is not cold"))?;
             let bytes = read(&inner, &file, cold, offset..offset + length as u64).await.map_err(|failed| {
+                if matches!(failed, ColdFailure::Corrupt(_)) {
+                    inner.corrupt_cold.lock().insert(file.id);
+                }
                 failure.get_or_init(|| failed.clone());
                 std::io::Error::other(failed.into_error(&inner, &file))
             })?;

@@ -99,6 +99,11 @@ impl Partition {
         self.inner.corrupt_files().iter().map(|file| file.id).collect()
     }
 
+    /// The cold files whose objects have failed a reader's checksum since the last call.
+    pub fn take_corrupt_cold_files(&self) -> Vec<Uuid> {
+        std::mem::take(&mut *self.inner.corrupt_cold.lock()).into_iter().collect()
+    }
+
     /// Makes [`damage`](Self::damage) report a file, as if a reader had found it corrupt. Does nothing, and answers `false`, if
     /// only superseded versions have it, or it is cold.
     pub fn mark_corrupt(&self, id: Uuid) -> bool {

@@ -147,6 +147,7 @@ async fn an_outage_fails_only_what_needs_a_cold_file_and_is_no_corruption() {
     let newest = partition.tier_files().pop().unwrap();
     assert!(matches!(partition.offload(newest.id).await, Err(Error::ColdUnavailable { .. })));
     assert!(partition.verify().await.unwrap().damaged.is_empty() && partition.damage().is_none());
+    assert!(partition.take_corrupt_cold_files().is_empty());
 
     store.is_down.store(false, SeqCst);
     put(&partition, WriteMode::Append, &[numbers(990, 1010)]).await;
@@ -182,6 +183,7 @@ async fn a_changed_object_fails_its_checksum() {
     let failed = count_from(&partition, 0).await.unwrap_err();
     assert!(failed.to_string().contains("fail their checksum") && !is_cold_unavailable(&failed), "{failed}");
     assert!(partition.damage().is_none(), "no replica has a better copy");
+    assert!(!partition.take_corrupt_cold_files().is_empty(), "the objects are offered for repair");
 
     *store.objects.lock().unwrap() = saved;
     // The local copy of the checksums is only a cache.

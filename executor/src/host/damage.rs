@@ -34,6 +34,7 @@ impl PartitionHost {
             return error;
         }
         self.report_damage();
+        self.read_failed.notify_one();
         match *self.damaged_at.lock() {
             Some(at) if at.elapsed() < AFTERMATH => Error::unavailable(format!("{}; try again", error.message)),
             _ => error,

@@ -200,6 +200,8 @@ pub struct PartitionHost {
     /// When a partition that can be replaced was last seen damaged.
     damaged_at: Mutex<Option<Instant>>,
     damage_reported: tokio::sync::Notify,
+    /// A read has failed, perhaps at a corrupt cold object.
+    read_failed: tokio::sync::Notify,
     /// Counts the sweeps' checks for damage.
     damage_turn: AtomicUsize,
     /// Followers that were written to or assigned since they last compared their files with the primary's.

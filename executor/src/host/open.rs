@@ -88,6 +88,7 @@ impl PartitionHost {
             seen: Arc::new(super::SeenFile::open(data_dir.path())?),
             damaged_at: Mutex::new(None),
             damage_reported: tokio::sync::Notify::new(),
+            read_failed: tokio::sync::Notify::new(),
             reconciling: tokio::sync::Mutex::default(),
             damage_turn: Default::default(),
             changed_followers: Mutex::default(),

@@ -106,6 +106,17 @@ impl Scrubber {
             tokio::select! {
                 _ = tokio::time::timeout(wait.min(LONGEST_SLEEP), self.found.notified()) => {}
                 _ = hindered.changed() => {}
+                () = self.host.read_failed.notified() => self.inspect_cold(),
+            }
+        }
+    }
+
+    /// Records the cold objects that readers have found corrupt. Their partitions are still served.
+    fn inspect_cold(&self) {
+        for slot in self.host.all_slots().into_iter().filter(|slot| is_held(slot)) {
+            for file in slot.partition().map(|partition| partition.take_corrupt_cold_files()).unwrap_or_default() {
+                let problem = format!("{}: the cold object of data file {} is corrupt", slot.place(), file.simple());
+                self.add(finding(&slot, file, FindingKind::ColdObject, &problem), 0);
             }
         }
     }

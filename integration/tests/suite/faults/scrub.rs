@@ -213,6 +213,54 @@ mod full {
 
     use super::*;
 
+    /// Moves the file of table `t` at `path` to the cold tier.
+    async fn make_cold(client: &Client, server: &S3Server, path: &Path) -> Result<()> {
+        let options = [
+            ("location", format!("s3://{}/cold/", S3Server::BUCKET)),
+            ("s3_endpoint", server.endpoint()),
+            ("s3_auth", "key".to_owned()),
+            ("s3_key", S3Server::KEY.to_owned()),
+            ("s3_secret", "${env:LAKE_SECRET}".to_owned()),
+            ("warm_max_bytes", "1".to_owned()),
+            ("tiering_check_interval_ms", "300".to_owned()),
+        ];
+        let options = options.map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).join(", ");
+        client.update(&format!("ALTER TABLE t SET ({options})")).await?;
+        wait_until("the file goes cold", PATIENCE, || std::future::ready(Ok((!path.exists()).then_some(())))).await
+    }
+
+    #[test]
+    fn a_query_that_meets_a_corrupt_cold_object_starts_its_repair() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let (server, store) = (S3Server::start().await?, tempfile::tempdir()?);
+            let builder = cluster_of(1).s3(&server, &server.endpoint()).env("LAKE_SECRET", S3Server::SECRET);
+            let cluster = builder.start().await?;
+            let client = cluster.client(0)?;
+            fill(&client, "t", &format!("snapshots_location = 'file://{}'", store.path().display())).await?;
+            let (path, bytes) = file_of(&cluster, 0, "t").await?;
+            client.update("CREATE SNAPSHOT OF t").await?;
+            make_cold(&client, &server, &path).await?;
+            let mut keys = server.keys("cold").await?;
+            keys.retain(|key| key.ends_with(".vortex"));
+            let [key] = keys.as_slice() else { anyhow::bail!("not one cold file: {keys:?}") };
+            let mut changed = bytes.clone();
+            changed[bytes.len() / 2] ^= 1;
+            server.write(key, changed.into()).await?;
+
+            // The first read, so no cache hides the change.
+            let failed = check_rows(&client, "t", 5000).await;
+            ensure!(failed.as_ref().is_err_and(|error| format!("{error:#}").contains("checksum")), "{failed:?}");
+            wait_until("the object is valid", PATIENCE, || async {
+                Ok((server.read(key).await? == bytes).then_some(()))
+            })
+            .await?;
+            check_rows(&client, "t", 5000).await?;
+            ensure!(number(&client, "SELECT count(*) FROM system.scrubs WHERE started_at IS NULL").await? == 1);
+            cluster.stop().await
+        });
+    }
+
     #[test]
     fn a_lost_cold_object_is_uploaded_again_from_a_snapshot() {
         run(async {
@@ -223,19 +271,7 @@ mod full {
             let client = cluster.client(0)?;
             fill(&client, "t", &format!("snapshots_location = 'file://{}'", store.path().display())).await?;
             let (path, bytes) = file_of(&cluster, 0, "t").await?;
-            let options = [
-                ("location", format!("s3://{}/cold/", S3Server::BUCKET)),
-                ("s3_endpoint", server.endpoint()),
-                ("s3_auth", "key".to_owned()),
-                ("s3_key", S3Server::KEY.to_owned()),
-                ("s3_secret", "${env:LAKE_SECRET}".to_owned()),
-                ("warm_max_bytes", "1".to_owned()),
-                ("tiering_check_interval_ms", "300".to_owned()),
-            ];
-            let options = options.map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).join(", ");
-            client.update(&format!("ALTER TABLE t SET ({options})")).await?;
-            wait_until("the file goes cold", PATIENCE, || std::future::ready(Ok((!path.exists()).then_some(()))))
-                .await?;
+            make_cold(&client, &server, &path).await?;
             client.update("CREATE SNAPSHOT OF t").await?;
             wait_for_passes(&client, 2).await?;
             wait_for_findings(&client, 0, "true").await?;
