@@ -137,8 +137,9 @@ async fn an_older_replica_repairs_a_file_and_newer_commits_stay() {
 #[tokio::test]
 async fn a_partition_is_corrupt_until_all_its_files_are_repaired() {
     let dir = TempDir::new().unwrap();
-    let (partition, superseded) = filled(dir.path()).await;
-    let _reader = partition.pin(None).unwrap();
+    let partition = create(dir.path(), numbers_schema());
+    put(&partition, WriteMode::Append, &[numbers(0, 5_000)]).await;
+    let (superseded, _reader) = (partition.files_to_scrub()[0], partition.pin(None).unwrap());
     put(&partition, WriteMode::Overwrite, &[numbers(0, 5_000)]).await;
     put(&partition, WriteMode::Append, &[numbers(5_000, 10_000)]).await;
     let live: Vec<Uuid> = partition.files_to_scrub().into_iter().filter(|id| *id != superseded).collect();
