@@ -87,7 +87,7 @@ fn resolved_settings_are_logged_once_and_superseded_rows_and_indexes_are_counted
         for series in [probes, covered, "cayenne_data_dir_bytes"] {
             wait_until(series, PATIENCE, || async { Ok((cluster.metric(series).await? > 0.0).then_some(())) }).await?;
         }
-        ensure!(cluster.metric("cayenne_lookup_index_files").await? <= cluster.metric(covered).await?);
+        wait_for_metric(&cluster, &covered.replace("covered", "uncovered"), 0.0).await?;
         cluster.stop().await
     });
 }

@@ -1,10 +1,12 @@
 //! `system.clustering_advice`, and `ALTER TABLE … CLUSTER BY`, which follows it.
+use std::time::Duration;
+
 use ancho_common::error::ErrorKind;
 use ancho_integration::{
     Client,
     client::{first_column, single_integer, sorted_rows},
     cluster::in_process::ClusterBuilder,
-    run, turns,
+    run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 
@@ -47,8 +49,13 @@ fn the_advice_sums_the_filters_of_all_schedulers_and_its_statement_makes_scans_s
             ensure!(single_integer(&client.query(&hot).await?)? == 500);
         }
         client.query(&count("v BETWEEN 5 AND 9")).await?;
-        let found = advice(&clients[1], name, "scans, filtered_columns, cluster_by, statement, note").await?;
-        ensure!(found[..4] == ["8", "Sensor (6), v (1)", "Sensor", "NULL"], "{found:?}");
+        // A scheduler that answers late is left out.
+        let found = wait_until("the counts of all schedulers", Duration::from_secs(60), || async {
+            let found = advice(&clients[1], name, "scans, filtered_columns, cluster_by, statement, note").await?;
+            ensure!(found[..4] == ["8", "Sensor (6), v (1)", "Sensor", "NULL"], "{found:?}");
+            Ok(Some(found))
+        })
+        .await?;
         ensure!(found[4].contains("sort_columns is set"), "{found:?}");
 
         client.update(&format!("ALTER TABLE {TABLE} SET (cayenne_sort_columns_origin = 'inferred')")).await?;
