@@ -1,6 +1,11 @@
 //! The disk of the data directory: how much room it has, and whether it is one.
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use ancho_common::{
+    error::Error as CallError,
+    node_calls::{NodeCalls, encode},
+    snapshot::ROOM_CALL,
+};
 use tracing::warn;
 
 use crate::error::{Error, Result};
@@ -38,6 +43,19 @@ impl DiskSpace {
         let share = self.free as f64 / self.total.max(1) as f64;
         share < LOW_SHARE || self.free < LOW_BYTES
     }
+}
+
+/// Answers [`ROOM_CALL`] with what is free beyond the reserve.
+pub(crate) fn serve_room(calls: &NodeCalls, dir: PathBuf, reserve: u64) {
+    calls.serve(ROOM_CALL, move |_| {
+        let dir = dir.clone();
+        Box::pin(async move {
+            let space = tokio::task::spawn_blocking(move || DiskSpace::of(&dir)).await;
+            let space = space.map_err(|e| CallError::internal(e.to_string()))?;
+            let space = space.map_err(|e| CallError::unavailable(e.to_string()))?;
+            encode(&space.free.saturating_sub(reserve))
+        })
+    });
 }
 
 /// The network file system that holds a directory, if it is one: SQLite's locks cannot be relied on there, and each commit waits

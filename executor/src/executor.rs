@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::{
     copy::TransferService,
-    disk::{DiskSpace, warn_of_disk},
+    disk::{DiskSpace, serve_room, warn_of_disk},
     error::{Error, Result},
     host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
@@ -183,7 +183,7 @@ impl Executor {
             zone = options.zone.as_deref().unwrap_or(""),
             "executor started"
         );
-        let routes = routes(&running, &resources)?;
+        let routes = routes(&running, &resources, &data_dir)?;
         let routes = routes.add_service(RecoveryService::server(Arc::clone(&running.host), &data_dir));
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
         let lost = Arc::clone(&data_dir).lost();
@@ -207,7 +207,7 @@ impl Executor {
 }
 
 /// Everything the server offers.
-fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
+fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Result<Routes> {
     let host = Arc::clone(&running.host) as Arc<dyn ScanHost>;
     let stopped = |e: ancho_common::error::Error| Error::Stopped(e.to_string());
     let runtime = resources.of_queries()?;
@@ -222,6 +222,7 @@ fn routes(running: &Running, resources: &Resources) -> Result<Routes> {
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);
     let tasks = OnCompute::new(worker.into_worker_server(), compute);

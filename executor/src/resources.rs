@@ -118,6 +118,11 @@ impl Resources {
         }
     }
 
+    /// The bytes of the disk that writes leave free.
+    pub(crate) fn disk_reserve(&self) -> u64 {
+        self.reserve
+    }
+
     /// What queries run in.
     ///
     /// # Errors

@@ -10,7 +10,7 @@
 //! * [`publisher`] – makes a snapshot
 //! * `lease` – the right to, kept while the work goes on
 //! * `place` – where snapshots of a table go, and whether that place can be trusted
-//! * [`contents`] – what is listed, and the rows of a snapshot; `pins`: which one readers are given
+//! * [`contents`] – what is listed, and the rows of a snapshot; `pins`: which one readers are given; `room`: whether its copy fits
 //! * [`automatic`] – snapshots that are made automatically; `due`: when; `withheld`: why they are refused
 //! * `warnings` – settings that have no effect
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
@@ -27,6 +27,7 @@ pub(crate) mod metrics;
 mod pins;
 mod place;
 pub mod publisher;
+mod room;
 mod verify;
 pub(crate) mod warnings;
 mod withheld;

@@ -23,6 +23,7 @@ use super::{
     inventory::{AT_ONCE, Inventory},
     lease::Lease,
     publisher::Publisher,
+    room,
 };
 
 impl Publisher {
@@ -31,7 +32,8 @@ impl Publisher {
     ///
     /// # Errors
     /// `NotFound` for a table or snapshot that is not there; `Conflict` where objects of the snapshot are gone; `Invalid` where another
-    /// cluster publishes there; `Unsupported` where the store keeps no conditions.
+    /// cluster publishes there; `Unsupported` where the store keeps no conditions; `Exhausted` where a dataset's copy of
+    /// the snapshot does not fit on the disks.
     pub async fn pin(&self, name: &TableName, id: Uuid) -> Result<Head> {
         self.choose(name, Some(id)).await
     }
@@ -125,6 +127,10 @@ impl Publisher {
                     "snapshot {id} is listed, but {key} is gone from {}: choose another",
                     store.place()
                 ))));
+            }
+            // A pin that exists already, as after a take-over, is not refused.
+            if table.dataset.is_some() && head.pinned != Some(id) {
+                room::check(self.channels(), &state, &table, entry).await.map_err(doing)?;
             }
         }
         let change = |head: &mut Head| -> Result<Change> {

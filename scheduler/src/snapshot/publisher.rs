@@ -129,6 +129,10 @@ impl Publisher {
         &self.node
     }
 
+    pub(super) fn channels(&self) -> &Channels {
+        &self.channels
+    }
+
     pub(super) fn probed(&self) -> &Probed {
         &self.probed
     }

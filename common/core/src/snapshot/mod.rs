@@ -48,3 +48,6 @@ pub const FORMAT: u32 = 1;
 
 /// What wrote the data files.
 pub const ENGINE: &str = "cayenne";
+
+/// The node call, without a body, that asks an executor how many more bytes it may write to its disk.
+pub const ROOM_CALL: &str = "DiskRoom";

@@ -1,4 +1,5 @@
 //! Snapshots in Azure's emulator, compaction before a snapshot, and pins that are refused. Only in `make test-full`.
+use ancho_common::{error::ErrorKind, snapshot::Head};
 use ancho_integration::{
     client::first_column,
     cluster::processes::ProcessBuilder,
@@ -12,7 +13,7 @@ use anyhow::ensure;
 use super::{
     PATIENCE, ancho, contents,
     datasets::{rows, source, spec},
-    fails, files, fill, wipe,
+    fails, files, fill, number, wipe,
 };
 use crate::files::azurite::Azurite;
 
@@ -124,6 +125,36 @@ fn each_pin_probes_the_store_but_a_restore_does_not_and_a_restart_downloads_noth
         cluster.kill_executor(0)?;
         cluster.start_executor(0)?;
         ensure!(contents(&client, "t").await? == expected);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_pin_whose_copy_does_not_fit_names_the_bytes_and_changes_nothing() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let folder = tempfile::tempdir()?;
+        let dir = folder.path();
+        let mut cluster = ProcessBuilder::default().executors(1).partition_wait(PATIENCE).start().await?;
+        let client = cluster.client(0)?;
+        source(dir, "d", 1000)?;
+        client.apply(&spec(dir, "d", "")).await?;
+        client.update("CREATE SNAPSHOT OF d").await?;
+        let id = first_column(&client.query("SELECT snapshot_id FROM system.snapshots").await?)?.concat();
+        let bytes = number(&client, "SELECT CAST(bytes AS BIGINT) FROM system.snapshots").await?;
+
+        // More than any disk has.
+        cluster.add_executor_flags(0, "--disk-reserve 1000000GiB");
+        cluster.stop_executor(0).await?;
+        cluster.start_executor(0)?;
+        cluster.wait_ready().await?;
+        // Once it serves, it also answers the question about its disk.
+        ensure!(rows(&client, "d").await? == 1000);
+        let refused = client.update(&format!("PIN SNAPSHOT '{id}' OF d")).await;
+        ensure!(refused.as_ref().is_err_and(|failure| failure.kind() == ErrorKind::Exhausted), "{refused:?}");
+        fails(refused, &format!("needs {bytes} bytes of disk, and the executors have 0 bytes free"))?;
+        let head = std::fs::read(dir.join("d/v1/dataset=d/metadata.json"))?;
+        ensure!(Head::decode(&head)?.pinned.is_none() && rows(&client, "d").await? == 1000);
         cluster.stop().await
     });
 }
