@@ -48,6 +48,8 @@ pub enum Fault {
     HalvesUploads,
     /// It tells no versions of objects.
     HidesVersions,
+    /// It answers so many conditional reads. Later ones wait until another fault is set.
+    HoldsReadsAfter(usize),
 }
 
 /// The proxy. Ends when dropped.
@@ -121,6 +123,12 @@ impl StoreProxy {
         self.shared.lost.load(Ordering::SeqCst)
     }
 
+    /// Requests that the present fault has counted.
+    #[must_use]
+    pub fn counted(&self) -> usize {
+        self.shared.counted.load(Ordering::SeqCst)
+    }
+
     /// Objects that were written, or tried to be, so far.
     #[must_use]
     pub fn writes(&self) -> usize {
@@ -148,6 +156,7 @@ impl Shared {
         let lower = head.to_ascii_lowercase();
         let is_write = head.starts_with("PUT ");
         let conditional = is_write && (lower.contains("\r\nif-match:") || lower.contains("\r\nif-none-match:"));
+        let is_conditional_read = head.starts_with("GET ") && lower.contains("\r\nif-match:");
         if is_write {
             self.puts.fetch_add(1, Ordering::SeqCst);
         }
@@ -163,6 +172,11 @@ impl Shared {
             Fault::Stumbles(status) if conditional && count() % 2 == 0 => return say(client, status).await,
             Fault::ForbidsWritesAfter(writes) if is_write && count() >= writes => return say(client, 403).await,
             Fault::HalvesUploads => body.truncate(length / 2),
+            Fault::HoldsReadsAfter(reads) if is_conditional_read && count() >= reads => {
+                while self.fault() == fault {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            }
             _ => {}
         }
         let mut server = TcpStream::connect(&self.server).await?;

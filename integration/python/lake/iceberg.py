@@ -115,6 +115,19 @@ def append_late(root: Path) -> None:
     read_back(root, "log", table)
 
 
+def expire(root: Path) -> None:
+    """Leaves only the current snapshot."""
+    table = open_catalog(root).load_table("n.log")
+    table.maintenance.expire_snapshots().by_ids([old.snapshot_id for old in table.snapshots()[:-1]]).commit()
+    read_back(root, "log", table)
+
+
+def roll_back(root: Path) -> None:
+    """Undoes the last commit. The expected rows stay, as those of an append do."""
+    table = open_catalog(root).load_table("n.log")
+    table.manage_snapshots().rollback_to_snapshot(table.snapshots()[-2].snapshot_id).commit()
+
+
 def local(location: str) -> Path:
     return Path(location.removeprefix("file://"))
 

@@ -429,4 +429,30 @@ mod full {
             lake.cluster.stop().await
         });
     }
+
+    /// With both keys in the environment the client uses them as they are, and asks no metadata service.
+    #[test]
+    fn without_a_key_the_credentials_come_from_the_environment() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let lake = Lake::start(cluster_of(1)).await?;
+            let client = lake.cluster.client(0)?;
+            let keyless =
+                lake.params(1).into_iter().filter(|(name, _)| !["s3_auth", "s3_key", "s3_secret"].contains(name));
+            let keyless: Vec<String> =
+                keyless.map(|(name, value)| format!("cayenne_datalake_{name} = '{value}'")).collect();
+            for auth in ["", ", cayenne_datalake_s3_auth = 'iam_role'"] {
+                let before = lake.objects().await?;
+                client
+                    .update(&format!("CREATE TABLE t (k BIGINT, s TEXT) WITH ({}{auth})", keyless.join(", ")))
+                    .await?;
+                insert(&client, 0, 10_000).await?;
+                lake.wait_for_disks(&[0], 0).await?;
+                ensure!(lake.objects().await?.iter().any(|key| !before.contains(key)), "{auth}: nothing was uploaded");
+                check_rows(&client, 0, 10_000).await?;
+                client.update("DROP TABLE t").await?;
+            }
+            lake.cluster.stop().await
+        });
+    }
 }

@@ -304,6 +304,34 @@ mod full {
     }
 
     #[test]
+    fn an_append_of_an_iceberg_table_outlasts_expired_history_and_warns_only_of_a_rollback() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let cluster = ProcessBuilder::default().executors(1).env("RUST_LOG", "info").start().await?;
+            let client = cluster.client(0)?;
+            let lake = Lake { writer: "iceberg", connector: "iceberg", dir: tempfile::tempdir()? };
+            let spec = spec("log", &lake.source("log"), APPEND);
+            // The expiry removes the snapshot of the last append, and the one that added the late rows.
+            for (steps, added, warns) in [
+                ("create_log", 20, false),
+                ("append_late append expire", 13, false),
+                ("append_late", 3, false),
+                ("roll_back", 0, true),
+            ] {
+                for step in steps.split(' ') {
+                    lake.write(step).await?;
+                }
+                let load = client.apply(&spec).await?.remove(0);
+                ensure!(load.rows == Some(added), "{steps}: {load:?}");
+                lake.compare(&client, "log", "log", "true").await?;
+                let log = cluster.log("scheduler-1")?;
+                ensure!(!log.contains("late rows") && log.contains("all rows are read") == warns, "{steps}: {log}");
+            }
+            cluster.stop().await
+        });
+    }
+
+    #[test]
     fn tables_in_a_bucket_and_a_catalog() {
         run(async {
             let _turn = turns::shared().await?;

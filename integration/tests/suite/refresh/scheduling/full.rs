@@ -1,4 +1,6 @@
 //! Refreshes over changes of leader, restarts, and a source that is slow or away.
+mod overwritten;
+
 use std::{fs, ops::Range};
 
 use ancho_common::error::ErrorKind;
