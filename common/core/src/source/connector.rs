@@ -13,6 +13,15 @@ const MAX_BYTES: usize = 64 << 10;
 const SUPPORTED: &str =
     "use file://, s3://, gs://, abfss://, http(s)://, postgres:, mysql:, debezium:, delta_lake: or iceberg:";
 
+/// Connectors of the spec format that Ancho lacks, and what to use instead.
+const ALTERNATIVES: &[(&str, &str)] = &[
+    ("cayenne", "Cayenne tables are created with CREATE TABLE"),
+    ("cdc", "send the changes through `debezium:`, or write them to a log in files with `refresh_mode: changes`"),
+    ("localpod", "use CREATE VIEW on the other dataset, or give this one the same source"),
+    ("mongodb", "write its changes to a log in files; `debezium:` needs events with typed columns"),
+    ("sink", "for a table without a source, use CREATE TABLE"),
+];
+
 impl RemoteKind {
     /// The connector that the value of `from` names, if it is a remote one.
     #[must_use]
@@ -53,13 +62,21 @@ impl SourceSpec {
         }
         let Some(connector) = other_connector(from) else { return Self::read(dataset, problems) };
         let _ = (dataset.get("params"), dataset.get("columns"));
-        problems.add(&dataset.path("from"), format!("the connector `{connector}` is not supported: {SUPPORTED}"));
+        let instead = alternative(connector).unwrap_or(SUPPORTED);
+        problems.add(&dataset.path("from"), format!("the connector `{connector}` is not supported: {instead}"));
         None
     }
 }
 
+fn alternative(connector: &str) -> Option<&'static str> {
+    ALTERNATIVES.iter().find(|(known, _)| *known == connector).map(|(_, instead)| *instead)
+}
+
 /// The name in `connector:table` or `connector.example/path`. URLs and paths are left to [`Location::parse`].
 fn other_connector(from: &str) -> Option<&str> {
+    if alternative(from).is_some() {
+        return Some(from);
+    }
     let (name, rest) = from.split_at(from.find([':', '/'])?);
     let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.'))

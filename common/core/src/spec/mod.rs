@@ -99,7 +99,11 @@ const KINDS: [&str; 2] = ["Cluster", "Spicepod"];
 const VERSIONS: [&str; 5] = ["v1", "1", "v1beta1", "v2", "2"];
 
 /// Top-level keys that the format knows and Ancho does not offer yet.
-const NOT_YET: &[&str] = &["catalogs", "views", "dependencies"];
+const NOT_YET: &[&str] = &["views", "dependencies"];
+
+/// Top-level keys that are not supported, and what to use instead.
+const ALTERNATIVES: &[(&str, &str)] =
+    &[("catalogs", "create Cayenne tables with CREATE TABLE, and declare each table of another catalog as a dataset")];
 
 /// Top-level keys that are accepted with a warning.
 const WITHOUT_EFFECT: [(&str, &str); 2] = [
@@ -168,7 +172,7 @@ impl ClusterSpec {
                 problems.warn(&path, warning);
             }
         }
-        top.finish(NOT_YET, problems);
+        top.finish_with_alternatives(NOT_YET, ALTERNATIVES, problems);
         let warnings = Vec::from_iter(defaults.legacy.then_some(LEGACY_SECTION));
         Some(Self { name, snapshots: defaults.location, datasets, warnings })
     }

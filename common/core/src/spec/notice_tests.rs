@@ -257,3 +257,23 @@ fn the_options_of_a_cold_tier_need_its_location() {
     refused_at(&spec(&format!("{LAKE}, cayenne_datalake_gc_interval_ms: 0")), &path("cayenne_datalake_gc_interval_ms"));
     refused_at(&spec(&format!("{LAKE}, cayenne_datalake_s3_auth: key")), &path("cayenne_datalake_s3_auth"));
 }
+
+#[test]
+fn what_is_not_built_is_refused_at_its_key_with_an_alternative() {
+    let dataset = |from: &str, keys: &str| format!("datasets: [{{name: t, from: '{from}', acceleration: {{{keys}}}}}]");
+    let (from, changes) = ("datasets[0].from", "refresh_mode: changes");
+    for (yaml, path, alternative) in [
+        (dataset("cdc:t", changes), from, "`debezium:`"),
+        (dataset("mongodb:t", changes), from, "`debezium:`"),
+        (dataset("mysql:t", changes), "datasets[0].acceleration.refresh_mode", "`debezium:`"),
+        (dataset("localpod:parent", ""), from, "CREATE VIEW"),
+        (dataset("sink", ""), from, "CREATE TABLE"),
+        (dataset("sink:t", ""), from, "CREATE TABLE"),
+        (dataset("cayenne", ""), from, "CREATE TABLE"),
+        ("{catalogs: [{from: cayenne, name: c}], datasets: []}".to_owned(), "catalogs", "CREATE TABLE"),
+    ] {
+        let problems = ClusterSpec::parse(&yaml).expect_err(&yaml);
+        let is_told = problems.iter().any(|problem| problem.path == path && problem.message.contains(alternative));
+        assert!(is_told, "{yaml}: {problems:?}");
+    }
+}
