@@ -47,7 +47,7 @@ pub struct Changes {
     pub unchanged: Vec<Unchanged>,
 }
 
-/// An item of a change stream. `Changes`, `Truncate` and `Receipt` belong to the next `Commit`.
+/// An item of a change stream. `Changes`, `Truncate`, `Receipt` and `Kept` belong to the next `Commit`.
 #[derive(Debug, Clone)]
 pub enum Event {
     /// At most a few MiB; a large transaction has many.
@@ -56,6 +56,13 @@ pub enum Event {
     Truncate,
     /// The transaction is one of this subscriber's own, and has this [receipt](crate::writes::Receipt).
     Receipt(crate::writes::Receipt),
+    /// Delivered rows that the source had already and did not write again, so that they cause no `Changes`.
+    Kept {
+        /// An entry of the transaction's receipt. Any user of the source can send this event, but none knows an entry.
+        entry: i64,
+        /// The source's rows, as upserts.
+        changes: Changes,
+    },
     /// Ends one or more whole source transactions. Without changes, it reports that the stream has come this far.
     /// In a [`ChangeSource::group`] it ends at most one with changes, so that all streams can stop at the same place.
     Commit {

@@ -8,6 +8,7 @@ mod connection;
 mod copy;
 mod dialect;
 mod error;
+mod kept;
 mod ranges;
 pub(crate) mod replication;
 mod table;

@@ -130,7 +130,7 @@ mod full {
                             lines.push(format!("{operation:?} {id}"));
                         }
                     }
-                    Event::Receipt(receipt) => bail!("{receipt:?}"),
+                    own @ (Event::Receipt(_) | Event::Kept { .. }) => bail!("{own:?}"),
                     Event::Truncate => lines.push("Truncate".to_owned()),
                     Event::Commit { position, .. } => {
                         self.position = position;

@@ -111,7 +111,7 @@ impl Subscription {
                     lines.extend(std::mem::take(&mut open).then(|| "Commit".to_owned()));
                     self.position = position;
                 }
-                Event::Receipt(receipt) => panic!("{}: {receipt:?}", self.name),
+                own @ (Event::Receipt(_) | Event::Kept { .. }) => panic!("{}: {own:?}", self.name),
                 Event::SchemaChanged { detail } => panic!("{}: {detail}", self.name),
             }
         }

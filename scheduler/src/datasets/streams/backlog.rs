@@ -58,6 +58,8 @@ pub(super) struct ChangeSet {
     file: Option<SpillFile>,
     /// The outbox entries that it delivered.
     delivered: Vec<i64>,
+    /// The delivered rows that the source had already, each batch with one of those entries.
+    kept: Vec<(i64, Changes)>,
     /// A statement waits for it to be committed.
     is_awaited: bool,
 }
@@ -92,6 +94,11 @@ impl ChangeSet {
         self.is_awaited |= receipt.entries.is_empty();
         self.bytes += size_of_val(&receipt.entries[..]);
         self.delivered.extend(receipt.entries);
+    }
+
+    pub(super) fn keep(&mut self, entry: i64, changes: Changes) {
+        self.bytes += changes.rows.get_array_memory_size();
+        self.kept.push((entry, changes));
     }
 
     pub(super) fn is_large(&self) -> bool {
@@ -229,6 +236,13 @@ impl Batch {
     /// The outbox entries that its transactions delivered.
     pub(super) fn delivered(&self) -> HashSet<i64> {
         self.transactions.iter().flat_map(|transaction| &transaction.changes.delivered).copied().collect()
+    }
+
+    /// The delivered rows that the source had already, unless it was truncated since. `is_own` checks their entries.
+    pub(super) fn kept(&self, is_own: impl Fn(i64) -> bool) -> Vec<Changes> {
+        let first = self.transactions.iter().rposition(|transaction| transaction.changes.truncates).unwrap_or(0);
+        let kept = self.transactions[first..].iter().flat_map(|transaction| &transaction.changes.kept);
+        kept.filter(|(entry, _)| is_own(*entry)).map(|(_, changes)| changes.clone()).collect()
     }
 
     pub(super) fn oldest_ms(&self) -> Option<u64> {

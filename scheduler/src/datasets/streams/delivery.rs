@@ -21,7 +21,11 @@ use ancho_control::{
 use ancho_frontend::caller::Caller;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use ancho_sources::writes::{Delivery, SourceWriter};
-use arrow::{array::RecordBatch, compute::concat_batches, util::display::array_value_to_string};
+use arrow::{
+    array::{RecordBatch, UInt64Array},
+    compute::{concat_batches, take_record_batch},
+    util::display::array_value_to_string,
+};
 use futures::FutureExt;
 use tokio::time::{Instant, sleep};
 
@@ -48,7 +52,7 @@ const BATCH_BYTES: usize = 32 << 20;
 const ROUND_INTERVAL: Duration = Duration::from_millis(100);
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// A rejected row is sent again after this time, or as soon as it is written again.
+/// A rejected row is sent again after at most this time, or as soon as it is written again.
 const REJECTED_PAUSE: Duration = Duration::from_secs(2);
 /// What the cluster state keeps of rejected keys: how many, and how many bytes of each text.
 const LISTED_KEYS: usize = 100;
@@ -181,12 +185,16 @@ impl Deliverer {
 
     /// The keys of the next batch. Rejected ones come last, so that they hold up no other.
     fn due<'a>(&self, outbox: &'a Outbox) -> Vec<&'a [u8]> {
+        // They are retried together, since rows that exchange unique values are accepted only in one batch.
         let now = Instant::now();
+        let is_overdue =
+            |(key, rejection): (&Vec<u8>, &Rejection)| rejection.retry_at <= now && outbox.pending.contains_key(key);
+        let retries = self.rejected.iter().any(is_overdue);
         let mut due: Vec<(Option<Instant>, i64, &[u8])> = Vec::new();
         for (key, pending) in &outbox.pending {
             let rejection = self.rejected.get(key).filter(|rejection| rejection.entries == pending.entries.len());
             let retry_at = rejection.map(|rejection| rejection.retry_at);
-            if retry_at.is_none_or(|at| at <= now) {
+            if retry_at.is_none() || retries {
                 // Entries are random, so every key gets its turn.
                 due.push((retry_at, pending.entries.first().copied().unwrap_or(0), key.as_slice()));
             }
@@ -244,17 +252,22 @@ async fn prepare(attempt: &Attempt, table: &Arc<Table>, outbox: &Outbox, due: &[
     for due in due.chunks(LOOKUP_KEYS) {
         let stored = keys.look_up(attempt, table, due).await?;
         let stored_keys = keys.of_rows(&stored)?;
-        let found: HashSet<&[u8]> = listed(&stored_keys).into_iter().collect();
-        for key in due.iter().copied().filter(|key| !found.contains(key)) {
-            if is_complete && outbox.pending.get(key).is_some_and(|pending| pending.was_deleted) {
+        let found: HashMap<&[u8], u64> = listed(&stored_keys).into_iter().zip(0..).collect();
+        // The source may give up before the last row, so the order of the keys is kept.
+        let mut places = Vec::new();
+        for key in due.iter().copied() {
+            if let Some(place) = found.get(key) {
+                places.push(*place);
+                upserted.push(key.to_vec());
+            } else if is_complete && outbox.pending.get(key).is_some_and(|pending| pending.was_deleted) {
                 deleted.push(key);
             } else {
                 lost.push(key.to_vec());
             }
         }
-        upserted.extend(stored_keys.iter().map(|key| key.data().to_vec()));
         bytes += stored.get_array_memory_size();
-        rows.push(stored.project(&Vec::from_iter(0..own.len())).map_err(failed)?);
+        let stored = stored.project(&Vec::from_iter(0..own.len())).map_err(failed)?;
+        rows.push(take_record_batch(&stored, &UInt64Array::from(places)).map_err(failed)?);
         if bytes >= BATCH_BYTES {
             break;
         }

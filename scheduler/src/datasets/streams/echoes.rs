@@ -2,7 +2,8 @@
 //!
 //! A key with a pending write keeps its row: the source gets that row later, and its echo is then the last change. The
 //! entries of a receipt are removed in the commit that applies its echo. A change that equals the stored row is dropped,
-//! so that an echo conflicts with no statement.
+//! so that an echo conflicts with no statement. A write that the source skips as redundant has no echo, so the stream
+//! carries the source's row instead.
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
@@ -51,6 +52,10 @@ pub(super) async fn stage(
     let outbox = &Box::pin(read).await?;
     let mut steps: Vec<Step<'_>> = batch.truncates().then_some(Step::Truncate).into_iter().collect();
     steps.extend(batch.pieces(PIECE_BYTES).into_iter().map(Step::Apply));
+    let kept = batch.kept(|entry| outbox.is_delivered(entry));
+    if !kept.is_empty() {
+        steps.push(Step::Keep(kept));
+    }
     steps.push(Step::Settle);
     let mut unechoed = outbox.settled.clone();
     for step in &steps {
@@ -61,6 +66,7 @@ pub(super) async fn stage(
             match step {
                 Step::Truncate => Box::pin(stage.truncate()).await.map(|()| Ok(Vec::new())),
                 Step::Apply(piece) => Box::pin(stage.apply(piece)).await,
+                Step::Keep(kept) => Box::pin(stage.keep(kept, keys)).await.map(Ok),
                 Step::Settle => Box::pin(stage.settle(keys)).await.map(|()| Ok(Vec::new())),
             }
         });
@@ -81,6 +87,7 @@ pub(super) fn as_conflict(error: Error) -> Error {
 enum Step<'a> {
     Truncate,
     Apply(Vec<&'a Chunk>),
+    Keep(Vec<Changes>),
     Settle,
 }
 
@@ -146,6 +153,20 @@ impl Stage<'_> {
         write.finish().await?;
         let echoed = changed.into_iter().filter(|key| self.outbox.settled.contains(*key));
         Ok(Ok(echoed.map(<[u8]>::to_vec).collect()))
+    }
+
+    /// Stores the rows that the source kept, as it spells them, and returns their keys. A key with a newer write or with a
+    /// change in this batch is not among `unechoed`, and is left alone.
+    async fn keep(&self, kept: &[Changes], unechoed: &HashSet<Vec<u8>>) -> PlanResult<Vec<Vec<u8>>> {
+        let changes = merge::concat(kept.to_vec(), &self.table.schema.0)?;
+        let mut merged = Merged::new(&changes, self.keys.columns())?;
+        merged.skip(|key| !unechoed.contains(key))?;
+        let rows = merged.upserts()?;
+        let mut write = self.transaction.write_unique(self.state, &self.table)?;
+        self.replace(&mut write, &rows).await?;
+        write.finish().await?;
+        let keys = self.keys.of_rows(&rows)?;
+        Ok(listed(&keys).into_iter().map(<[u8]>::to_vec).collect())
     }
 
     /// Puts rows in the place of the stored ones that differ from them.

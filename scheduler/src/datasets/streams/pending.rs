@@ -84,6 +84,11 @@ impl Outbox {
         !self.delivered.is_empty()
     }
 
+    /// Whether this is one of them.
+    pub(super) fn is_delivered(&self, entry: i64) -> bool {
+        self.delivered.iter().any(|batch| batch.column(ID_COLUMN).as_primitive::<Int64Type>().values().contains(&entry))
+    }
+
     pub(super) fn keys(&self) -> usize {
         self.pending.len() + self.settled.len()
     }

@@ -67,6 +67,7 @@ impl Reader {
                 }
                 Some(Event::Truncate) => open.truncate(),
                 Some(Event::Receipt(receipt)) => open.acknowledge(receipt),
+                Some(Event::Kept { entry, changes }) => open.keep(entry, changes),
                 Some(Event::Commit { position, source_time_ms }) => {
                     let time_ms = source_time_ms.and_then(|ms| u64::try_from(ms).ok()).unwrap_or_else(now_ms);
                     self.backlog.lock().push(std::mem::take(&mut open), position, time_ms);

@@ -50,7 +50,7 @@ impl History {
             match stream.next().await? {
                 Event::Changes(changes) => history.push(&mut file, &changes)?,
                 Event::Truncate => history.truncated = history.chunks.len(),
-                Event::Receipt(_) => {}
+                Event::Receipt(_) | Event::Kept { .. } => {}
                 Event::Commit { position, .. } => return Ok((history, position)),
                 Event::SchemaChanged { detail } => {
                     return Err(Error::unavailable(format!("the source changed while it was read: {detail}")));

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     changes::{Changes, Event, Followed, Operation, Unchanged},
-    postgres::{catalog::Description, column::ColumnBuilder},
+    postgres::{catalog::Description, column::ColumnBuilder, kept},
     writes::Receipt,
 };
 
@@ -45,6 +45,10 @@ enum Pending {
     },
     Truncate,
     Receipt(Receipt),
+    Kept {
+        entry: i64,
+        changes: Changes,
+    },
     /// It has a time if it ends changes.
     Commit {
         end: Lsn,
@@ -61,6 +65,7 @@ pub(super) struct Decoder {
     all_columns: Option<Vec<String>>,
     schema: SchemaRef,
     outputs: Vec<Output>,
+    kept: kept::Decoder,
     /// How many columns the last `Relation` message had.
     width: Option<usize>,
     /// The position of the last commit or progress.
@@ -79,7 +84,7 @@ impl Decoder {
         {
             return Err(Error::invalid("`refresh_mode: changes` needs a key among the selected columns").into());
         }
-        let (mut outputs, mut fields) = (Vec::new(), Vec::new());
+        let (mut outputs, mut fields, mut types) = (Vec::new(), Vec::new(), Vec::new());
         for field in followed.schema.fields() {
             let name = field.name();
             let column = table.columns.iter().find(|column| column.name == *name).ok_or_else(|| dropped(name))?;
@@ -89,22 +94,26 @@ impl Decoder {
                 );
             }
             let pg_type = column.pg_type.as_ref().filter(|pg_type| pg_type.data_type() == *field.data_type());
+            let pg_type = pg_type.ok_or_else(|| retyped(name))?;
+            types.push((column.type_oid, pg_type.clone()));
             outputs.push(Output {
                 name: name.clone(),
                 type_oid: column.type_oid,
                 type_modifier: column.type_modifier,
                 is_key: followed.primary_key.contains(name),
                 place: 0,
-                builder: ColumnBuilder::new(name, pg_type.ok_or_else(|| retyped(name))?),
+                builder: ColumnBuilder::new(name, pg_type),
             });
             fields.push(Field::new(name, field.data_type().clone(), true));
         }
+        let schema = Arc::new(Schema::new(fields));
         Ok(Self {
             table: table.oid,
             partitioned: table.kind == 'p',
             subscriber: None,
             all_columns: followed.all_columns.then(|| table.columns.iter().map(|c| c.name.clone()).collect()),
-            schema: Arc::new(Schema::new(fields)),
+            kept: kept::Decoder { schema: Arc::clone(&schema), types },
+            schema,
             outputs,
             width: None,
             token,
@@ -160,6 +169,15 @@ impl Decoder {
                 self.bytes += content.len();
                 self.pending.push(Pending::Receipt(Receipt::decode(content)));
             }
+            Message::Emitted { prefix, content }
+                if self.subscriber.as_deref().is_some_and(|subscriber| kept::prefix(subscriber) == prefix) =>
+            {
+                if let Some((entry, changes)) = self.kept.decode(content) {
+                    self.transaction = Some(true);
+                    self.bytes += content.len();
+                    self.pending.push(Pending::Kept { entry, changes });
+                }
+            }
             // A publication that the user named can have other tables.
             _ => {}
         }
@@ -181,6 +199,7 @@ impl Decoder {
             }
             Pending::Truncate => Event::Truncate,
             Pending::Receipt(receipt) => Event::Receipt(receipt),
+            Pending::Kept { entry, changes } => Event::Kept { entry, changes },
             Pending::Commit { end, time_ms } => {
                 Event::Commit { position: Token { lsn: end, ..token }.position(), source_time_ms: time_ms }
             }

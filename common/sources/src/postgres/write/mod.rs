@@ -1,9 +1,10 @@
 //! Writes to a table. What has been written is recorded in the same transaction, in the table `ancho_writes` of its schema:
 //! a row for each subscriber with its last batch, and a row for each statement that was written through.
+mod accepted;
+mod order;
 mod statement;
 mod text;
-
-use std::ops::Range;
+mod unique;
 
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
@@ -12,13 +13,21 @@ use ancho_common::{
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use postgres_protocol::escape::escape_identifier;
-use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{
+    Row,
+    types::{ToSql, Type},
+};
 
-use self::statement::{Action, Statement};
+use self::{
+    accepted::Rows,
+    statement::{Action, Statement},
+    text::Texts,
+};
 use super::{
-    catalog::{Description, describe, get, rows_of},
+    catalog::{Description, describe, get},
     connection::{Connection, connect, timed},
     error::of_client,
+    kept,
 };
 use crate::writes::{Delivered, Delivery, LastBatch, Receipt, RowChanges, SourceWriter, Staged};
 
@@ -28,13 +37,8 @@ const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeou
     SET LOCAL extra_float_digits = 3; \
     SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 const EMIT: &str = "SELECT (pg_catalog.pg_logical_emit_message(true, $1, $2) - '0/0')::int8";
-const ALWAYS_IDENTITY: &str =
-    "SELECT attname::text FROM pg_attribute WHERE attrelid = $1 AND attidentity = 'a' AND NOT attisdropped";
-const SKIPPED: &str = "a trigger of the source skipped the row, or it would set a column that is GENERATED ALWAYS";
 /// Rows of one statement of a write-through.
 const STATEMENT_ROWS: usize = 10_000;
-/// The search for rejected rows ends after so many failed statements in a batch. Later batches go on with it.
-const MAX_FAILURES: usize = 128;
 /// One in so many write-throughs deletes the records of old ones.
 const CLEAN_ONE_IN: u32 = 100;
 
@@ -85,8 +89,7 @@ impl Writer {
             Ok(values) => values,
             Err(error) => return Ok(Err(error)),
         };
-        let parameters: Vec<(&(dyn ToSql + Sync), Type)> =
-            values.iter().map(|column| (column as &(dyn ToSql + Sync), Type::TEXT_ARRAY)).collect();
+        let parameters = typed(&values);
         let executed = async {
             match self.connection.execute_typed(&statement.sql, &parameters).await {
                 Ok(count) => Ok(Ok(usize::try_from(count).unwrap_or(usize::MAX))),
@@ -96,58 +99,31 @@ impl Writer {
         timed(executed).await
     }
 
-    /// Applies the rows that the source accepts, halving what it rejects. Returns the ranges that it took.
-    async fn apply_accepted(
-        &self,
-        (action, key, rows): (Action<'_>, &[String], &RecordBatch),
-        first_number: usize,
-        rejected: &mut Vec<(usize, String)>,
-    ) -> Result<Vec<Range<usize>>> {
-        let (mut accepted, mut failures) = (Vec::new(), 0);
-        if rows.num_rows() == 0 {
-            return Ok(accepted);
-        }
-        let prepared = |action| Statement::new(&self.table, action, key, rows.schema_ref());
-        let (statement, is_delete) = (prepared(action)?, action == Action::Delete);
-        let numbers = |range: &Range<usize>| first_number + range.start..first_number + range.end;
-        let mut open: Vec<Range<usize>> = std::iter::once(0..rows.num_rows()).collect();
-        while let Some(range) = open.pop().filter(|_| failures < MAX_FAILURES) {
-            let part = rows.slice(range.start, range.len());
-            let cause = match self.execute(&statement, &part).await? {
-                Ok(count) if count == range.len() => None,
-                // The row may be gone already. If a trigger updated it instead, the stream brings it back.
-                Ok(_) if is_delete => {
-                    let kept = self.execute(&prepared(Action::FindUntouched)?, &part).await??;
-                    (kept > 0).then(|| SKIPPED.to_owned())
-                }
-                Ok(_) => Some(SKIPPED.to_owned()),
-                Err(error) => Some(error.message),
-            };
-            let Some(cause) = cause else {
-                self.run("RELEASE part; SAVEPOINT part").await?;
-                accepted.push(numbers(&range));
-                continue;
-            };
-            self.run("ROLLBACK TO part").await?;
-            failures += 1;
-            if range.len() == 1 && is_delete && self.is_impossible(&prepared(Action::Convert)?, &part).await? {
-                accepted.push(numbers(&range));
-            } else if range.len() == 1 {
-                rejected.push((first_number + range.start, cause));
-            } else {
-                let middle = range.start + range.len() / 2;
-                open.extend([middle..range.end, range.start..middle]);
+    /// As [`execute`](Self::execute), with the rows that it returns.
+    async fn query(&self, statement: &Statement, rows: &RecordBatch) -> Result<Result<Vec<Row>>> {
+        let values = match statement.parameters(rows) {
+            Ok(values) => values,
+            Err(error) => return Ok(Err(error)),
+        };
+        let parameters = typed(&values);
+        let queried = async {
+            match self.connection.query_typed(&statement.sql, &parameters).await {
+                Ok(found) => Ok(Ok(found)),
+                Err(error) => rejection(error).map(Err),
             }
-        }
-        Ok(accepted)
+        };
+        timed(queried).await
     }
 
-    /// Whether no row of the source can have a key, which is not of the column's type.
-    async fn is_impossible(&self, conversion: &Statement, key: &RecordBatch) -> Result<bool> {
-        let Err(error) = self.execute(conversion, key).await? else { return Ok(false) };
-        self.run("ROLLBACK TO part").await?;
-        // Stored rows need not meet the check of a domain.
-        Ok(error.condition != Some(Condition::CheckViolation))
+    /// Runs a statement that checks deferred constraints. The inner error is one that rows caused.
+    async fn try_run(&self, sql: &str) -> Result<Result<()>> {
+        let ran = async {
+            match self.connection.batch_execute(sql).await {
+                Ok(()) => Ok(Ok(())),
+                Err(error) => rejection(error).map(Err),
+            }
+        };
+        timed(ran).await
     }
 
     /// Applies all rows, and returns how many of them concerned no row of the source.
@@ -180,9 +156,9 @@ impl Writer {
     }
 
     /// Returns the position of the message in the log.
-    async fn emit(&self, subscriber: &str, receipt: &[u8]) -> Result<u64> {
+    async fn emit(&self, prefix: &str, content: &[u8]) -> Result<u64> {
         let row =
-            timed(self.connection.query_typed_one(EMIT, &[(&subscriber, Type::TEXT), (&receipt, Type::BYTEA)])).await?;
+            timed(self.connection.query_typed_one(EMIT, &[(&prefix, Type::TEXT), (&content, Type::BYTEA)])).await?;
         Ok(get::<i64>(&row, 0)?.unsigned_abs())
     }
 }
@@ -209,22 +185,22 @@ impl SourceWriter for Writer {
         {
             return Err(Error::conflict("another batch was delivered meanwhile"));
         }
-        let fixed = rows_of(&self.connection, ALWAYS_IDENTITY, self.table.oid).await?;
-        let fixed: Vec<String> = fixed.iter().map(|row| get(row, 0)).collect::<Result<_>>()?;
         self.run("SAVEPOINT part").await?;
-        let mut rejected = Vec::new();
-        let mut accepted = self.apply_accepted((Action::Delete, key.as_slice(), deletes), 0, &mut rejected).await?;
-        let upserting = self.apply_accepted(
-            (Action::Upsert { fixed: &fixed }, key.as_slice(), upserts),
-            deletes.num_rows(),
-            &mut rejected,
-        );
-        accepted.extend(upserting.await?);
-        let settled = accepted.into_iter().flatten().filter_map(|row| entries.get(row)).flatten();
+        let deleted = Box::pin(Rows::new(self, key, deletes).delete()).await?;
+        let upserted = Box::pin(Rows::new(self, key, upserts).upsert()).await?;
+        let (mut accepted, mut rejected) = (Vec::<usize>::new(), Vec::<(usize, String)>::new());
+        for (first, outcome) in [(0, &deleted), (deletes.num_rows(), &upserted)] {
+            accepted.extend(outcome.accepted.iter().map(|row| first + row));
+            rejected.extend(outcome.rejected.iter().map(|(row, error)| (first + row, error.message.clone())));
+        }
+        let settled = accepted.into_iter().filter_map(|row| entries.get(row)).flatten();
         let receipt = Receipt { entries: settled.copied().collect() };
-        if receipt.entries.is_empty() {
+        let Some(entry) = receipt.entries.first().copied() else {
             self.run("ROLLBACK").await?;
             return Ok(Delivered { receipt, rejected });
+        };
+        for message in kept::encode(entry, &upserted.kept) {
+            self.emit(&kept::prefix(subscriber), &message).await?;
         }
         let (encoded, record) = (receipt.encode(), format!("UPDATE {records} SET receipt = $2 WHERE id = $1"));
         timed(self.connection.execute_typed(&record, &[(&subscriber, Type::TEXT), (&encoded, Type::BYTEA)])).await?;
@@ -269,13 +245,7 @@ impl SourceWriter for Writer {
     }
 
     async fn commit(&self) -> Result<()> {
-        let committed = async {
-            match self.connection.batch_execute("COMMIT").await {
-                Ok(()) => Ok(Ok(())),
-                Err(error) => rejection(error).map(Err),
-            }
-        };
-        timed(committed).await.map_err(|error| Error::unknown(error.message))?
+        self.try_run("COMMIT").await.map_err(|error| Error::unknown(error.message))?
     }
 
     async fn was_committed(&self, request: &str) -> Result<bool> {
@@ -287,6 +257,10 @@ impl SourceWriter for Writer {
     async fn mark(&self, subscriber: &str) -> Result<u64> {
         self.emit(subscriber, &[]).await
     }
+}
+
+fn typed(values: &[Texts]) -> Vec<(&(dyn ToSql + Sync), Type)> {
+    values.iter().map(|column| (column as &(dyn ToSql + Sync), Type::TEXT_ARRAY)).collect()
 }
 
 /// Ancho's error if the server rejects rows. Any other failure is passed on.

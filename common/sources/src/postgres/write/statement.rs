@@ -3,7 +3,10 @@ use ancho_common::error::{Error, Result};
 use arrow::{array::RecordBatch, datatypes::Schema};
 use postgres_protocol::escape::escape_identifier;
 
-use super::text::{Texts, texts};
+use super::{
+    text::{Texts, texts},
+    unique::UniqueIndex,
+};
 use crate::postgres::{
     catalog::{Column, Description},
     types::PgType,
@@ -20,11 +23,18 @@ pub(super) enum Action<'a> {
     /// Skips the keys that exist.
     InsertNew,
     /// Updates the rows that exist and inserts the others. It skips a row that would change one of these columns.
+    /// For each row that is not skipped it returns NULL, or the stored row as a binary record if that is equal and was
+    /// not updated.
     Upsert {
         fixed: &'a [String],
     },
     /// Finds the stored rows with these keys that this transaction has not changed.
     FindUntouched,
+    /// Pairs the position of each row, from 0, with those of the others whose stored rows have its value of the index.
+    FindHolders(&'a UniqueIndex),
+    SetNull {
+        column: &'a str,
+    },
     /// Only converts the values to the types of their columns.
     Convert,
 }
@@ -46,6 +56,8 @@ struct Given {
     cast: String,
     /// Equal values can print differently.
     is_numeric: bool,
+    /// The stored value has padding that the given one may lack.
+    is_padded: bool,
     value: String,
 }
 
@@ -64,12 +76,13 @@ impl Statement {
                 is_key: key.contains(name),
                 is_fixed: matches!(action, Action::Upsert { fixed } if fixed.contains(name)),
                 is_numeric: matches!(element(pg_type).0, PgType::Numeric { .. }),
+                is_padded: *element(pg_type).0 == PgType::Char,
                 value: format!("v.c{index}{cast}"),
                 cast,
             });
             types.push(pg_type.clone());
         }
-        Ok(Self { sql: sql(&table.qualified_name(), action, key, &given), types })
+        Ok(Self { sql: sql(table, action, key, &given), types })
     }
 
     /// The parameters for rows that have its columns.
@@ -79,7 +92,8 @@ impl Statement {
     }
 }
 
-fn sql(table: &str, action: Action<'_>, key: &[String], given: &[Given]) -> String {
+fn sql(described: &Description, action: Action<'_>, key: &[String], given: &[Given]) -> String {
+    let table = described.qualified_name();
     let list = |wanted: &dyn Fn(&Given) -> bool, text: &dyn Fn(&Given) -> String, between: &str| {
         given.iter().filter(|column| wanted(column)).map(text).collect::<Vec<_>>().join(between)
     };
@@ -95,16 +109,7 @@ fn sql(table: &str, action: Action<'_>, key: &[String], given: &[Given]) -> Stri
         |overriding: &str| format!("INSERT INTO {table} AS t ({names}){overriding} SELECT {values} FROM {rows}");
     match action {
         Action::LockEqual => {
-            // Not every type has an equality operator, and some operators ignore case or padding. A cast to text would
-            // keep the declaration of an XML document, which the server does not send.
-            let same = |c: &Given| match c.is_numeric {
-                true => format!(" AND t.{}{} IS NOT DISTINCT FROM {}", c.name, c.cast, c.value),
-                false => format!(
-                    " AND pg_catalog.format('%L', t.{}{}) = pg_catalog.format('%L', {})",
-                    c.name, c.cast, c.value
-                ),
-            };
-            let same_values = list(&|c| !c.is_key, &same, "");
+            let same_values = list(&|c| !c.is_key, &|c| same_value(c, c.is_numeric), "");
             format!("SELECT FROM {table} AS t, {rows} WHERE {same_key}{same_values} FOR NO KEY UPDATE OF t")
         }
         Action::Delete => format!("DELETE FROM {table} AS t USING {rows} WHERE {same_key}"),
@@ -125,27 +130,77 @@ fn sql(table: &str, action: Action<'_>, key: &[String], given: &[Given]) -> Stri
                 _ => format!("{} = {}", c.name, c.value),
             };
             let (set, insert) = (list(&is_set, &assigned, ", "), insert(" OVERRIDING SYSTEM VALUE"));
-            if set.is_empty() {
-                return format!("{insert} ON CONFLICT ({key}) DO NOTHING");
-            }
             let is_kept = |c: &Given| c.is_fixed && !c.is_key;
             let kept = list(&is_kept, &|c| format!(" AND t.{} = {}", c.name, c.value), "");
             let kept_again = list(&is_kept, &|c| format!(" AND t.{0} = EXCLUDED.{0}", c.name), "");
             let set_again = list(&is_set, &|c| format!("{0} = EXCLUDED.{0}", c.name), ", ");
+            let (update, on_conflict) = match set.is_empty() {
+                true => ("SELECT 0 AS n WHERE false".to_owned(), "DO NOTHING".to_owned()),
+                false => (
+                    format!("UPDATE {table} AS t SET {set} FROM {rows} WHERE {same_key}{kept} RETURNING v.n"),
+                    format!("DO UPDATE SET {set_again} WHERE true{kept_again}"),
+                ),
+            };
+            let stored = list(&|_| true, &|c| format!("t.{}", c.name), ", ");
+            let same_values = list(&|c| !c.is_key, &|c| same_value(c, c.is_numeric || c.is_padded), "");
             // The INSERT alone would run insert triggers on the rows that exist, and check NOT NULL in the columns that
             // the dataset lacks. Its conflict clause is for a row that was inserted meanwhile. The limit keeps the
             // planner's estimate small enough for a hash table.
+            let not_in = |part: &str| format!("v.n NOT IN (SELECT n FROM {part} LIMIT pg_catalog.cardinality($1))");
+            let (not_updated, not_skipped) = (not_in("updated"), not_in("skipped"));
             format!(
-                "WITH updated AS (UPDATE {table} AS t SET {set} FROM {rows} WHERE {same_key}{kept} RETURNING v.n), \
-                 inserted AS ({insert} WHERE v.n NOT IN (SELECT n FROM updated LIMIT pg_catalog.cardinality($1)) \
-                 ON CONFLICT ({key}) DO UPDATE SET {set_again} WHERE true{kept_again} RETURNING 1) \
-                 SELECT FROM updated UNION ALL SELECT FROM inserted"
+                "WITH updated AS ({update}), \
+                 skipped AS (SELECT v.n, CASE WHEN true{same_values} THEN pg_catalog.record_send(ROW({stored})) END AS r \
+                 FROM {table} AS t, {rows} WHERE {not_updated} AND {same_key} FOR NO KEY UPDATE OF t), \
+                 inserted AS ({insert} WHERE {not_updated} AND {not_skipped} \
+                 ON CONFLICT ({key}) {on_conflict} RETURNING 1) \
+                 SELECT NULL::bytea FROM updated UNION ALL SELECT r FROM skipped WHERE r IS NOT NULL \
+                 UNION ALL SELECT NULL FROM inserted"
             )
+        }
+        Action::FindHolders(index) => {
+            let column = |column: &Column| {
+                let name = escape_identifier(&column.name);
+                match given.iter().find(|c| c.name == name) {
+                    Some(c) => format!("{} AS {name}", c.value),
+                    None => format!("t.{name}"),
+                }
+            };
+            let written = described.columns.iter().map(column).collect::<Vec<_>>().join(", ");
+            let names = (0..index.expressions.len()).map(|number| format!("e{number}")).collect::<Vec<_>>().join(", ");
+            let (expressions, predicate) = (index.expressions.join(", "), &index.predicate);
+            // No column of a table can have the name `ctid`.
+            let indexed = |columns: &str, join: &str| {
+                format!(
+                    "(SELECT ctid, {expressions} FROM (SELECT v.n - 1 AS ctid, {columns} FROM {rows} \
+                     {join} {table} AS t ON {same_key}) AS r WHERE {predicate})"
+                )
+            };
+            let (wanted, held) = (indexed(&written, "LEFT JOIN"), indexed("t.*", "JOIN"));
+            format!(
+                "SELECT w.n, h.n FROM {wanted} AS w (n, {names}) JOIN {held} AS h (n, {names}) USING ({names}) \
+                 WHERE w.n <> h.n"
+            )
+        }
+        Action::SetNull { column } => {
+            format!("UPDATE {table} AS t SET {} = NULL FROM {rows} WHERE {same_key}", escape_identifier(column))
         }
         Action::FindUntouched => {
             format!("SELECT FROM {table} AS t, {rows} WHERE {same_key} AND pg_catalog.age(t.xmin) > 0")
         }
         Action::Convert => format!("SELECT {values} FROM {rows}"),
+    }
+}
+
+/// A further condition: the stored value is the given one, by its type's operator or else by its text.
+///
+/// Not every type has an equality operator, and some operators ignore case or padding. A cast to text would keep the
+/// declaration of an XML document, which the server does not send.
+fn same_value(column: &Given, by_operator: bool) -> String {
+    let Given { name, cast, value, .. } = column;
+    match by_operator {
+        true => format!(" AND t.{name}{cast} IS NOT DISTINCT FROM {value}"),
+        false => format!(" AND pg_catalog.format('%L', t.{name}{cast}) = pg_catalog.format('%L', {value})"),
     }
 }
 
