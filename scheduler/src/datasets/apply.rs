@@ -13,7 +13,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, Dataset, NewTable, Partition, Table, TableName, alter::adjusted},
+    state::{ClusterState, Command, Dataset, NewTable, Table, TableName, alter::adjusted},
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::definition::new_table;
@@ -32,6 +32,7 @@ use super::{
     decision::{Change, Request, is_disabled, loads_alike, stores_rows},
     indexes,
     load::Load,
+    local_writes,
     mirror::policy_of,
     origin::Origin,
     pool, retention,
@@ -79,7 +80,6 @@ impl<'a> Applier<'a> {
         let state = self.engine.node().linearizable().await?;
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
-        warnings.extend(spec.datasets.iter().filter_map(|dataset| discarded_writes(&state, dataset)));
         drop(state);
         warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
         for warning in &warnings {
@@ -87,10 +87,17 @@ impl<'a> Applier<'a> {
         }
         let mut changes = Vec::new();
         for dataset in &spec.datasets {
+            let former = self.engine.node().state().table(&TableName::public(&dataset.name)).cloned();
             let work = Box::pin(self.dataset(dataset, false));
             let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
-            changes.push(applied.unwrap_or_else(|error| failed(dataset, &error)));
+            let change = applied.unwrap_or_else(|error| failed(dataset, &error));
+            let action = change["action"].as_str().unwrap_or_default();
+            if let Some(warning) = former.and_then(|table| local_writes::warning(&table, dataset, action)) {
+                tracing::warn!("{warning}");
+                warnings.push(warning);
+            }
+            changes.push(change);
         }
         Ok(json!({ "changes": changes, "warnings": warnings, "location": new_location }))
     }
@@ -382,22 +389,6 @@ impl<'a> Applier<'a> {
         let id = load.id();
         load.run(load_rows(id)).await
     }
-}
-
-/// A warning for a dataset that statements have written to since its last load, if the next one discards that.
-fn discarded_writes(state: &ClusterState, spec: &DatasetSpec) -> Option<String> {
-    let table = state.table(&TableName::public(&spec.name))?;
-    let loaded = table.dataset.as_ref().filter(|dataset| dataset.refreshed_at_ms.is_some())?;
-    let is_written =
-        |partition: &Partition| partition.commits.last().is_some_and(|c| c.table_version > loaded.loaded_version);
-    let is_full = [loaded.refresh_mode.as_str(), spec.acceleration.refresh_mode.as_str()] == ["full"; 2];
-    (is_full && table.partitions.values().any(is_written)).then(|| {
-        format!(
-            "dataset {}: it was written to since its last load, and a refresh discards what was written; copy the rows \
-             with CREATE TABLE … AS to keep them, or set `access: read` to refuse writes",
-            spec.name
-        )
-    })
 }
 
 /// The rows of a table that keeps its columns although its source has others.

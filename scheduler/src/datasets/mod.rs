@@ -9,6 +9,7 @@
 //! * [`mirror`] – datasets that show another cluster's snapshots; [`mirroring`] and `mirrors` poll for new ones,
 //!   and `notifications` receives the S3 events that announce them
 //! * `indexes` – those that a dataset takes from its source
+//! * `local_writes` – the warning for writes that an apply or a refresh discards
 //! * `pool` – the threads that loads run on
 //! * `pinning` – datasets that show an older snapshot
 //! * `refresher` – runs refreshes on a schedule and on demand, and reports on them
@@ -25,6 +26,7 @@ mod decision;
 pub(crate) mod federation;
 mod indexes;
 mod load;
+mod local_writes;
 pub mod mirror;
 pub mod mirroring;
 mod mirrors;
