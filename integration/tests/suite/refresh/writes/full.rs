@@ -1,5 +1,8 @@
 //! Writes to a source that is down, rejects rows, changes its columns, or is written to at the same time.
+mod discarded;
+mod redundant;
 mod rules;
+mod unique;
 
 use std::{collections::BTreeMap, sync::Arc};
 
