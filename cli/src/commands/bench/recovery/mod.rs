@@ -155,6 +155,8 @@ impl Loaded {
         // The kernel forgets the peak so far.
         fs::write(format!("/proc/{survivor}/clear_refs"), "5")?;
         let before = peak_bytes(survivor)?;
+        // Polling takes CPU time from the restore, which cannot beat the plain download.
+        tokio::time::sleep(copy).await;
         self.wait(Duration::from_millis(10), |status| status.unassigned() == 0).await?;
         let (restore, grown) = (killed.elapsed() - detected, peak_bytes(survivor)? - before);
         load.everything.check(&mut self.sql).await?;
