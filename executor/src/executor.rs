@@ -222,6 +222,7 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());
     let worker = cluster_worker(host, Arc::clone(running.host.cluster()), runtime, queries);

@@ -4,6 +4,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
+use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
 use datafusion::physical_plan::ExecutionPlan;
 use parking_lot::Mutex;
@@ -11,7 +15,7 @@ use tokio::runtime::Handle;
 
 use super::AggregateRequest;
 use super::exec::AggregateScanExec;
-use super::view::{Budget, Counts, View};
+use super::view::{Budget, Counts, View, ViewFile};
 use crate::error::{Error, Result};
 use crate::partition::pin::PinnedVersion;
 use crate::partition::{Inner, Partition};
@@ -26,6 +30,8 @@ const EVICTABLE_AFTER: Duration = Duration::from_secs(60);
 const UPKEEP_FOR: Duration = Duration::from_secs(3600);
 /// Writes within this time share one round of upkeep.
 const UPKEEP_PAUSE: Duration = Duration::from_millis(10);
+/// Most rows without a state that [`AggregateCache::get`] scans: those of recent writes.
+const MAX_SCANNED_ROWS: u64 = 65_536;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A bounded cache of partial aggregates. Cloning gives another handle to the same cache.
@@ -78,6 +84,40 @@ impl AggregateCache {
         request: &AggregateRequest,
         streams: usize,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        let (files, schema) = self.files(pins, request)?;
+        let budget = Arc::clone(&self.0);
+        Ok(Arc::new(AggregateScanExec::new(schema, files, streams, budget)))
+    }
+
+    /// The groups that [`scan`](Self::scan) returns, at once. `None` if they take more than `max_bytes`, or if many
+    /// rows must be scanned first.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan), and those of reading files.
+    pub async fn get(
+        &self,
+        pins: &[PinnedVersion],
+        request: &AggregateRequest,
+        max_bytes: usize,
+    ) -> Result<Option<RecordBatch>> {
+        let (files, schema) = self.files(pins, request)?;
+        if files.iter().map(ViewFile::rows_to_scan).sum::<u64>() > MAX_SCANNED_ROWS {
+            return Ok(None);
+        }
+        let (mut batches, mut bytes, counts) = (Vec::with_capacity(files.len()), 0, Counts::default());
+        for file in files {
+            let Some(batch) = file.compute(self.0.as_ref(), &counts).await? else { return Ok(None) };
+            bytes += batch.get_array_memory_size();
+            if bytes > max_bytes {
+                return Ok(None);
+            }
+            batches.push(batch);
+        }
+        Ok(Some(concat_batches(&schema, &batches).map_err(DataFusionError::from)?))
+    }
+
+    /// The files of these versions, and the columns of their groups.
+    fn files(&self, pins: &[PinnedVersion], request: &AggregateRequest) -> Result<(Vec<ViewFile>, SchemaRef)> {
         let (mut files, mut schema) = (Vec::new(), None);
         for pin in pins {
             if pin.schema() != pins[0].schema() {
@@ -87,8 +127,7 @@ impl AggregateCache {
             files.extend(view.files(pin));
             schema = Some(Arc::clone(&view.layout.output));
         }
-        let budget = Arc::clone(&self.0);
-        Ok(Arc::new(AggregateScanExec::new(schema.ok_or(Error::NoPartition)?, files, streams, budget)))
+        Ok((files, schema.ok_or(Error::NoPartition)?))
     }
 
     /// Brings the aggregates that queries read up to the partition's newest version, in the background. After

@@ -173,6 +173,11 @@ impl ViewFile {
         is_same.then(|| state.groups.batch.clone())
     }
 
+    /// Its rows, if it has no state to start from.
+    pub(super) fn rows_to_scan(&self) -> u64 {
+        if self.kept().is_some() { 0 } else { self.entry().rows() }
+    }
+
     /// Whether to compute its state before a query asks. Only queries download cold files.
     pub(super) fn needs_upkeep(&self) -> bool {
         let is_wanted = matches!(*self.slot.entry.lock(), Entry::Missing | Entry::Kept(_));

@@ -2,10 +2,16 @@
 use std::sync::Arc;
 
 use ancho_common::{
-    error::Result,
-    plan::host::{LocalAggregate, LocalScan},
+    compute::Compute,
+    error::{Error, Result},
+    node_calls::NodeCalls,
+    plan::{
+        aggregate_call::{AggregateCall, CALL, encode_reply},
+        host::{LocalAggregate, LocalScan},
+    },
 };
-use cayenne::{AggregateCache, AggregateRequest, PartitionOptions};
+use bytes::Bytes;
+use cayenne::{AggregateCache, AggregateRequest, PartitionOptions, PinnedVersion};
 use datafusion::{
     execution::memory_pool::MemoryLimit,
     physical_plan::{ExecutionPlan, empty::EmptyExec},
@@ -36,14 +42,7 @@ impl PartitionHost {
         request: LocalScan,
         aggregate: LocalAggregate,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        self.lease.check_read(&self.executor_id.0)?;
-        metrics::counter!(metric::SCANS).increment(1);
-        let mut pins = Vec::with_capacity(request.partitions.len());
-        for wanted in &request.partitions {
-            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
-            check_columns(&request, &pin)?;
-            pins.push(pin);
-        }
+        let pins = self.pin_all(&request).await?;
         if pins.is_empty() {
             return Ok(Arc::new(EmptyExec::new(request.schema).with_partitions(request.streams)));
         }
@@ -51,6 +50,40 @@ impl PartitionHost {
         let aggregate = AggregateRequest { group_by, measures, predicates: request.predicates, filter_id };
         let plan = self.aggregates.scan(&pins, &aggregate, request.streams);
         plan.map_err(|e| from_storage(&format!("reading table {}", request.table), e))
+    }
+
+    /// Answers the schedulers' short path. It runs on the compute runtime, where the upkeep of its views then runs too.
+    pub(crate) fn serve_aggregates(self: &Arc<Self>, calls: &NodeCalls, compute: Compute) {
+        let host = Arc::clone(self);
+        calls.serve(CALL, move |request| {
+            let (host, compute) = (Arc::clone(&host), compute.clone());
+            Box::pin(async move { compute.run(async move { host.get_aggregate(&request).await }).await })
+        });
+    }
+
+    async fn get_aggregate(&self, request: &[u8]) -> Result<Bytes> {
+        let AggregateCall { executor_id, scan, aggregate, max_bytes } = AggregateCall::decode(request)?;
+        if executor_id != self.executor_id.0 {
+            let own = &self.executor_id;
+            return Err(Error::stale_route(format!("a call meant for executor {executor_id} reached executor {own}")));
+        }
+        let pins = self.pin_all(&scan).await?;
+        let LocalAggregate { group_by, measures, filter_id } = aggregate;
+        let aggregate = AggregateRequest { group_by, measures, predicates: Vec::new(), filter_id };
+        let groups = self.aggregates.get(&pins, &aggregate, max_bytes).await;
+        encode_reply(groups.map_err(|e| from_storage(&format!("reading table {}", scan.table), e))?.as_ref())
+    }
+
+    async fn pin_all(&self, request: &LocalScan) -> Result<Vec<PinnedVersion>> {
+        self.lease.check_read(&self.executor_id.0)?;
+        metrics::counter!(metric::SCANS).increment(1);
+        let mut pins = Vec::with_capacity(request.partitions.len());
+        for wanted in &request.partitions {
+            let pin = self.pin(wanted).await.map_err(|e| self.excuse(e))?;
+            check_columns(request, &pin)?;
+            pins.push(pin);
+        }
+        Ok(pins)
     }
 
     /// Bytes of maintained aggregates in memory.

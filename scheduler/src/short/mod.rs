@@ -3,7 +3,7 @@
 //! A short path gives exactly what the ordinary one would, or declines. It words no error about a statement: the
 //! ordinary path then runs it, and does.
 //!
-//! * `lookup` – rows by key, and constants
+//! * `lookup` – rows by key, maintained aggregates, and constants
 //! * `insert`, `group` – rows of `VALUES`, and their shared commits
 //! * `shape`, `literal` – a statement's tokens apart from its values
 //! * `templates`, `basis` – what is known of each shape, and how long that holds
@@ -23,6 +23,7 @@ use ancho_frontend::{
     request::RequestContext,
     service::{PreparedStatement, QueryStream},
 };
+use ancho_planner::lookup::has_aggregates;
 use ancho_sql::parse::after_word;
 use arrow::array::RecordBatch;
 use metrics::{counter, describe_counter};
@@ -39,7 +40,7 @@ const STATEMENTS: &str = "ancho_short_path_statements_total";
 /// Describes the metric, and makes it appear before it first counts.
 pub(crate) fn describe_metrics() {
     describe_counter!(STATEMENTS, "Statements that took a short path, by kind");
-    for kind in ["constant", "insert", "lookup"] {
+    for kind in ["aggregate", "constant", "insert", "lookup"] {
         counter!(STATEMENTS, "kind" => kind).increment(0);
     }
 }
@@ -85,7 +86,14 @@ impl ShortPaths {
     }
 
     fn shape<'a>(&self, context: &RequestContext, sql: &'a str) -> Option<Shape<'a>> {
-        context.settings.short_paths().then(|| Shape::of(sql, &self.runner.engine.scope_of(context)))?
+        let shape = context.settings.short_paths().then(|| Shape::of(sql, &self.runner.engine.scope_of(context)))??;
+        shape.aggregated.is_none_or(|name| self.may_have_aggregates(name)).then_some(shape)
+    }
+
+    /// Keeps aggregates over other tables from taking up templates.
+    fn may_have_aggregates(&self, name: &str) -> bool {
+        let state = self.runner.engine.node().state();
+        state.tables.values().any(|table| table.name.table.eq_ignore_ascii_case(name) && has_aggregates(table))
     }
 
     pub(crate) async fn prepare(

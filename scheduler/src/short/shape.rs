@@ -13,7 +13,7 @@ use super::literal::Literal;
 const MAX_SQL_BYTES: usize = 16 << 10;
 /// The same for a query without a table.
 const MAX_CONSTANT_BYTES: usize = 256;
-/// After its first word, a short statement has none of these.
+/// After its first word, a short statement has none of these, apart from a `GROUP` right after its table.
 const REFUSED: [&str; 8] = ["select", "join", "group", "union", "intersect", "except", "over", "of"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +30,8 @@ pub(crate) struct Shape<'a> {
     pub(crate) literals: Vec<Literal<'a>>,
     /// The highest `$n` of the text.
     pub(crate) placeholders: usize,
+    /// If it may aggregate all rows of a table: the last part of that table's name.
+    pub(crate) aggregated: Option<&'a str>,
     /// Equal for statements that differ only in `literals`, comments and the length of white space.
     pub(super) key: String,
     /// Where each literal is.
@@ -42,8 +44,9 @@ impl<'a> Shape<'a> {
         let (verb, tokens) = significant(sql)?;
         let mut key = format!("{scope:?}");
         key.reserve(sql.len());
-        let mut shape = Self { sql, verb, literals: Vec::new(), placeholders: 0, key, places: Vec::new() };
-        let (mut position, mut at) = (Position::default(), 0);
+        let mut shape =
+            Self { sql, verb, literals: Vec::new(), placeholders: 0, aggregated: None, key, places: Vec::new() };
+        let (mut position, mut at, mut table) = (Position::default(), 0, None);
         while let Some(token) = tokens.get(at) {
             let before = at.checked_sub(1).map(|before| &tokens[before]);
             if before.is_some_and(|before| end(before) < token.start) {
@@ -63,14 +66,20 @@ impl<'a> Shape<'a> {
                 let number = tokens.get(at + 1)?.text.parse::<u16>().ok()?;
                 shape.placeholders = shape.placeholders.max(number.into());
             }
+            if position.clause == Clause::From && before.is_some_and(|before| is(before, "from") || before.text == ".")
+            {
+                table = Some(token.text.trim_matches('"'));
+            }
             position.pass(verb, before, token)?;
             shape.key.push_str(token.text);
             at += 1;
         }
+        let may_aggregate = position.clause == Clause::Groups || (position.clause == Clause::From && sql.contains('('));
+        shape.aggregated = table.filter(|_| may_aggregate);
         let may_be_short = match (verb, position.clause) {
             (Verb::Insert, clause) => clause != Clause::Start,
             (Verb::Select, Clause::Start) => sql.len() <= MAX_CONSTANT_BYTES && !sql.contains('('),
-            (Verb::Select, _) => position.has_equality,
+            (Verb::Select, _) => position.has_equality || shape.aggregated.is_some(),
         };
         may_be_short.then_some(shape)
     }
@@ -93,6 +102,8 @@ enum Clause {
     Start,
     From,
     Where,
+    /// `GROUP BY` without a `WHERE`, and what follows it.
+    Groups,
     Values,
     AfterValues,
 }
@@ -144,6 +155,7 @@ impl Position {
             ("(", clause) => self.open.push(clause == Clause::Values && self.open.is_empty()),
             (")", _) => _ = self.open.pop()?,
             _ if token.kind != Kind::Word || before.is_none() => {}
+            (_, Clause::From) if is(token, "group") => self.clause = Clause::Groups,
             _ if REFUSED.iter().any(|word| is(token, word)) => return None,
             _ if !self.open.is_empty() => {}
             (_, Clause::Start) if verb == Verb::Select && is(token, "from") => self.clause = Clause::From,
@@ -271,6 +283,19 @@ mod tests {
         assert_ne!(shape("SELECT v FROM t WHERE k = $1").unwrap().key, key);
         let scope = Scope { search_path: vec!["other".into()], ..Scope::default() };
         assert_ne!(Shape::of(sql, &scope).unwrap().key, key);
+    }
+
+    #[test]
+    fn an_aggregate_over_all_rows_names_its_table() {
+        for (sql, table) in [
+            ("SELECT count(*) FROM sales", Some("sales")),
+            ("SELECT g, sum(v) FROM shop.\"Sales\" s GROUP BY s.g, h HAVING sum(v) > 3 ORDER BY 1, 2", Some("Sales")),
+            ("SELECT count(*) FROM sales WHERE k = 1", None),
+        ] {
+            let shape = shape(sql).unwrap();
+            assert_eq!((shape.aggregated, shape.literals.is_empty()), (table, table.is_some()), "{sql}");
+        }
+        assert!(shape("SELECT g, count(*) FROM sales WHERE k = 1 GROUP BY g").is_none());
     }
 
     #[test]

@@ -95,13 +95,6 @@ impl AggregateScan {
     /// Together with the encoded scan.
     pub(super) fn encode(&self, scan: Vec<u8>, converter: &dyn PhysicalProtoConverterExtension) -> Result<Vec<u8>> {
         let numbers = |columns: &[usize]| columns.iter().map(|column| *column as u32).collect::<Vec<u32>>();
-        let pair = |measure: &Measure| match *measure {
-            Measure::Rows => [0, 0],
-            Measure::Count(column) => [1, column as u32],
-            Measure::Sum(column) => [2, column as u32],
-            Measure::Min(column) => [3, column as u32],
-            Measure::Max(column) => [4, column as u32],
-        };
         let codec = DefaultPhysicalExtensionCodec {};
         let predicates = self.predicates.iter().map(|predicate| converter.physical_expr_to_proto(predicate, &codec));
         let node = AggregateScanNode {
@@ -109,7 +102,7 @@ impl AggregateScan {
             label: self.label.clone(),
             schema: schema::to_ipc(&self.schema),
             group_by: numbers(&self.group_by),
-            measures: self.measures.iter().flat_map(pair).collect(),
+            measures: encode_measures(&self.measures),
             predicates: predicates.collect::<Result<_>>()?,
             outputs: numbers(&self.outputs),
         };
@@ -125,14 +118,6 @@ impl AggregateScan {
         let node = AggregateScanNode::decode(bytes)
             .map_err(|e| Error::internal(format!("a plan node cannot be decoded: {e}")))?;
         let columns = |numbers: &[u32]| numbers.iter().map(|number| *number as usize).collect::<Vec<usize>>();
-        let measure = |pair: &[u32]| match *pair {
-            [0, _] => Ok(Measure::Rows),
-            [1, column] => Ok(Measure::Count(column as usize)),
-            [2, column] => Ok(Measure::Sum(column as usize)),
-            [3, column] => Ok(Measure::Min(column as usize)),
-            [4, column] => Ok(Measure::Max(column as usize)),
-            _ => Err(internal_datafusion_err!("{pair:?} is no measure")),
-        };
         let (schema, codec) = (schema::from_ipc(&node.schema)?, DefaultPhysicalExtensionCodec {});
         let decoding = PhysicalPlanDecodeContext::new(context, &codec);
         let predicates = node.predicates.iter().map(|node| converter.proto_to_physical_expr(node, &schema, &decoding));
@@ -141,12 +126,36 @@ impl AggregateScan {
             label: node.label,
             schema,
             group_by: columns(&node.group_by),
-            measures: node.measures.chunks(2).map(measure).collect::<Result<_>>()?,
+            measures: decode_measures(&node.measures)?,
             predicates,
             outputs: columns(&node.outputs),
         };
         Ok((aggregate, node.scan))
     }
+}
+
+/// Pairs of a kind and a column.
+pub(super) fn encode_measures(measures: &[Measure]) -> Vec<u32> {
+    let pair = |measure: &Measure| match *measure {
+        Measure::Rows => [0, 0],
+        Measure::Count(column) => [1, column as u32],
+        Measure::Sum(column) => [2, column as u32],
+        Measure::Min(column) => [3, column as u32],
+        Measure::Max(column) => [4, column as u32],
+    };
+    measures.iter().flat_map(pair).collect()
+}
+
+pub(super) fn decode_measures(pairs: &[u32]) -> Result<Vec<Measure>> {
+    let measure = |pair: &[u32]| match *pair {
+        [0, _] => Ok(Measure::Rows),
+        [1, column] => Ok(Measure::Count(column as usize)),
+        [2, column] => Ok(Measure::Sum(column as usize)),
+        [3, column] => Ok(Measure::Min(column as usize)),
+        [4, column] => Ok(Measure::Max(column as usize)),
+        _ => Err(internal_datafusion_err!("{pair:?} is no measure")),
+    };
+    pairs.chunks(2).map(measure).collect()
 }
 
 fn state(values: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {

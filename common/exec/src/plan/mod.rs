@@ -1,7 +1,7 @@
 //! Plan nodes of Ancho's own, and what carries them between processes.
 //!
 //! * [`scan`] – the leaf of every query: partitions pinned to their owners
-//! * [`aggregate_scan`] – makes that leaf return the states of a maintained aggregate
+//! * [`aggregate_scan`] – makes that leaf return the states of a maintained aggregate; [`aggregate_call`] reads them without a plan
 //! * [`snapshot_scan`] – the leaf of what reads a snapshot in an object store
 //! * [`stable_scan`] – the leaf of what executors with another plan key read, and that of cached small tables
 //! * [`write`] – routes rows to the owners of their partitions
@@ -25,6 +25,7 @@
 //! * [`running`] – queries whose stages run in this process
 //! * [`memory_settings`] – settings that a task chooses from the free memory
 //! * [`session`] – what every session has in common, on schedulers and executors
+pub mod aggregate_call;
 pub mod aggregate_scan;
 pub mod calls;
 pub mod changes;

@@ -2,11 +2,14 @@
 mod declaring;
 mod matching;
 pub(crate) mod random;
+mod short_path;
 
 use ancho_integration::{Client, client::sorted_rows};
 use anyhow::{Context, ensure};
 
 const SCAN: &str = "/*+ disable_rules(ancho_maintained_aggregates) */";
+/// Any hint rules the short path out.
+const PLANNED: &str = "/*+ disable_rules(ancho_cache_small_tables) */";
 
 async fn run_all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
     for sql in statements {
@@ -23,13 +26,15 @@ async fn text(client: &Client, sql: &str) -> anyhow::Result<String> {
     Ok(rows(client, sql).await?.concat().join("\n"))
 }
 
-/// The query gives the columns and rows of a scan.
+/// The query gives the columns and rows of a scan, on the short path if it has one, and on the ordinary one.
 async fn same_as_scan(client: &Client, sql: &str) -> anyhow::Result<()> {
-    let found = client.query(sql).await.with_context(|| sql.to_owned())?;
     let scanned = client.query(&format!("{SCAN} {sql}")).await.with_context(|| format!("scan for {sql}"))?;
-    ensure!(found.schema == scanned.schema, "{sql} has columns {:?}, not {:?}", found.schema, scanned.schema);
-    let (found, scanned) = (sorted_rows(&found)?, sorted_rows(&scanned)?);
-    ensure!(found == scanned, "{sql} gives {found:?}, and a scan {scanned:?}");
+    for sql in [sql.to_owned(), format!("{PLANNED} {sql}")] {
+        let found = client.query(&sql).await.with_context(|| sql.clone())?;
+        ensure!(found.schema == scanned.schema, "{sql} has columns {:?}, not {:?}", found.schema, scanned.schema);
+        let (found, scanned) = (sorted_rows(&found)?, sorted_rows(&scanned)?);
+        ensure!(found == scanned, "{sql} gives {found:?}, and a scan {scanned:?}");
+    }
     Ok(())
 }
 

@@ -60,7 +60,8 @@ impl Model {
 
     /// The view's query over `table` gives the model's groups.
     pub(crate) async fn check(&self, client: &Client, table: &str) -> anyhow::Result<()> {
-        self.compare(&rows(client, &query(table)).await?)
+        self.compare(&rows(client, &query(table)).await?)?;
+        self.compare(&rows(client, &format!("{} {}", super::PLANNED, query(table))).await?)
     }
 
     /// The same once the query has an answer; any answer must be right.

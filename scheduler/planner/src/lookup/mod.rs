@@ -1,27 +1,31 @@
 //! Plans that read rows by key, compiled once for all values of their parameters.
 //!
 //! The ordinary analyzer and optimizer make the plan. It qualifies if it is a chain of filters, projections, sorts and
-//! limits over one scan whose whole primary key or secondary index is fixed, or over no table.
+//! limits over one scan whose whole primary key or secondary index is fixed, over a maintained aggregate, or over no table.
 //!
 //! * `parameters` – where parameters may stand
 //! * `keys` – the keys that a filter fixes, and their partitions
+//! * `aggregate` – the states of a maintained aggregate, and how they are merged
 //! * `steps` – what is done to the rows that were found
+mod aggregate;
 mod keys;
 mod parameters;
 mod steps;
 
 use std::sync::Arc;
 
+use ancho_common::workarounds::floats::canonicalize_keys;
 use ancho_control::state::Table;
 use arrow::datatypes::Schema;
 use datafusion::{
     common::ScalarValue,
     datasource::source_as_provider,
     execution::SessionState,
-    logical_expr::{LogicalPlan, utils::conjunction},
+    logical_expr::{LogicalPlan, TableScan, utils::conjunction},
 };
 
 pub use self::{
+    aggregate::{MaintainedScan, has_aggregates},
     keys::{KeyedScan, has_keys},
     steps::Steps,
 };
@@ -33,8 +37,10 @@ use crate::{
 /// See the module.
 #[derive(Debug)]
 pub struct LookupPlan {
-    /// Without one, the steps start from one row without columns.
+    /// Without this or `aggregate`, the steps start from one row without columns.
     pub scan: Option<KeyedScan>,
+    /// The steps start from its groups.
+    pub aggregate: Option<MaintainedScan>,
     /// From the rows of the scan to the result.
     pub steps: Steps,
     /// The parameters that are cast to `UUID`.
@@ -65,11 +71,10 @@ impl LookupPlan {
         let scan = match (leaf, table) {
             (LogicalPlan::EmptyRelation(empty), None) if empty.produce_one_row => None,
             (LogicalPlan::TableScan(scan), Some(table)) if scan.fetch.is_none() && table.load.is_none() => {
-                let provider = source_as_provider(&scan.source).ok()?;
-                let is_stored =
-                    provider.downcast_ref::<AnchoTable>().is_some_and(|read| Arc::ptr_eq(read.table(), table));
                 // The scan's own filters only prune partitions; the filter above it has them all.
-                let Some(LogicalPlan::Filter(filter)) = above.pop().filter(|_| is_stored) else { return None };
+                let Some(LogicalPlan::Filter(filter)) = above.pop().filter(|_| is_stored(scan, table)) else {
+                    return None;
+                };
                 let partitioner = session.config().get_extension::<Topology>()?.partitioners.of(table).ok()?;
                 let (keyed, residual) = KeyedScan::of(table, partitioner, scan, &filter.predicate, parameters)?;
                 if let Some(residual) = conjunction(residual) {
@@ -82,7 +87,31 @@ impl LookupPlan {
         for node in above.into_iter().rev() {
             steps.add(session, node, parameters)?;
         }
-        Some(Self { scan, steps, uuids })
+        Some(Self { scan, aggregate: None, steps, uuids })
+    }
+
+    /// The same for an aggregate over all rows of `table`, in a plan without parameters.
+    pub async fn of_aggregate(session: &SessionState, plan: LogicalPlan, table: &Arc<Table>) -> Option<Self> {
+        let parameters = Schema::empty();
+        if reads_outside_state(&plan) || !parameters::are_only_compared(&plan, &parameters) {
+            return None;
+        }
+        let plan = canonicalize_keys(session.optimize(&plan).ok()?).ok()?;
+        let (mut above, mut leaf) = (Vec::new(), &plan);
+        while let [input] = leaf.inputs()[..] {
+            above.push(leaf);
+            leaf = input;
+        }
+        if !matches!(leaf, LogicalPlan::TableScan(scan) if is_stored(scan, table)) {
+            return None;
+        }
+        let at = above.iter().rposition(|node| matches!(node, LogicalPlan::Aggregate(_)))?;
+        let mut steps = Steps::default();
+        for node in above[..at].iter().rev() {
+            steps.add(session, node, &parameters)?;
+        }
+        let aggregate = MaintainedScan::of(session, above[at], table).await?;
+        Some(Self { scan: None, aggregate: Some(aggregate), steps, uuids: Vec::new() })
     }
 
     /// False for values with which a statement fails even if it finds no row.
@@ -90,4 +119,11 @@ impl LookupPlan {
     pub fn accepts(&self, values: &[ScalarValue]) -> bool {
         self.uuids.iter().all(|position| values.get(*position).and_then(parameters::as_uuid).is_some())
     }
+}
+
+/// Whether the scan reads the current rows of this very table.
+fn is_stored(scan: &TableScan, table: &Arc<Table>) -> bool {
+    source_as_provider(&scan.source).is_ok_and(|provider| {
+        provider.downcast_ref::<AnchoTable>().is_some_and(|read| Arc::ptr_eq(read.table(), table))
+    })
 }

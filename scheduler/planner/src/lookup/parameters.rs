@@ -63,6 +63,7 @@ pub(super) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool
             node,
             LogicalPlan::Projection(_)
                 | LogicalPlan::Filter(_)
+                | LogicalPlan::Aggregate(_)
                 | LogicalPlan::Sort(_)
                 | LogicalPlan::Limit(_)
                 | LogicalPlan::SubqueryAlias(_)

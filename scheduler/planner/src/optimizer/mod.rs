@@ -9,7 +9,7 @@ pub mod hot_keys;
 pub mod join_distribution;
 pub mod join_filters;
 pub mod join_selection;
-mod maintained;
+pub(crate) mod maintained;
 pub mod projections;
 pub mod pushdown;
 pub mod rules;

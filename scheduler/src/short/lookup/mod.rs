@@ -1,11 +1,13 @@
-//! Queries of rows by key, and of constants.
+//! Queries of rows by key, of maintained aggregates, and of constants.
 //!
 //! A look-up takes one read index, checks its template and the user's privileges on that state, and asks the owners of
 //! its keys for the versions of that state.
 //!
 //! * `template` – what the planner makes of a shape
 //! * `run` – from values to rows
+//! * `aggregate` – the same for a maintained aggregate
 //! * `owners` – the calls, which waiting look-ups share
+mod aggregate;
 mod owners;
 mod run;
 mod template;
@@ -64,8 +66,13 @@ impl Lookups {
         let Some(values) = template.values(shape, parameters) else { return Ok(None) };
         let _span = Span::child("execute");
         let run = Run { runner, owners: &self.owners, template: &template, state: &state };
-        let Some(batches) = run.rows(values).await else { return Ok(None) };
-        count(if template.plan.scan.is_some() { "lookup" } else { "constant" });
+        let (kind, batches) = match &template.plan.aggregate {
+            Some(scan) if values.len() == 1 => ("aggregate", Box::pin(aggregate::rows(&run, scan)).await),
+            Some(_) => return Ok(None),
+            None => (if template.plan.scan.is_some() { "lookup" } else { "constant" }, run.rows(values).await),
+        };
+        let Some(batches) = batches else { return Ok(None) };
+        count(kind);
         let schema = Arc::clone(&template.schema);
         let stream = RecordBatchStreamAdapter::new(Arc::clone(&schema), stream::iter(batches.into_iter().map(Ok)));
         Ok(Some(QueryStream { schema, stream: Box::pin(stream) }))
@@ -80,8 +87,14 @@ impl Lookups {
         parameters: Option<&RecordBatch>,
     ) -> Result<Option<String>> {
         let Some((template, _)) = self.template(runner, context, shape).await? else { return Ok(None) };
-        let scan = template.plan.scan.as_ref().filter(|_| template.values(shape, parameters).is_some());
-        Ok(scan.map(|scan| format!("look-up in {}; the plan runs only if an owner cannot serve it", scan.description)))
+        let path = match (&template.plan.scan, &template.plan.aggregate) {
+            (Some(scan), _) => format!("look-up in {}", scan.description),
+            (_, Some(scan)) => format!("maintained aggregate {}", scan.aggregate.label),
+            (None, None) => return Ok(None),
+        };
+        Ok(template
+            .values(shape, parameters)
+            .map(|_| format!("{path}; the plan runs only if an owner cannot serve it")))
     }
 
     /// The template that the user may run, with the newest state, on which it holds.

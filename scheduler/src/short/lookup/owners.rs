@@ -19,7 +19,7 @@ use tokio::{sync::oneshot, time::timeout};
 /// How long look-ups wait for a call before them. Then they make another beside it.
 const PATIENCE: Duration = Duration::from_millis(2);
 /// After this the ordinary path takes over, which may know a better replica by then.
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// No other look-ups are added to a call with more bytes of keys.
 const MAX_KEY_BYTES: usize = 1 << 20;
 
@@ -31,6 +31,10 @@ pub(super) struct Owners {
 }
 
 impl Owners {
+    pub(super) fn channels(&self) -> &Channels {
+        &self.channels
+    }
+
     /// One result for each of at most [`MAX_LOOKUPS`] look-ups. `None` if the call fails.
     pub(super) async fn get(&self, owner: &Executor, lookups: Vec<GetLookup>) -> Option<Vec<GetResult>> {
         let queue = Arc::clone(self.queues.lock().entry(owner.id.clone()).or_default());

@@ -101,7 +101,7 @@ impl<'a> Run<'a> {
     }
 
     /// The first owner that serves, since the primary has a commit first. Of several, one that is not avoided.
-    fn reader(&self, partition: &Partition) -> Option<&'a Executor> {
+    pub(super) fn reader(&self, partition: &Partition) -> Option<&'a Executor> {
         let state = self.state;
         if partition.owners.len() == 1 {
             return state.serving_primary(partition);
@@ -112,7 +112,7 @@ impl<'a> Run<'a> {
     }
 }
 
-fn target(partition: &Partition) -> Target {
+pub(super) fn target(partition: &Partition) -> Target {
     let commit = partition.commits.iter().rev().find(|commit| commit.version == partition.version);
     let write_id = commit.map(|commit| commit.write_id);
     Target { partition: partition.id, epoch: partition.epoch, version: partition.version, write_id }
@@ -136,7 +136,7 @@ fn finish(template: &Template, values: &[Vec<ScalarValue>], found: &[Vec<GetResu
     joined(results)
 }
 
-fn declined<T>(outcome: Result<T>) -> Option<T> {
+pub(super) fn declined<T>(outcome: Result<T>) -> Option<T> {
     outcome.inspect_err(|error| tracing::debug!(%error, "a look-up takes the ordinary path")).ok()
 }
 

@@ -5,7 +5,7 @@ use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
     catalog::table_name,
-    lookup::{LookupPlan, has_keys},
+    lookup::{LookupPlan, has_aggregates, has_keys},
     options::PlanOptions,
 };
 use arrow::{
@@ -49,6 +49,13 @@ pub(super) struct Template {
 struct Counts {
     placeholders: usize,
     all: usize,
+}
+
+/// What a shape may turn out to be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Lookup,
+    Aggregate,
 }
 
 impl Template {
@@ -99,11 +106,17 @@ pub(super) async fn make(
 ) -> Option<Known> {
     let (text, state) = (shape.parameterized(), Arc::clone(state));
     let counts = Counts { placeholders: shape.placeholders, all: shape.placeholders + shape.literals.len() };
-    let work = move |engine: QueryEngine| async move { Ok(examine(&engine, &text, counts, &state).await) };
+    let kind = if shape.aggregated.is_some() { Kind::Aggregate } else { Kind::Lookup };
+    let work = move |engine: QueryEngine| async move { Ok(examine(&engine, &text, (kind, counts), &state).await) };
     runner.plan(context, shape.sql, work).await.ok()?
 }
 
-async fn examine(engine: &QueryEngine, text: &str, counts: Counts, state: &Arc<ClusterState>) -> Option<Known> {
+async fn examine(
+    engine: &QueryEngine,
+    text: &str,
+    (kind, counts): (Kind, Counts),
+    state: &Arc<ClusterState>,
+) -> Option<Known> {
     let Ok(parsed) = engine.parse(text, state) else { return Some(Known::default()) };
     let needs = QueryEngine::needs_of(&parsed, state).ok()?;
     let Statement::Query(statement) = parsed else { return Some(Known::default()) };
@@ -114,10 +127,11 @@ async fn examine(engine: &QueryEngine, text: &str, counts: Counts, state: &Arc<C
     let basis = Basis::of(state, engine.scope(), named)?;
     let table = match basis.tables(state)[..] {
         [] => None,
-        [table] if has_keys(table) => Some(table),
+        [table] if kind == Kind::Lookup && has_keys(table) => Some(table),
+        [table] if kind == Kind::Aggregate && has_aggregates(table) && counts.all == 0 => Some(table),
         _ => return Some(Known { basis, template: None }),
     };
-    let template = plan(engine, statement, (counts, needs), state, table).await;
+    let template = plan(engine, statement, (kind, counts, needs), state, table).await;
     Some(Known { basis, template: template.map(Arc::new) })
 }
 
@@ -130,7 +144,7 @@ fn names(statement: &DfStatement) -> Option<Vec<TableName>> {
 async fn plan(
     engine: &QueryEngine,
     statement: DfStatement,
-    (counts, needs): (Counts, Vec<Need>),
+    (kind, counts, needs): (Kind, Counts, Vec<Need>),
     state: &Arc<ClusterState>,
     table: Option<&Arc<Table>>,
 ) -> Option<Template> {
@@ -141,7 +155,10 @@ async fn plan(
     if !parameters.fields().iter().map(|field| field.name().clone()).eq((1..=counts.all).map(|n| format!("${n}"))) {
         return None;
     }
-    let plan = LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?;
+    let plan = match kind {
+        Kind::Lookup => LookupPlan::of(attempt.session(), unbound.clone(), &parameters, table)?,
+        Kind::Aggregate => Box::pin(LookupPlan::of_aggregate(attempt.session(), unbound.clone(), table?)).await?,
+    };
     let wanted = Arc::new(Schema::new(parameters.fields()[..counts.placeholders].to_vec()));
     Some(Template { plan, schema: attempt.announced(&unbound).ok()?, wanted, needs, parameters })
 }

@@ -140,7 +140,7 @@ pub fn encode_rows(batch: &RecordBatch) -> Result<Vec<v1::StableScanReply>> {
 }
 
 /// An IPC stream of one batch.
-pub(super) fn to_ipc(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
+pub(crate) fn to_ipc(batch: &RecordBatch) -> Result<Vec<u8>, ArrowError> {
     // Views keep the bytes of rows that were filtered out.
     let compact = |column: &ArrayRef| match column.data_type() {
         DataType::Utf8View => Arc::new(column.as_string_view().gc()) as ArrayRef,
