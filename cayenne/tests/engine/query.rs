@@ -299,6 +299,29 @@ async fn files_are_pruned_and_explain_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_without_bounds_keeps_no_other_from_being_pruned() {
+    use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+
+    let batch = |values: Vec<Option<i64>>| {
+        let column = Arc::new(Int64Array::from(values)) as ArrayRef;
+        RecordBatch::try_from_iter_with_nullable([("v", column, true)]).unwrap()
+    };
+    let parts = [vec![Some(1); 3000], vec![None; 3000], vec![Some(2); 3000], vec![Some(3); 3000]].map(batch);
+    let dir = TempDir::new().unwrap();
+    let partition = create(dir.path(), parts[0].schema());
+    for part in parts {
+        put(&partition, WriteMode::Append, &[part]).await;
+    }
+    let (ours, _) = sessions(vec![partition], vec![], 2);
+    for (condition, pruned, rows) in [("v = 2", 3, 3000), ("v > 2 OR v IS NULL", 2, 6000)] {
+        let plan = explain(&ours, &format!("SELECT v FROM t WHERE {condition}")).await;
+        assert!(plan.contains(&format!("files_total=4, files_pruned={pruned}")), "{plan}");
+        let counted = answer(&ours, &format!("SELECT count(*) FROM t WHERE {condition}")).await.unwrap().join("\n");
+        assert!(counted.contains(&rows.to_string()), "{condition}: {counted}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scans_over_several_pins_have_the_asked_streams() {
     let home = TempDir::new().unwrap();
     let one = create(&home.path().join("one"), numbers_schema());
