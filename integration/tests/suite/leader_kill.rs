@@ -196,6 +196,16 @@ fn nothing_acknowledged_is_lost() {
             elections.push(start.elapsed());
             cluster.start_scheduler(leader)?;
             cluster.wait_scheduler_ready(leader).await?;
+            // A statement can outlast two elections, but not a series of leaders that die before executors find them.
+            if round % 2 == 1 {
+                let answers = || progress.each_ref().map(|answers| answers.load(Ordering::Relaxed));
+                let before = answers();
+                wait_until("an answer for each client", 4 * STATEMENT_LIMIT, || async {
+                    let is_answered = answers().iter().zip(&before).all(|(now, before)| now > before);
+                    Ok((is_answered || workers.iter().any(JoinHandle::is_finished)).then_some(()))
+                })
+                .await?;
+            }
             if workers.iter().any(JoinHandle::is_finished) {
                 // It ended with an error, which is the one to show.
                 break;
