@@ -18,6 +18,9 @@ impl ClusterVersion {
     pub const V1: Self = Self(1);
     /// Adds the cluster version itself, membership changes and restores from the object store.
     pub const V2: Self = Self(2);
+    /// Adds journals for all tables, undo, file privileges, and identity and generated columns.
+    #[doc(hidden)]
+    pub const V3: Self = Self(3);
 }
 
 impl Default for ClusterVersion {
@@ -78,7 +81,7 @@ static CURRENT: OnceLock<Release> = OnceLock::new();
 impl Release {
     /// The release that this source tree builds.
     pub const BUILT: Self =
-        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V2 }, plan_version: 13 };
+        Self { cluster_versions: VersionRange { min: ClusterVersion::V1, max: ClusterVersion::V3 }, plan_version: 14 };
 
     /// The release of this process.
     #[must_use]

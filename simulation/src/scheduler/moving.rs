@@ -60,8 +60,9 @@ impl Scheduler {
             }
             return;
         }
-        if self.state.cluster_version() < ClusterVersion::V2 && context.rng.random_ratio(1, 50) {
-            self.propose(Command::RaiseClusterVersion { to: ClusterVersion::V2 }, Then::Nothing, context);
+        let version = self.state.cluster_version();
+        if version < ClusterVersion::V3 && context.rng.random_ratio(1, 50) {
+            self.propose(Command::RaiseClusterVersion { to: ClusterVersion(version.0 + 1) }, Then::Nothing, context);
         }
         if executors.is_empty() || !context.rng.random_ratio(1, 40) {
             return;

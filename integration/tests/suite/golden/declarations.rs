@@ -1,9 +1,10 @@
 //! The declarations of serialised types, read from the source. Samples miss private types and fields omitted when empty.
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
-use anyhow::ensure;
+use ancho_common::release::ClusterVersion;
+use anyhow::{Context, ensure};
 
-use super::{check, files, workspace};
+use super::{NEWEST, check, files, golden, workspace};
 
 /// Each format, and the files or directories that declare it.
 const FORMATS: &[(&str, &[&str])] = &[
@@ -30,6 +31,28 @@ const FORMATS: &[(&str, &[&str])] = &[
     ("executor_directory", &["executor/src/identity.rs", "executor/src/host/seen.rs"]),
     ("local_cluster", &["cli/src/local"]),
     ("handle", &["scheduler/frontend/src/handle.rs"]),
+    ("scrub", &["executor/src/host/scrub", "common/core/src/scrub.rs"]),
+    (
+        "node_calls",
+        &[
+            "common/core/src/cold_tier",
+            "common/exec/src/plan/aggregate_call.rs",
+            "common/exec/src/plan/profile",
+            "scheduler/frontend/src/http/queries",
+            "scheduler/planner/src/clustering",
+            "scheduler/src/queries",
+        ],
+    ),
+    (
+        "client_state",
+        &[
+            "common/core/src/identity.rs",
+            "scheduler/frontend/src/flight/ticket.rs",
+            "scheduler/frontend/src/session",
+            "scheduler/src/authentication",
+        ],
+    ),
+    ("source_positions", &["scheduler/src/datasets", "common/sources/src/debezium/position.rs"]),
 ];
 
 /// The types that derive `Serialize` or `Message` and the constants that number a format, without comments and visibility.
@@ -59,6 +82,20 @@ fn declarations(source: &str) -> Vec<String> {
     found
 }
 
+/// Fails if a line that a released version declares is gone: a field or variant was removed, renamed or retyped.
+fn check_only_grows(name: &str, current: &str) -> anyhow::Result<()> {
+    for path in (2..NEWEST.0).map(|version| golden(ClusterVersion(version), name)).filter(|path| path.exists()) {
+        let released = fs::read_to_string(&path)?;
+        let mut left: Vec<&str> = current.lines().collect();
+        // The number of a format rises.
+        for line in released.lines().filter(|line| !line.is_empty() && !line.contains("FORMAT")) {
+            let at = left.iter().position(|known| *known == line);
+            left.swap_remove(at.with_context(|| format!("{} has this, which must stay: {line}", path.display()))?);
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn serialised_types_are_declared_as_before() -> anyhow::Result<()> {
     for (format, paths) in FORMATS {
@@ -74,9 +111,29 @@ fn serialised_types_are_declared_as_before() -> anyhow::Result<()> {
         ensure!(!found.is_empty(), "{paths:?} declare nothing of the format {format} any more");
         // Moving a type changes nothing.
         found.sort();
-        check(&format!("types/{format}.txt"), &found.join("\n"))?;
+        let (name, current) = (format!("types/{format}.txt"), found.join("\n"));
+        check_only_grows(&name, &current)?;
+        check(&name, &current)?;
     }
     Ok(())
+}
+
+#[test]
+fn calls_between_nodes_keep_their_names() -> anyhow::Result<()> {
+    let mut names = BTreeSet::new();
+    for directory in ["common", "executor", "scheduler"] {
+        for file in files(&workspace(directory))?.iter().filter(|file| file.extension().is_some_and(|e| e == "rs")) {
+            let source = fs::read_to_string(file)?;
+            let declared = source.lines().filter_map(|line| line.split_once("CALL: &str = \"")?.1.strip_suffix("\";"));
+            names.extend(declared.map(|name| format!("{name}\n")));
+        }
+    }
+    for version in (2..NEWEST.0).map(ClusterVersion) {
+        for name in fs::read_to_string(golden(version, "node_calls.txt"))?.split_inclusive('\n') {
+            ensure!(names.contains(name), "version {version} has this call, which must stay: {name}");
+        }
+    }
+    check("node_calls.txt", &String::from_iter(names))
 }
 
 #[test]

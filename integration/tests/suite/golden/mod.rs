@@ -70,6 +70,17 @@ fn files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 #[test]
+fn the_files_of_released_versions_are_frozen() -> anyhow::Result<()> {
+    let mut command = std::process::Command::new("sha256sum");
+    let done = command
+        .args(["--check", "--quiet", "golden/released.sha256"])
+        .current_dir(workspace("integration"))
+        .output()?;
+    ensure!(done.status.success(), "restore these from git:\n{}", String::from_utf8_lossy(&done.stdout));
+    Ok(())
+}
+
+#[test]
 fn the_update_mode_creates_files_and_never_overwrites_one() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("v9/format.txt");

@@ -21,7 +21,7 @@ impl ClusterState {
         }
         self.revision += 1;
         let securables = self.count_securables();
-        let outcome = self.execute(request.command, request.now_ms).map_err(Refusal::from);
+        let outcome = self.execute_keeping(request.command, request.now_ms).map_err(Refusal::from);
         if self.count_securables() < securables {
             self.forget_grants_on_dropped();
         }
@@ -78,6 +78,8 @@ impl ClusterState {
                 self.set_params(table, schema_version, params, definition)
             }
             Command::AlterConstraints(change) => self.alter_constraints(*change, now_ms),
+            Command::AlterGeneration(change) => self.alter_generation(*change, now_ms),
+            Command::Draw(draw) => self.draw(draw),
             Command::EnsurePartitions { table, partitions } => self.ensure_partitions(table, partitions),
             Command::DropEmptyPartitions { table, partitions } => self.drop_empty_partitions(table, &partitions),
             Command::Place { placements } => self.place(placements),
@@ -86,6 +88,10 @@ impl ClusterState {
             Command::AdvanceMoves { steps } => self.advance_moves(steps),
             Command::AcceptLoss { partition, epoch, owners, substitute } => {
                 self.accept_loss(partition, epoch, owners, substitute)
+            }
+            Command::SetRooms { rooms } => {
+                self.rooms = rooms;
+                Ok(Outcome::Done)
             }
             Command::SetDraining { executor, draining } => self.set_draining(&executor, draining),
             Command::CommitWrite {
@@ -141,6 +147,8 @@ impl ClusterState {
                 self.snapshots.dropped.remove(&table);
                 Ok(Outcome::Done)
             }
+            Command::Undo(change) => self.change_undo(change, now_ms),
+            Command::Backups(change) => self.change_backups(*change),
             Command::ForgetColdTier { table } => {
                 self.dropped_cold_tiers.remove(&table);
                 Ok(Outcome::Done)
@@ -152,6 +160,10 @@ impl ClusterState {
             Command::WithPositions { command, positions } => self.commit_with_positions(*command, positions, now_ms),
             Command::WithReads { command, reads, views } => self.commit_with_reads(*command, &reads, &views, now_ms),
             Command::Reserve { holder, tables, length_ms } => self.reserve(holder, &tables, length_ms, now_ms),
+            Command::AbortWrites { writes } => {
+                std::sync::Arc::make_mut(&mut self.aborted).add(writes, now_ms);
+                Ok(Outcome::Done)
+            }
             Command::SetPositions { positions } => self.set_positions(positions),
             Command::WithOutbox { command, parts } => self.commit_with_outbox(*command, parts, now_ms),
             Command::DiscardPending { table } => self.discard_pending(table),
@@ -164,6 +176,8 @@ impl ClusterState {
                 Ok(Outcome::Done)
             }
             Command::Grants(change) => self.change_grants(&change),
+            Command::GrantReadFiles { revoke, users } => self.grant_read_files(revoke, users),
+            Command::TakeOverFromOriginal {} => self.take_over_from_original(),
             Command::Owned { user, name, command } => self.create_owned(&user, name, *command, now_ms),
             Command::Users(change) => self.change_users(change, now_ms),
             Command::Refresh { dataset, step } => self.step_refresh(&dataset, step, now_ms),
@@ -179,6 +193,7 @@ impl ClusterState {
         let name = match &command {
             Command::CreateTable(table) => table.name.clone(),
             Command::ChangeObjects(change) => change.subject(),
+            Command::Undo(super::undo::UndoChange::Undrop { name, .. }) => name.clone(),
             Command::DropTable { name, .. } | Command::RenameTable { name, .. } => name.clone(),
             Command::AlterColumns { table, .. } | Command::SetParams { table, .. } => match self.tables.get(table) {
                 Some(table) => table.name.clone(),
@@ -186,6 +201,7 @@ impl ClusterState {
                 None => return self.execute(command, now_ms),
             },
             Command::AlterConstraints(change) => self.existing_table(change.table)?.name.clone(),
+            Command::AlterGeneration(change) => self.existing_table(change.base.table)?.name.clone(),
             _ => return Err(Error::internal("a request can name only writes and changes of tables")),
         };
         if let Some(record) = self.written.repeated(&request.id, request.statement)? {

@@ -67,9 +67,18 @@ pub struct ClusterState {
     pub(crate) grants: super::grants::Grants,
     #[serde(default, skip_serializing_if = "super::commit_log::CommitLog::is_empty")]
     pub(crate) commit_log: super::commit_log::CommitLog,
+    #[serde(default, skip_serializing_if = "super::undo::Undo::is_empty")]
+    pub(crate) undo: super::undo::Undo,
+    #[serde(default, skip_serializing_if = "super::backups::Backups::is_empty")]
+    pub(crate) backups: super::backups::Backups,
+    /// The bytes that placement may still give to each executor that is short of disk space.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) rooms: BTreeMap<ExecutorId, u64>,
     /// Tables whose other writers are asked to wait.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reservations: BTreeMap<TableId, super::reads::Reservation>,
+    #[serde(default, skip_serializing_if = "super::aborted::AbortedWrites::is_empty")]
+    pub(crate) aborted: Arc<super::aborted::AbortedWrites>,
     /// The cold tier's options of dropped tables, until their objects are deleted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) dropped_cold_tiers: BTreeMap<TableId, BTreeMap<String, String>>,
@@ -182,9 +191,9 @@ impl Table {
                 || self.dataset.as_ref().is_some_and(|dataset| dataset.refresh_mode == CHANGES_MODE))
     }
 
-    /// It waits, unseen, to take the place of another table.
+    /// It waits, unseen, to take the place of another table, or was dropped.
     pub fn is_hidden(&self) -> bool {
-        self.load.as_ref().is_some_and(|load| load.replaces.is_some())
+        self.load.as_ref().is_some_and(|load| load.replaces.is_some()) || self.is_dropped()
     }
 
     /// Rows of all partitions at their committed versions.

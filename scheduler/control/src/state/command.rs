@@ -174,6 +174,10 @@ pub enum Command {
     },
     /// Changes the defaults, constraints or index names of a table.
     AlterConstraints(Box<super::constraints::ConstraintChange>),
+    /// The same with a change of identity or generated columns, or a new column that has an initial value.
+    AlterGeneration(Box<super::generation::GenerationChange>),
+    /// Takes values for an identity column.
+    Draw(super::generation::Draw),
     /// Makes everything visible at once that a transaction has staged, in any number of tables.
     CommitTransaction {
         /// One per touched partition.
@@ -201,6 +205,11 @@ pub enum Command {
         to: TableName,
         /// A missing table is fine.
         if_exists: bool,
+    },
+    /// Replaces the list of executors that are short of disk space.
+    SetRooms {
+        /// The bytes that placement may still give to each.
+        rooms: BTreeMap<ExecutorId, u64>,
     },
     /// Says whether an executor is to be emptied: it takes nothing new, and what it owns moves to others.
     SetDraining {
@@ -273,6 +282,11 @@ pub enum Command {
         /// Which.
         table: TableId,
     },
+    /// Brings a dropped table back, or changes what is kept for that.
+    #[doc(hidden)]
+    Undo(super::undo::UndoChange),
+    /// Advances the asynchronous journals.
+    Backups(Box<super::BackupChange>),
     /// The cold files of a table that was dropped have been deleted.
     ForgetColdTier {
         /// Which.
@@ -347,6 +361,11 @@ pub enum Command {
         /// For how long, milliseconds.
         length_ms: u64,
     },
+    /// Refuses all later commits of writes that their scheduler has abandoned.
+    AbortWrites {
+        /// Those that are committed already stay so.
+        writes: Vec<WriteId>,
+    },
     /// Moves source positions past changes that concern no row.
     SetPositions {
         /// `Conflict` unless each expects the stored position.
@@ -407,6 +426,15 @@ pub enum Command {
     },
     /// Grants or revokes privileges.
     Grants(super::grants::GrantChange),
+    /// Grants or revokes `READ FILES`.
+    GrantReadFiles {
+        /// `REVOKE`.
+        revoke: bool,
+        /// For whom; `public` is everyone.
+        users: Vec<String>,
+    },
+    /// Lets a cluster that was restored from a copy use the sources and locations of its original.
+    TakeOverFromOriginal {},
     /// Creates a table or view for a user who has no role that covers it.
     Owned {
         /// Gets every privilege on it.
@@ -637,6 +665,11 @@ pub enum Outcome {
     Outdated {
         /// These partitions have other versions by now than the write builds on.
         parts: Vec<CommittedPart>,
+    },
+    /// Values of a sequence are the proposer's.
+    Drawn {
+        /// The first of them.
+        first: i64,
     },
     /// Nothing was changed: the write of a group has rows that must not be applied again.
     Overlaps {

@@ -7,9 +7,11 @@
 mod cluster;
 mod command;
 
+mod aborted;
 mod access;
 pub mod alter;
 mod apply;
+mod backups;
 mod catalog;
 mod changes;
 mod cold;
@@ -18,6 +20,8 @@ mod commit_log;
 mod constraints;
 mod datasets;
 mod executors;
+mod file_readers;
+mod generation;
 mod grants;
 mod groups;
 mod history;
@@ -34,10 +38,13 @@ mod recovery;
 mod refreshes;
 mod replicas;
 mod restore;
+mod rooms;
 mod schemas;
 mod snapshots;
 mod tables;
 mod transactions;
+#[doc(hidden)]
+pub mod undo;
 mod users;
 mod version;
 mod views;
@@ -58,6 +65,8 @@ pub(crate) mod tests;
 
 pub use access::Access;
 pub use alter::{Alteration, fixed_difference};
+#[doc(hidden)]
+pub use backups::{BackupChange, Coverage, JournalMode, NewBackup, Restores};
 pub use catalog::{Catalog, CatalogChange};
 pub use changes::TableChange;
 pub use cluster::{
@@ -69,8 +78,16 @@ pub use command::{
     AssignedPartition, Command, CommittedPart, NewPartition, NewTable, Outcome, Placement, Protection, Refusal,
     Request, Response, StagedPart, TransactionPart, WriteRequest,
 };
+#[doc(hidden)]
+pub use comments::MAX_COMMENT_BYTES;
 pub use comments::{CommentTarget, Comments};
 pub use constraints::{CONSTRAINTS, Constraint, ConstraintChange, Constraints};
+#[doc(hidden)]
+pub use file_readers::EVERYONE;
+#[doc(hidden)]
+pub use generation::{
+    Draw, GENERATION, GeneratedColumn, Generation, GenerationChange, Identity, IdentityKind, Sequence,
+};
 pub use grants::{GrantChange, MAX_GRANTS, Privilege, Securable};
 pub use invariants::violations;
 pub use journal::{Checkpoint, Journal, JournalEntry, Uploaded};
@@ -85,6 +102,8 @@ pub use refreshes::{
     KEEP_REFRESHES, RefreshAttempt, RefreshEnd, RefreshRecord, RefreshRun, RefreshState, RefreshStep, Trigger,
 };
 pub use replicas::ReplicaChange;
+#[doc(hidden)]
+pub use restore::Relocation;
 pub use restore::{Restore, RestoreReport};
 pub use schemas::{ObjectChange, SchemaLease, TEMPORARY_SCHEMA, is_internal_schema, is_temporary_schema};
 pub use shared_map::{MapEntry, OccupiedEntry, SharedMap, VacantEntry};

@@ -14,7 +14,7 @@ use ancho_core::{
     error::{Error, Result},
     release::{ClusterVersion, VersionRange},
     spec::DatasetSpec,
-    table_options::has_new_tuning,
+    table_options::{has_new_tuning, undo::UNDO_RETENTION},
 };
 
 use super::{
@@ -30,6 +30,13 @@ impl Command {
         // No wildcard: the author of a new command has to decide.
         match self {
             Self::Named { command, .. } => command.since(),
+            Self::CreateTable(table) if table.dataset.is_none() && table.params.contains_key(super::GENERATION) => {
+                ClusterVersion::V3
+            }
+            Self::AlterGeneration(_) | Self::Draw(_) => ClusterVersion::V3,
+            Self::Undo(_) => ClusterVersion::V3,
+            Self::CreateTable(table) if table.params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
+            Self::SetParams { params, .. } if params.contains_key(UNDO_RETENTION) => ClusterVersion::V3,
             Self::CreateTable(table) if has_new_tuning(&table.params) => ClusterVersion::V2,
             Self::SetParams { params, .. } if has_new_tuning(params) => ClusterVersion::V2,
             Self::CreateTable(table) => {
@@ -37,6 +44,8 @@ impl Command {
                 named.max(table.name.since()).max(super::constraints::since(&table.params))
             }
             Self::AlterConstraints(_) => ClusterVersion::V2,
+            Self::AbortWrites { .. } => ClusterVersion::V3,
+            Self::Backups(_) => ClusterVersion::V3,
             Self::RenameTable { to, .. } => to.since(),
             Self::ChangeObjects(_) => ClusterVersion::V2,
             Self::CommitWrite { refreshed, .. } => {
@@ -46,7 +55,9 @@ impl Command {
             Self::AwaitDataset { dataset, .. } => definition_since(Some(&dataset.definition)),
             // The way out of version 1. Release 0.1.0 cannot read it, so its proposer first asks every scheduler.
             Self::RaiseClusterVersion { .. } => ClusterVersion::V1,
-            Self::BeginTimeline { .. } | Self::AwaitRestore { .. } | Self::Restore(_) => ClusterVersion::V2,
+            Self::BeginTimeline { .. } | Self::AwaitRestore { .. } => ClusterVersion::V2,
+            Self::Restore(restore) => restore.since(),
+            Self::GrantReadFiles { .. } | Self::TakeOverFromOriginal {} => ClusterVersion::V3,
             Self::WithPositions { command, .. }
             | Self::WithReads { command, .. }
             | Self::InRefresh { command, .. }
@@ -65,6 +76,7 @@ impl Command {
             | Self::DropEmptyPartitions { .. }
             | Self::ForgetColdTier { .. }
             | Self::SchedulerStarted { .. } => ClusterVersion::V2,
+            Self::SetRooms { .. } => ClusterVersion::V3,
             Self::InitCluster { .. }
             | Self::RegisterExecutor { .. }
             | Self::ExecutorDown { .. }
@@ -142,6 +154,10 @@ impl ClusterState {
         }
         self.check_raise(to)?;
         self.cluster_version = to;
+        // A new cluster gets its version before its ID. The users of an upgraded one keep reading files.
+        if to >= ClusterVersion::V3 && self.cluster_id.is_empty() {
+            self.accounts.file_readers = super::file_readers::FileReaders::nobody();
+        }
         Ok(Outcome::Done)
     }
 
