@@ -7,7 +7,10 @@ use crate::connection::Connection;
 
 #[derive(Deserialize)]
 struct Listed {
+    /// `schema.table`, if there is a `schema`.
     name: String,
+    /// Absent in the default schema.
+    schema: Option<String>,
 }
 
 /// The table that `written` means. It need not exist.
@@ -22,7 +25,16 @@ pub(crate) async fn table(connection: &mut Connection, written: &str) -> anyhow:
     // Unlike the Flight SQL listing, this one includes datasets that wait for their first snapshot.
     let reply = connection.act("ancho.datasets", Vec::new()).await?;
     let tables: Vec<Listed> = serde_json::from_slice(&reply).context("read the cluster's list of tables")?;
-    Ok(if tables.iter().any(|table| table.name == written) { exact } else { parsed })
+    Ok(listed_as(&tables, written).unwrap_or(parsed))
+}
+
+/// A table with a dot in its own name comes before one in a schema.
+fn listed_as(tables: &[Listed], written: &str) -> Option<TableReference> {
+    let found = tables.iter().filter(|table| table.name == written).min_by_key(|table| table.schema.is_some())?;
+    Some(match found.schema.as_deref() {
+        Some(schema) => TableReference::partial(schema, written.strip_prefix(schema)?.strip_prefix('.')?),
+        None => TableReference::bare(written),
+    })
 }
 
 /// Whether the name is in the schema that holds the tables of users.

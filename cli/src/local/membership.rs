@@ -1,7 +1,10 @@
-//! Which nodes of `cluster.json` the cluster does not admit: removed schedulers, and executors that wait for a restore.
-use std::fmt;
+//! Which nodes of `cluster.json` the cluster does not admit: removed ones, and executors that wait for a restore.
+use std::{fmt, fs, path::Path};
 
-use super::file::ClusterFile;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::file::{ClusterFile, ExecutorEntry};
 use crate::{cluster_status::ClusterStatus, output::program};
 
 /// The nodes run, but serve nothing until the cluster is restored. Holds the flags that lead a client to it.
@@ -22,14 +25,55 @@ impl fmt::Display for NeedsRestore {
 
 impl std::error::Error for NeedsRestore {}
 
+/// A status, and the state that it shows.
+#[derive(Deserialize)]
+struct Confirmed {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    /// Release 0.1.0 does not report it.
+    #[serde(default)]
+    revision: u64,
+}
+
+/// What an executor's directory says of the cluster that it has joined.
+pub(super) struct Joined {
+    executor_id: String,
+    cluster_id: String,
+    revision: u64,
+}
+
+impl Joined {
+    /// `None` for an executor that runs or is new.
+    pub(super) fn of_stopped(dir: &Path, executor: &ExecutorEntry) -> Option<Self> {
+        if executor.process.is_alive() {
+            return None;
+        }
+        let read = |file| serde_json::from_slice::<Value>(&fs::read(dir.join(&executor.name).join(file)).ok()?).ok();
+        let identity = read("executor.json")?;
+        Some(Self {
+            executor_id: identity["executor_id"].as_str()?.to_owned(),
+            cluster_id: identity["cluster_id"].as_str()?.to_owned(),
+            revision: read("seen.json")?["seen"]["revision"].as_u64()?,
+        })
+    }
+
+    /// New schedulers and those from a backup do not list it either, but a restore needs it.
+    fn is_removed(&self, Confirmed { status, revision }: &Confirmed) -> bool {
+        status.cluster_id == self.cluster_id
+            && *revision > self.revision
+            && status.executors.iter().all(|member| member.id != self.executor_id)
+    }
+}
+
 /// The first status that a majority confirms.
-async fn confirmed_status(cluster: &ClusterFile) -> Option<ClusterStatus> {
+async fn confirmed_status(cluster: &ClusterFile) -> Option<Confirmed> {
     for scheduler in cluster.schedulers.iter().filter(|s| s.process.is_alive()) {
         if let Ok(mut connection) = cluster.connect(&cluster.flight_url(scheduler)).await
-            && let Ok(status) = connection.cluster_status().await
-            && status.has_leader()
+            && let Ok(reply) = connection.act("ancho.cluster_status", Vec::new()).await
+            && let Ok(confirmed) = serde_json::from_slice::<Confirmed>(&reply)
+            && confirmed.status.has_leader()
         {
-            return Some(status);
+            return Some(confirmed);
         }
     }
     None
@@ -37,13 +81,22 @@ async fn confirmed_status(cluster: &ClusterFile) -> Option<ClusterStatus> {
 
 /// Names of the schedulers that are no longer members; `None` while no majority answers.
 pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Option<Vec<String>> {
-    let status = confirmed_status(cluster).await?;
+    let status = confirmed_status(cluster).await?.status;
     let removed = cluster.schedulers.iter().filter(|s| status.schedulers.iter().all(|m| m.node_id != s.node_id));
     Some(removed.map(|s| s.name.clone()).collect())
 }
 
-/// The cluster without these schedulers. Not to be written: `down` must still find their processes.
+/// Names of the executors that `ancho cluster remove` has retired; `None` while no majority answers.
+pub(super) async fn removed_executors(dir: &Path, cluster: &ClusterFile) -> Option<Vec<String>> {
+    let confirmed = confirmed_status(cluster).await?;
+    let is_removed =
+        |e: &&ExecutorEntry| Joined::of_stopped(dir, e).is_some_and(|joined| joined.is_removed(&confirmed));
+    Some(cluster.executors.iter().filter(is_removed).map(|e| e.name.clone()).collect())
+}
+
+/// The cluster without these nodes. Not to be written: `down` must still find their processes.
 pub(super) fn without(cluster: &ClusterFile, removed: &[String]) -> ClusterFile {
     let members = cluster.schedulers.iter().filter(|s| !removed.contains(&s.name));
-    ClusterFile::new(members.cloned().collect(), cluster.executors.clone()).with_secrets(cluster.secrets().cloned())
+    let executors = cluster.executors.iter().filter(|e| !removed.contains(&e.name));
+    ClusterFile::new(members.cloned().collect(), executors.cloned().collect()).with_secrets(cluster.secrets().cloned())
 }

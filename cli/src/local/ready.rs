@@ -1,5 +1,5 @@
 //! Waits until a started cluster serves.
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use ancho_common::error::Error;
 use serde_json::Value;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{
     StartFailure,
     file::ClusterFile,
-    membership::{self, NeedsRestore},
+    membership::{self, Joined, NeedsRestore},
     start::Spawned,
 };
 use crate::{cluster_status::ClusterStatus, output::counted};
@@ -35,6 +35,23 @@ pub(super) struct Readiness {
     /// The first thing that is missing; `None` when nothing is.
     pub(super) missing: Option<Missing>,
     needs_restore: Option<NeedsRestore>,
+}
+
+/// Waits until the schedulers can name the executors that were removed. If they cannot, [`wait`] will say why.
+pub(super) async fn removed_executors(dir: &Path, cluster: &ClusterFile, timeout: Duration) -> Vec<String> {
+    if cluster.executors.iter().all(|executor| Joined::of_stopped(dir, executor).is_none()) {
+        return Vec::new();
+    }
+    let ask = async {
+        while cluster.schedulers.iter().any(|s| s.process.is_alive()) {
+            if let Some(removed) = membership::removed_executors(dir, cluster).await {
+                return removed;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Vec::new()
+    };
+    tokio::time::timeout(timeout, ask).await.unwrap_or_default()
 }
 
 /// Until every started process has said that it is up, and every scheduler knows a leader, all executors of the file

@@ -104,16 +104,7 @@ pub(crate) async fn up_with(
         launches.nodes.insert(name, Launch { binary, arguments, process: ProcessMark::STOPPED, on_trial: false });
     }
     let mut spawned = Vec::new();
-    let outcome = match spawn_all(dir, &missing, &mut cluster, &mut launches, &mut spawned) {
-        Ok(()) => {
-            if !spawned.is_empty() {
-                let number = spawned.len();
-                tell(&format!("started {number} process{}", if number == 1 { "" } else { "es" }));
-            }
-            ready::wait(&cluster, &spawned, options.timeout, tell).await
-        }
-        Err(error) => Err(error),
-    };
+    let outcome = start_members(dir, missing, &mut cluster, &mut launches, &mut spawned, options.timeout, tell).await;
     let removed = match outcome {
         Ok(removed) => removed,
         Err(error) if error.is::<NeedsRestore>() => return Err(error),
@@ -127,6 +118,35 @@ pub(crate) async fn up_with(
     };
     let started = spawned.into_iter().map(|s| s.name).filter(|name| !removed.contains(name)).collect();
     Ok(Started { cluster: membership::without(&cluster, &removed), started })
+}
+
+/// Starts the named processes and waits until the cluster serves. Returns the names of the nodes that were removed from it.
+async fn start_members(
+    dir: &Path,
+    names: Vec<String>,
+    cluster: &mut ClusterFile,
+    launches: &mut Launches,
+    spawned: &mut Vec<Spawned>,
+    timeout: Duration,
+    tell: &(dyn Fn(&str) + Sync),
+) -> anyhow::Result<Vec<String>> {
+    let (schedulers, mut executors): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| cluster.schedulers.iter().any(|s| s.name == *name));
+    spawn_all(dir, &schedulers, cluster, launches, spawned)?;
+    // A removed executor would join again as soon as it runs.
+    let mut removed = ready::removed_executors(dir, cluster, timeout).await;
+    for name in &removed {
+        tell(&format!("skipping {name}: it was removed from the cluster; delete its directory to add it again"));
+    }
+    executors.retain(|name| !removed.contains(name));
+    spawn_all(dir, &executors, cluster, launches, spawned)?;
+    if !spawned.is_empty() {
+        let number = spawned.len();
+        tell(&format!("started {number} process{}", if number == 1 { "" } else { "es" }));
+    }
+    let members = membership::without(cluster, &removed);
+    removed.extend(ready::wait(&members, spawned, timeout, tell).await?);
+    Ok(removed)
 }
 
 /// The cluster with its secrets in place, if it is secure or `wanted` to be.
@@ -185,7 +205,7 @@ fn plan(dir: &Path, options: &UpOptions) -> anyhow::Result<ClusterFile> {
     }
     let taken = cluster.schedulers.iter().flat_map(|s| [s.flight, s.internal, s.http, s.metrics]);
     let taken: Vec<u16> = taken.chain(cluster.executors.iter().map(|e| e.address)).map(|a| a.port()).collect();
-    let above = options.base_port.and(taken.iter().max().and_then(|port| port.checked_add(1)));
+    let above = taken.iter().max().and_then(|port| port.checked_add(1));
     let mut ports = Ports::new(above, taken);
     for number in cluster.executors.len() + 1..=options.executors {
         cluster.executors.push(executor(number, &mut ports)?);

@@ -54,7 +54,8 @@ pub(crate) async fn upgrade(
     let _lock = DirectoryLock::take(&dir)?;
     let cluster =
         ClusterFile::read(&dir)?.with_context(|| format!("{} holds no cluster of `ancho up`", dir.display()))?;
-    let removed = membership::removed_schedulers(&cluster).await.unwrap_or_default();
+    let mut removed = membership::removed_schedulers(&cluster).await.unwrap_or_default();
+    removed.extend(membership::removed_executors(&dir, &cluster).await.unwrap_or_default());
     let mut roll = Roll { launches: Launches::read(&dir)?, dir, cluster, removed, timeout, tell };
     roll.check_can_roll(binary)?;
     for lost in roll.launches.save_replaced_binaries(&roll.dir) {
@@ -71,7 +72,7 @@ pub(crate) async fn upgrade(
     version.cluster_versions.check(&binary.display().to_string(), cluster_version)?;
 
     roll.launches.pinned = true;
-    // Removed schedulers are not restarted, and a later `up` must not need their former binary.
+    // Removed nodes are not restarted, and a later `up` must not need their former binary.
     for name in &roll.removed {
         if let Some(launch) = roll.launches.nodes.get_mut(name) {
             launch.binary = target.clone();
@@ -92,7 +93,7 @@ pub(crate) async fn upgrade(
 struct Roll<'a> {
     dir: PathBuf,
     cluster: ClusterFile,
-    /// Names of the schedulers that are no longer members.
+    /// Names of the nodes that are no longer members.
     removed: Vec<String>,
     launches: Launches,
     timeout: Duration,

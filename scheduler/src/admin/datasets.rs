@@ -41,7 +41,13 @@ pub(super) async fn list(engine: &QueryEngine) -> Result<Value> {
     let tables = state
         .listed()
         .filter(|table| !table.name.is_pinned_copy() && table.name.outbox_owner().is_none())
-        .map(|table| standing(&state, table));
+        .map(|table| {
+            let mut entry = standing(&state, table);
+            if table.name != TableName::public(&table.name.table) {
+                entry["schema"] = table.name.schema.as_str().into();
+            }
+            entry
+        });
     let mut all: Vec<Value> = tables.chain(waiting).collect();
     let mut fields = status::fields(engine, &state);
     for entry in &mut all {

@@ -49,12 +49,20 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
         .collect();
     let mut answer = json!({
         "cluster_id": state.cluster_id,
+        "revision": state.revision,
         "schedulers": schedulers,
         "executors": executors(&state),
         "moves": moves(&state),
         "unserved": unserved(&state),
         "tables": state.listed().map(|t| table(&state, t)).collect::<Vec<_>>(),
     });
+    if state.is_copy() {
+        answer["restored_copy"] = true.into();
+    }
+    match state.snapshots.location.as_ref().filter(|_| state.stores_catalog()) {
+        Some(location) => answer["store"] = location.to_string().into(),
+        None => answer["catalog_at_risk"] = (members.len() < 2).into(),
+    }
     if !state.waiting().is_empty() {
         answer["awaiting_restore"] = state.waiting().values().map(|executor| executor.url.as_str()).collect();
     }
@@ -64,9 +72,10 @@ pub async fn cluster_status(node: &RaftNode) -> Value {
     answer
 }
 
-/// [`cluster_status`], with a `problem` at each executor that is up and that this scheduler avoids.
+/// [`cluster_status`], with the `disk` of each node and a `problem` at each executor that is up and that this scheduler avoids.
 pub(super) async fn with_problems(engine: &QueryEngine) -> Value {
-    let mut status = cluster_status(engine.node()).await;
+    let (mut status, disks) = futures::future::join(cluster_status(engine.node()), engine.disks()).await;
+    crate::disks::add_to_status(&mut status, &disks);
     let problems = engine.suspects().problems();
     for executor in status["executors"].as_array_mut().into_iter().flatten().filter(|e| e["state"] == "up") {
         if let Some(problem) = executor["url"].as_str().and_then(|url| problems.get(url)) {
@@ -123,6 +132,7 @@ fn table(state: &ClusterState, table: &Table) -> Value {
     json!({
         "name": table.name.to_string(), "partitions": table.partitions.len(), "rows": table.rows(),
         "bytes": table.bytes(), "unassigned": unassigned, "version": table.version,
+        "protection": state.coverage(table, ancho_common::clock::now_ms()),
     })
 }
 

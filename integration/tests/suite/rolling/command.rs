@@ -1,4 +1,4 @@
-//! `ancho upgrade` on a cluster of `ancho up`.
+//! `ancho upgrade` and other commands on a cluster of `ancho up`.
 use std::{
     fs,
     os::unix::fs::PermissionsExt,
@@ -6,13 +6,13 @@ use std::{
     process::Stdio,
 };
 
-use ancho_cli::local::ClusterFile;
+use ancho_cli::local::{ClusterFile, down_some};
 use ancho_integration::{
     Client,
     client::single_integer,
     cluster::{next_binary, processes::binary},
     ports::free_port,
-    run, turns,
+    run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
@@ -21,7 +21,7 @@ use tokio::{
     process::Command,
 };
 
-use super::{all_nodes_run, upgrade_status};
+use super::{LIMIT, all_nodes_run, upgrade_status};
 
 const NODES: usize = 5;
 /// Four for each of three schedulers, and one for each of two executors.
@@ -82,6 +82,60 @@ fn a_removed_scheduler_is_skipped() {
         local.succeeds(&["down", "--kill"]).await?;
         let said = local.succeeds(&["up"]).await?;
         ensure!(said.contains("scheduler-2") && !said.contains("scheduler-3"), "{said}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_removed_executor_stays_out_and_an_added_one_gets_the_next_port() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
+        let file = || ClusterFile::read(local.dir.path())?.context("cluster.json");
+        local.create(&["--executors", "1"]).await?;
+        local.succeeds(&["up", "--executors", "2"]).await?;
+        let executors = file()?.executors;
+        ensure!(executors[1].address.port() == executors[0].address.port() + 1, "{executors:?}");
+
+        let seen = local.dir.path().join("executor-2/seen.json");
+        wait_until("the executor has joined", LIMIT, || async { Ok(seen.exists().then_some(())) }).await?;
+        down_some(local.dir.path(), Some(&["executor-2"]), false).await?;
+        let remove = ["cluster", "remove", &format!("http://{}", executors[1].address)];
+        wait_until("the executor is removed", LIMIT, || async { local.succeeds(&remove).await.map(Some) }).await?;
+        ensure!(local.succeeds(&["up"]).await?.contains("already running"));
+        ensure!(local.upgrade(&next_binary()?).await?.contains("restarted 2 nodes"));
+        local.succeeds(&["down"]).await?;
+        local.succeeds(&["up"]).await?;
+        ensure!(file()?.running() == ["scheduler-1", "executor-1"], "{:?}", file()?);
+
+        fs::remove_dir_all(local.dir.path().join("executor-2"))?;
+        local.succeeds(&["up"]).await?;
+        ensure!(file()?.running() == ["scheduler-1", "executor-1", "executor-2"], "{:?}", file()?);
+        Ok(())
+    });
+}
+
+#[test]
+fn commands_find_a_table_in_a_schema() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let local = Local { dir: tempfile::tempdir()?, cli: binary()? };
+        local.create(&["--executors", "1"]).await?;
+        let client = Client::new(&ClusterFile::read(local.dir.path())?.context("cluster.json")?.flight_urls[0])?;
+        let (store, rows) = (local.dir.path().join("store"), local.dir.path().join("rows.csv"));
+        client.apply(&format!("runtime:\n  state:\n    location: file://{}\ndatasets: []\n", store.display())).await?;
+        client.update("CREATE SCHEMA s").await?;
+        fs::write(&rows, "k\n5\n")?;
+        // The last one has the dot in its own name, and then comes first.
+        for (written, quoted) in [("s.t", "s.t"), ("s.My Table", r#"s."My Table""#), ("s.t", r#""s.t""#)] {
+            client.update(&format!("CREATE TABLE {quoted} AS SELECT 1 AS k")).await?;
+            local.succeeds(&["import", &rows.to_string_lossy(), "--table", written]).await?;
+            ensure!(single_integer(&client.query(&format!("SELECT sum(k) FROM {quoted}")).await?)? == 6, "{quoted}");
+            for command in ["create", "list", "verify"] {
+                local.succeeds(&["snapshot", command, written]).await?;
+            }
+            ensure!(local.succeeds(&["partition", "verify", "--table", written]).await?.contains(written));
+        }
         Ok(())
     });
 }

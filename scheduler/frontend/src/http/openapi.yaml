@@ -730,6 +730,9 @@ components:
     Result:
       description: Rows. A statement without a result answers with its count as JSON, whatever `Accept` says.
       headers:
+        x-ancho-notice:
+          description: From `/v1/sql`, a notice as percent-encoded UTF-8. It is repeated for each.
+          schema: { type: string }
         x-ancho-total-rows:
           description: With a page, the rows of the whole result.
           schema: { type: integer }
@@ -747,6 +750,7 @@ components:
                 required: [rows_affected]
                 properties:
                   rows_affected: { type: integer }
+                  notices: { type: array, items: { type: string } }
         application/vnd.ancho.typed+json:
           schema: { $ref: "#/components/schemas/TypedResult" }
         text/csv:
@@ -869,6 +873,7 @@ components:
         expires_ms: { type: integer, description: When it is forgotten unless it is asked for again. }
         total_rows: { type: [integer, "null"], description: Set when it has finished with rows. }
         rows_affected: { type: [integer, "null"], description: Set when it has finished without rows. }
+        notices: { type: array, items: { type: string }, description: Absent if there are none. }
         error:
           description: Why it failed, or why the rows of a write that finished were not kept.
           oneOf:
@@ -925,7 +930,10 @@ components:
       properties:
         cluster_id: { type: [string, "null"] }
         problem: { type: string, description: Set without a majority; the rest is what this scheduler knew last. }
+        revision: { type: integer, description: The number of commands that the cluster state has applied. }
         awaiting_restore: { type: array, items: { type: string } }
+        store: { type: string, description: The location of the stored catalog. }
+        catalog_at_risk: { type: boolean, description: There is one scheduler and no stored catalog. }
         schedulers:
           type: array
           items:
@@ -938,6 +946,7 @@ components:
               role: { type: string, enum: [leader, follower, learner, unknown] }
               term: { type: integer }
               applied_index: { type: integer }
+              disk: { $ref: "#/components/schemas/Disk" }
         executors:
           type: array
           items:
@@ -953,6 +962,7 @@ components:
               partitions: { type: integer }
               bytes: { type: integer }
               problem: { type: string }
+              disk: { $ref: "#/components/schemas/Disk" }
         moves: { type: array, items: { $ref: "#/components/schemas/Move" } }
         unserved:
           type: array
@@ -974,7 +984,27 @@ components:
               rows: { type: integer }
               bytes: { type: integer }
               unassigned: { type: integer }
+              protection:
+                type: object
+                required: [copies, journal, restores, restorable_rows, at_risk]
+                properties:
+                  copies: { type: integer, description: The fewest executors that hold one of its partitions. }
+                  journal: { type: string, enum: [sync, async, none] }
+                  lag_ms: { type: [integer, "null"], description: Age of the oldest commit that the store lacks. }
+                  restores: { type: string, enum: [all, earlier, source, partial, nothing] }
+                  restorable_rows: { type: integer }
+                  at_risk: { type: boolean, description: One lost disk would lose rows. }
+                  advice: { type: [string, "null"] }
               version: { type: integer }
+    Disk:
+      type: object
+      description: The file system of a node's data directory. It is missing if the node does not answer.
+      required: [state, total_bytes, free_bytes, reserve_bytes]
+      properties:
+        state: { type: string, enum: [ok, low, full] }
+        total_bytes: { type: integer }
+        free_bytes: { type: integer }
+        reserve_bytes: { type: integer }
     Move:
       type: object
       required: [table, partition, from, to, bytes]
@@ -992,6 +1022,7 @@ components:
       type: object
       required: [name, from, ready, status, error_message]
       properties:
+        schema: { type: string, description: Absent for the schema `public`. }
         name: { type: string }
         from: { type: [string, "null"], description: Null for a table without a source. }
         ready: { type: boolean }
