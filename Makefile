@@ -4,7 +4,7 @@
 #                 It and `make build` leave out the database, Kafka and lake connectors (CONNECTORS=all, or postgres,delta)
 #   make test     all tests, of the long series a sample                            (TEST_ARGS="snapshots::")
 #   make test-crate    the tests of one crate, without building the binary          (CRATE=ancho-sql)
-#   make test-full     the same with the long series in full
+#   make test-full     the same with the long series in full, and an upgrade from the last release
 #   make test-ignored  the tests marked #[ignore]: measurements, and TPC-H at scale 1
 #   make nightly  both, with 2,000 random histories of each kind (RUNS=2000), as many seeds of the simulation, and more faults
 #   make release  the optimised binary, $(CARGO_TARGET_DIR)/release/ancho (long: an hour on 2 cores, cold)
@@ -88,14 +88,21 @@ test: build-tests
 test-crate: setup-tests
 	cargo nextest run --locked --package $(CRATE) --package ancho-features --all-features --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
-test-full: build-tests
+# The last release, from which the full run upgrades. It is built once, and before today's binary, whose path it shares.
+RELEASED = 5bc81ce6
+export ANCHO_RELEASED_BINARY ?= $(abspath $(CARGO_TARGET_DIR))/released/ancho-$(RELEASED)
+.NOTPARALLEL:
+$(ANCHO_RELEASED_BINARY): | setup
+	.ci/build-release $(RELEASED) "$@"
+
+test-full: $(ANCHO_RELEASED_BINARY) build-tests
 	ANCHO_GATE=full .ci/test --cargo-profile $(TEST_PROFILE) $(TEST_ARGS)
 
 test-ignored: build-tests
 	NEXTEST_PROFILE=nightly .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored only --success-output immediate $(TEST_ARGS)
 
 # Each failure prints how to repeat it. Hours on 2 cores.
-nightly: build-tests
+nightly: $(ANCHO_RELEASED_BINARY) build-tests
 	CAYENNE_MODEL_RUNS=$(RUNS) CAYENNE_COLUMNS_RUNS=$(RUNS) CAYENNE_TYPES_RUNS=$(RUNS) ANCHO_SIM_RUNS=$(RUNS) \
 	  ANCHO_FAULT_ROUNDS=5 ANCHO_GATE=full NEXTEST_PROFILE=nightly \
 	  .ci/test --cargo-profile $(TEST_PROFILE) --run-ignored all $(TEST_ARGS)

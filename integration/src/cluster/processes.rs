@@ -48,6 +48,7 @@ pub struct ProcessBuilder {
     secure: bool,
     open_files: Option<(u64, u64)>,
     in_memory: bool,
+    binary: Option<PathBuf>,
 }
 
 impl ProcessBuilder {
@@ -55,6 +56,13 @@ impl ProcessBuilder {
     #[must_use]
     pub fn schedulers(mut self, n: usize) -> Self {
         self.options.schedulers = n;
+        self
+    }
+
+    /// The binary that the nodes start on, instead of today's.
+    #[must_use]
+    pub fn binary(mut self, binary: &Path) -> Self {
+        self.binary = Some(binary.to_owned());
         self
     }
 
@@ -201,7 +209,7 @@ impl ProcessBuilder {
     /// # Errors
     /// The binary is not built, or a node is not ready in time; its log is shown.
     pub async fn start(mut self) -> anyhow::Result<Processes> {
-        let binary = binary()?;
+        let binary = self.binary.clone().map_or_else(binary, Ok)?;
         let dir = tempfile::Builder::new().prefix("ancho-").tempdir_in(self.home());
         let dir = dir.context("make a folder for the cluster")?;
         let logs = dir.path().join("logs");
@@ -318,7 +326,7 @@ pub fn binary() -> anyhow::Result<PathBuf> {
     Ok(binary)
 }
 
-/// The binary of a later release, with another plan key and cluster versions 2 to 3: `cli/examples/ancho-next.rs`, or the
+/// The binary of a later release, with another plan key and one more cluster version: `cli/examples/ancho-next.rs`, or the
 /// file that `ANCHO_NEXT_BINARY` names.
 ///
 /// # Errors

@@ -4,6 +4,7 @@
 //! That cluster has TLS and authentication; the one whose nodes are killed has neither.
 mod command;
 mod draining;
+mod full;
 mod readers;
 
 use std::{path::Path, time::Duration};
@@ -32,12 +33,7 @@ fn no_statement_fails_while_every_node_is_upgraded() {
         let (old, new) = (binary()?, next_binary()?);
         let mut loaded = Loaded::start(ProcessBuilder::default().secure()).await?;
         for binary in gate::pick(vec![&new], vec![&new, &old, &new]) {
-            for node in 0..NODES {
-                loaded.restart_executor(node, binary).await?;
-                loaded.restart_scheduler(node, binary).await?;
-                loaded.check_nothing_failed()?;
-            }
-            all_nodes_run(&loaded.cluster.client(0)?, binary, 2 * NODES).await?;
+            loaded.roll(binary).await?;
         }
         loaded.finalize(&new).await?;
         loaded.check_nothing_failed()?;
@@ -90,7 +86,14 @@ struct Loaded {
 
 impl Loaded {
     async fn start(builder: ProcessBuilder) -> anyhow::Result<Self> {
-        let cluster = builder.schedulers(NODES).executors(NODES).partition_wait(LIMIT).start().await?;
+        Self::on(Self::idle(builder).await?).await
+    }
+
+    async fn idle(builder: ProcessBuilder) -> anyhow::Result<Processes> {
+        builder.schedulers(NODES).executors(NODES).partition_wait(LIMIT).start().await
+    }
+
+    async fn on(cluster: Processes) -> anyhow::Result<Self> {
         let clients = (0..NODES).map(|node| cluster.client(node)).collect::<anyhow::Result<Vec<_>>>()?;
         let readers = Readers::start(&clients).await?;
         let single = Ledger::start(&clients, "single", "PRIMARY KEY", "replicas = 1", true).await?;
@@ -98,6 +101,16 @@ impl Loaded {
         let mut loaded = Self { cluster, readers, ledgers: [(1, single), (2, replicated)] };
         loaded.settle().await?;
         Ok(loaded)
+    }
+
+    /// Restarts one node after the other on `binary`. No statement may fail.
+    async fn roll(&mut self, binary: &Path) -> anyhow::Result<()> {
+        for node in 0..NODES {
+            self.restart_executor(node, binary).await?;
+            self.restart_scheduler(node, binary).await?;
+            self.check_nothing_failed()?;
+        }
+        all_nodes_run(&self.cluster.client(0)?, binary, 2 * NODES).await.map(drop)
     }
 
     async fn restart_executor(&mut self, executor: usize, binary: &Path) -> anyhow::Result<()> {

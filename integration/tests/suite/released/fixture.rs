@@ -13,8 +13,15 @@ use tempfile::TempDir;
 /// Starts a statement in a transcript; the lines up to the next one are its answer.
 const PROMPT: &str = "> ";
 
+const FIRST: &str = "e145004";
+pub const SECOND: &str = "5bc81ce6";
+
 pub fn stored(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/e145004").join(name)
+    stored_by(FIRST, name)
+}
+
+fn stored_by(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(release).join(name)
 }
 
 /// The standard output of a command that must succeed.
@@ -28,14 +35,20 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
 /// Its nodes are stopped when it is dropped.
 pub struct Fixture {
     dir: TempDir,
-    flight_url: String,
+    release: &'static str,
+    /// Of the nodes.
+    pub environment: Vec<(&'static str, String)>,
 }
 
 impl Fixture {
-    /// Unpacks the archive, and gives the nodes free ports in `cluster.json`.
     pub fn unpack() -> anyhow::Result<Self> {
+        Self::of(FIRST)
+    }
+
+    /// Unpacks the archive of a release, and gives the nodes free ports in `cluster.json`.
+    pub fn of(release: &'static str) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("ancho-released-").tempdir()?;
-        output(Command::new("tar").arg("-xzf").arg(stored("cluster.tar.gz")).arg("-C").arg(dir.path()))?;
+        output(Command::new("tar").arg("-xzf").arg(stored_by(release, "cluster.tar.gz")).arg("-C").arg(dir.path()))?;
         let path = dir.path().join("cluster.json");
         let mut cluster: Value = serde_json::from_slice(&fs::read(&path)?)?;
         let scheduler = ["flight", "internal", "http", "metrics"].map(|port| format!("/schedulers/0/{port}"));
@@ -46,7 +59,7 @@ impl Fixture {
         let flight_url = format!("grpc://{}", cluster["schedulers"][0]["flight"].as_str().context("flight")?);
         cluster["flight_urls"][0] = flight_url.as_str().into();
         fs::write(path, cluster.to_string())?;
-        Ok(Self { dir, flight_url })
+        Ok(Self { dir, release, environment: Vec::new() })
     }
 
     pub fn dir(&self) -> &Path {
@@ -77,17 +90,16 @@ impl Fixture {
     }
 
     pub fn up(&self) -> anyhow::Result<()> {
-        let arguments = ["up", "--schedulers", "1", "--executors", "2", "--data-dir"];
-        output(Command::new(binary()?).args(arguments).arg(self.dir.path())).map(drop)
+        self.ancho(&["up", "--schedulers", "1", "--executors", "2"]).map(drop)
     }
 
     pub fn down(&self) -> anyhow::Result<()> {
-        output(Command::new(binary()?).args(["down", "--data-dir"]).arg(self.dir.path())).map(drop)
+        self.ancho(&["down"]).map(drop)
     }
 
-    /// The output of a command of the client.
+    /// The output of a command on this cluster.
     pub fn ancho(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        output(Command::new(binary()?).args(arguments).args(["--url", &self.flight_url]))
+        output(Command::new(binary()?).args(arguments).arg("--data-dir").arg(self.dir()).envs(self.environment.clone()))
     }
 
     pub fn sql(&self, sql: &str) -> anyhow::Result<String> {
@@ -96,7 +108,7 @@ impl Fixture {
 
     /// Runs the statements of a transcript; each must get the answer that the release gave.
     pub fn replay(&self, transcript: &str) -> anyhow::Result<()> {
-        let text = fs::read_to_string(stored(transcript))?;
+        let text = fs::read_to_string(stored_by(self.release, transcript))?;
         let text = text.strip_prefix(PROMPT).context("a transcript starts with a statement")?;
         for block in text.split(&format!("\n{PROMPT}")) {
             let (sql, expected) = block.split_once('\n').unwrap_or((block, ""));

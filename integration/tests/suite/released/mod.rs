@@ -1,8 +1,9 @@
-//! Today's binary opens what the release e145004 stored: `fixtures/e145004/`, whose README says what is in it.
+//! Today's binary opens what the releases stored: `fixtures/e145004/` and `fixtures/5bc81ce6/`, each with a README.
 mod api;
 mod dataset;
 mod finalize;
 pub(crate) mod fixture;
+mod second;
 mod upgrade;
 
 use std::{
@@ -15,7 +16,7 @@ use std::{
 use ancho_integration::{gate, run, turns};
 use anyhow::ensure;
 
-use self::fixture::Fixture;
+use self::fixture::{Fixture, SECOND};
 
 const EXECUTORS: [&str; 2] = ["executor-1", "executor-2"];
 
@@ -116,7 +117,8 @@ fn every_row_comes_back_from_snapshots_and_journals() {
 #[test]
 fn the_archive_names_no_path_of_one_machine() {
     with_fixture(|fixture| {
-        for file in fixture.files("")? {
+        let second = Fixture::of(SECOND)?;
+        for file in [fixture.files("")?, second.files("")?].concat() {
             let bytes = fs::read(&file)?;
             let text = String::from_utf8_lossy(&bytes);
             // Written in two parts, or this file would name them.
