@@ -11,7 +11,7 @@ use ancho_benchmarks::postgres::{Server, programs, succeed};
 use anyhow::Context;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
-use crate::{ports::free_port, turns::scratch_dir};
+use crate::{conda, ports::free_port, turns::scratch_dir};
 
 /// How a server differs from the default.
 #[derive(Debug, Clone, Default)]
@@ -52,6 +52,18 @@ impl Postgres {
             let (user, password) = (Self::PASSWORD_USER, password.replace('\'', "''"));
             postgres.execute(&format!("CREATE USER {user} SUPERUSER PASSWORD '{password}'")).await?;
         }
+        Ok(postgres)
+    }
+
+    /// Starts PostgreSQL 18, from conda-forge.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    #[doc(hidden)]
+    pub async fn start_18() -> anyhow::Result<Self> {
+        let create = || Server::create(conda::install("postgresql=18.6")?.join("bin"), free_port()?, "");
+        let mut postgres = Self { server: tokio::task::spawn_blocking(create).await?? };
+        postgres.restart().await?;
         Ok(postgres)
     }
 

@@ -34,7 +34,7 @@ async fn writes_stop_at_the_high_water_mark_and_everything_else_goes_on() {
 
     free.store(499, Ordering::SeqCst);
     for refused in [
-        partition.begin_write(Uuid::new_v4(), WriteMode::Append).await.err().unwrap(),
+        stage(&partition, WriteMode::Append, &[numbers(0, 1)]).await.unwrap_err(),
         begun.write(numbers(0, 1)).await.unwrap_err(),
     ] {
         assert!(matches!(refused, Error::DiskAlmostFull { free: 499, limit: 500, .. }), "{refused}");
@@ -55,11 +55,42 @@ async fn writes_stop_at_the_high_water_mark_and_everything_else_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removals_use_the_reserve_and_free_space() {
+    let home = TempDir::new().unwrap();
+    let free = Arc::new(AtomicU64::new(1 << 30));
+    let disk = DiskLimit::keep_free(1 << 24).with_probe({
+        let free = Arc::clone(&free);
+        move |_| Ok(DiskSpace { total: 1 << 30, free: free.load(Ordering::SeqCst) })
+    });
+    let retention = Retention { versions: 0, grace: Duration::ZERO };
+    let options = PartitionOptions { disk, retention, ..PartitionOptions::default() };
+    let partition = Partition::create(&home.path().join("p"), identity(), numbers_schema(), options).unwrap();
+    put(&partition, WriteMode::Append, &[numbers(0, 100)]).await;
+    put(&partition, WriteMode::Append, &[numbers(100, 200)]).await;
+    let resources = CompactionResources::new(64 << 20, None).unwrap();
+    let removed = async || partition.collect_garbage(SystemTime::now() + Duration::from_secs(1)).await.unwrap().files;
+
+    free.store(8, Ordering::SeqCst);
+    assert!(stage_with(&partition, WriteMode::Append, &[numbers(0, 1)], 1 << 20).await.unwrap_err().is_disk_full());
+    let delete = Uuid::new_v4();
+    assert_eq!(stage_update(&partition, delete, |id| id < 110, None).await.unwrap(), 110);
+    partition.publish(delete, 3).await.unwrap();
+    // Only the file without rows fits, and then the other one.
+    assert_eq!(partition.compact(&resources).await.unwrap().rows, 0);
+    assert_eq!(removed().await, 1);
+    free.store(1 << 20, Ordering::SeqCst);
+    assert_eq!(partition.compact(&resources).await.unwrap().rows_dropped, 10);
+    assert_eq!((removed().await, ids(&partition, None).await.len()), (1, 90));
+    put(&partition, WriteMode::Overwrite, &[]).await;
+    assert_eq!((removed().await, ids(&partition, None).await.len()), (1, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_real_disk_is_looked_at() {
     let home = TempDir::new().unwrap();
     let options = PartitionOptions { disk: DiskLimit::keep_free(u64::MAX), ..PartitionOptions::default() };
     let partition = Partition::create(&home.path().join("p"), identity(), numbers_schema(), options).unwrap();
-    let refused = partition.begin_write(Uuid::new_v4(), WriteMode::Append).await.err().unwrap();
+    let refused = stage(&partition, WriteMode::Append, &[numbers(0, 1)]).await.unwrap_err();
     let Error::DiskAlmostFull { free, total, .. } = refused else { panic!("{refused}") };
     assert!(free > 0 && free <= total);
 }

@@ -132,6 +132,13 @@ pub trait ChangeSource: Debug + Send + Sync {
         Ok(())
     }
 
+    /// For a subscription without an open stream: keeps it from making the source's own writes fail, as a stream does.
+    /// Returns once it no longer can.
+    #[doc(hidden)]
+    async fn guard(&self, _subscriber: &str) -> Result<()> {
+        Ok(())
+    }
+
     /// Frees what the source keeps for `subscriber`, if anything.
     async fn unsubscribe(&self, subscriber: &str) -> Result<()>;
 }

@@ -3,6 +3,8 @@
 //! A connector is a module with `open` and `read`, and with `changes` if it has a change stream. Errors of kind
 //! `Unavailable` are transient; rejected credentials and certificates are `Invalid`.
 pub mod changes;
+#[doc(hidden)]
+pub mod comparison;
 #[cfg(feature = "kafka")]
 mod debezium;
 #[cfg(feature = "delta")]

@@ -7,6 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 
+use crate::comparison::Difference;
+
 /// A column that has no exact Arrow type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnsupportedColumn {
@@ -36,6 +38,12 @@ pub trait SourceTable: Debug + Send + Sync {
 
     /// The columns that [`Self::schema`] leaves out.
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
+        Vec::new()
+    }
+
+    /// The columns that arrive as strings, and that the source does not compare byte by byte.
+    #[doc(hidden)]
+    fn differences(&self) -> Vec<(String, Difference)> {
         Vec::new()
     }
 

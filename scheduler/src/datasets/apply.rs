@@ -29,6 +29,7 @@ pub(super) use super::decision::{declared, is_made_for};
 use super::{
     append,
     checkpoint::{Appended, Checkpoint},
+    comparisons,
     decision::{Change, Request, is_disabled, loads_alike, stores_rows},
     indexes,
     load::Load,
@@ -79,6 +80,7 @@ impl<'a> Applier<'a> {
         }
         let state = self.engine.node().linearizable().await?;
         warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| dataset.fit_to(state.cluster_version())));
+        warnings.extend(spec.datasets.iter_mut().filter_map(|dataset| comparisons::settle_padding(&state, dataset)));
         warnings.extend(spec.datasets.iter().filter_map(|dataset| snapshot::warnings::of(&state, dataset)));
         drop(state);
         warnings.extend(environment_notices(|name| std::env::var_os(name).is_some()));
@@ -91,6 +93,9 @@ impl<'a> Applier<'a> {
             let work = Box::pin(self.dataset(dataset, false));
             let applied = Box::pin(datasets::refresher::apply(self.engine, dataset, work)).await;
             datasets::note(self.engine.node(), &dataset.name, applied.as_ref().err()).await;
+            if applied.is_ok() {
+                warnings.extend(Box::pin(comparisons::warnings(self.engine, dataset)).await);
+            }
             let change = applied.unwrap_or_else(|error| failed(dataset, &error));
             let action = change["action"].as_str().unwrap_or_default();
             if let Some(warning) = former.and_then(|table| local_writes::warning(&table, dataset, action)) {
@@ -361,6 +366,12 @@ impl<'a> Applier<'a> {
         super::aggregates::check(self.engine, spec, &table.schema.0)?;
         let mut params = spec.table_params_for(&table.schema.0);
         indexes::keep(&mut params, table, spec);
+        // Replicas that the former spec did not ask for are the cluster's default.
+        if let Some(replicas) = table.params.get(durability::REPLICAS)
+            && !declared(table)?.spec()?.table_params().contains_key(durability::REPLICAS)
+        {
+            params.entry(durability::REPLICAS.to_owned()).or_insert_with(|| replicas.clone());
+        }
         if let Some(command) = adjusted(table, params, definition)? {
             self.engine.define(command, &Caller::default()).await?;
         }

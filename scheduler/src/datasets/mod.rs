@@ -22,6 +22,7 @@ mod caching;
 mod cdc;
 mod checkpoint;
 mod column_types;
+mod comparisons;
 mod decision;
 pub(crate) mod federation;
 mod indexes;

@@ -13,7 +13,10 @@ use super::{
     message::{self, Body, Message, Op},
     schema::Columns,
 };
-use crate::table::{ScanRequest, SourceTable, UnsupportedColumn};
+use crate::{
+    comparison::Difference,
+    table::{ScanRequest, SourceTable, UnsupportedColumn},
+};
 
 /// A table without rows: they come from the stream.
 #[derive(Debug)]
@@ -31,6 +34,10 @@ impl SourceTable for TopicTable {
 
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
         self.columns.unsupported.clone()
+    }
+
+    fn differences(&self) -> Vec<(String, Difference)> {
+        self.columns.differences.clone()
     }
 
     fn primary_key(&self) -> Vec<String> {

@@ -6,7 +6,7 @@ use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataT
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::{changes::Followed, table::UnsupportedColumn};
+use crate::{changes::Followed, comparison::Difference, table::UnsupportedColumn};
 
 /// The decimal places of a number without a declared scale, as in the PostgreSQL connector.
 const VARIABLE_SCALE: i8 = 24;
@@ -113,6 +113,19 @@ impl ConnectSchema {
         })
     }
 
+    /// The source's type is known only with `column.propagate.source.type`, and its collation never.
+    fn difference(&self) -> Option<Difference> {
+        let logical = self.name.as_deref().and_then(|name| name.rsplit('.').next());
+        match (logical, self.parameters.get("__debezium.source.column.type").map(String::as_str)) {
+            (Some("Enum" | "EnumSet"), _) => Some(Difference::Enum),
+            (Some("Interval" | "ZonedTime" | "Json"), _) | (_, Some("INET" | "CIDR")) => Some(Difference::Value),
+            (Some("Uuid"), _) => Some(Difference::Spelling),
+            (_, Some("BPCHAR")) => Some(Difference::Padding),
+            (_, Some("CITEXT")) => Some(Difference::Insensitive),
+            _ => self.items.as_ref()?.difference(),
+        }
+    }
+
     fn decimal(&self) -> Option<Encoding> {
         let scale: i8 = self.parameters.get("scale")?.parse().ok()?;
         let digits: u8 = match self.parameters.get("connect.decimal.precision") {
@@ -129,6 +142,7 @@ impl ConnectSchema {
 pub(super) struct Columns {
     pub(super) supported: Vec<(String, Encoding)>,
     pub(super) unsupported: Vec<UnsupportedColumn>,
+    pub(super) differences: Vec<(String, Difference)>,
 }
 
 impl Columns {
@@ -144,6 +158,7 @@ impl Columns {
     fn of(row: ConnectSchema) -> Self {
         let mut columns = Self::default();
         for column in row.fields {
+            columns.differences.extend(column.difference().map(|difference| (column.field.clone(), difference)));
             match column.encoding() {
                 Some(encoding) => columns.supported.push((column.field, encoding)),
                 None => {
@@ -173,5 +188,20 @@ impl Columns {
         }
         let added = self.supported.iter().find(|(name, _)| followed.schema.column_with_name(name).is_none());
         added.filter(|_| followed.all_columns).map(|(name, _)| format!("column {name} was added"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_with_comparisons_of_their_own_are_found() {
+        let row = r#"{"type": "struct", "fields": [
+            {"field": "plain", "type": "string"},
+            {"field": "moods", "type": "array", "items": {"type": "string", "name": "io.debezium.data.Enum"}},
+            {"field": "code", "type": "string", "parameters": {"__debezium.source.column.type": "BPCHAR"}}]}"#;
+        let found = Columns::of(serde_json::from_str(row).unwrap()).differences;
+        assert_eq!(found, [("moods".to_owned(), Difference::Enum), ("code".to_owned(), Difference::Padding)]);
     }
 }

@@ -10,9 +10,9 @@ use arrow::datatypes::{Field, Schema, SchemaRef};
 use super::{
     connection::{Connection, text_at},
     quote,
-    types::MysqlType,
+    types::{self, MysqlType},
 };
-use crate::table::UnsupportedColumn;
+use crate::{comparison::Difference, table::UnsupportedColumn};
 
 #[derive(Debug)]
 pub(super) struct Column {
@@ -28,6 +28,7 @@ pub(super) struct Description {
     /// Those that can be read.
     pub(super) columns: Vec<Column>,
     pub(super) unsupported: Vec<UnsupportedColumn>,
+    pub(super) differences: Vec<(String, Difference)>,
     pub(super) primary_key: Vec<String>,
     pub(super) estimated_rows: Option<u64>,
 }
@@ -48,11 +49,12 @@ pub(super) async fn describe(connection: &mut Connection, remote: &Remote) -> Re
     };
 
     // Unlike `information_schema`, this tells a missing table from missing privileges.
-    let (mut columns, mut unsupported) = (Vec::new(), Vec::new());
+    let (mut columns, mut unsupported, mut differences) = (Vec::new(), Vec::new(), Vec::new());
     for row in connection.rows(format!("SHOW FULL COLUMNS FROM {name}")).await? {
         let (Some(column), Some(declared)) = (text_at(&row, 0), text_at(&row, 1)) else {
             return Err(Error::invalid(format!("MySQL described a column of {name} without a name or type")));
         };
+        differences.extend(types::differences(declared, text_at(&row, 2)).into_iter().map(|d| (column.to_owned(), d)));
         let nullable = text_at(&row, 3) != Some("NO");
         match MysqlType::parse(declared, text_at(&row, 2)) {
             Some(mysql_type) => columns.push(Column { name: column.to_owned(), mysql_type, nullable }),
@@ -70,7 +72,7 @@ pub(super) async fn describe(connection: &mut Connection, remote: &Remote) -> Re
     );
     let size = connection.rows(size).await?;
     let estimated_rows = size.first().and_then(|row| text_at(row, 0)?.parse::<u64>().ok()).filter(|rows| *rows > 0);
-    Ok(Description { name, columns, unsupported, primary_key, estimated_rows })
+    Ok(Description { name, columns, unsupported, differences, primary_key, estimated_rows })
 }
 
 /// The columns of each B-tree or hash index other than the primary key.

@@ -18,6 +18,7 @@ use super::{
     types::MysqlType,
 };
 use crate::{
+    comparison::Difference,
     sql::Translator,
     table::{ScanRequest, SourceTable, UnsupportedColumn},
 };
@@ -71,6 +72,10 @@ impl SourceTable for MysqlTable {
 
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
         self.description.unsupported.clone()
+    }
+
+    fn differences(&self) -> Vec<(String, Difference)> {
+        self.description.differences.clone()
     }
 
     fn primary_key(&self) -> Vec<String> {

@@ -2,6 +2,7 @@
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 
 use super::quote;
+use crate::comparison::Difference;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum MysqlType {
@@ -118,9 +119,31 @@ impl MysqlType {
     }
 }
 
+/// How the server's comparisons of a column differ from those of its strings.
+pub(super) fn differences(declared: &str, collation: Option<&str>) -> Vec<Difference> {
+    let of_type = match declared.split(['(', ' ']).next() {
+        Some("enum" | "set") => Some(Difference::Enum),
+        Some("json" | "uuid" | "inet4" | "inet6") => Some(Difference::Value),
+        _ => None,
+    };
+    let of_collation = collation.filter(|name| *name != "binary" && !name.ends_with("_bin")).map(|name| {
+        let is_insensitive = name.split('_').any(|part| matches!(part, "ci" | "ai"));
+        if is_insensitive { Difference::Insensitive } else { Difference::Collation }
+    });
+    of_type.into_iter().chain(of_collation).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn types_and_collations_with_comparisons_of_their_own_are_found() {
+        assert_eq!(differences("varchar(9)", Some("utf8mb4_0900_ai_ci")), [Difference::Insensitive]);
+        assert_eq!(differences("text", Some("utf8mb4_0900_as_cs")), [Difference::Collation]);
+        assert_eq!(differences("enum('a')", Some("latin1_swedish_ci")), [Difference::Enum, Difference::Insensitive]);
+        assert!(differences("text", Some("utf8mb4_bin")).is_empty() && differences("int", None).is_empty());
+    }
 
     #[test]
     fn declarations_of_both_servers_are_understood() {

@@ -3,7 +3,10 @@ use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    source::remote::{Remote, postgres::table_name},
+    source::remote::{
+        Remote,
+        postgres::{table_name, trims_char},
+    },
 };
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use postgres_protocol::escape::escape_identifier;
@@ -13,7 +16,7 @@ use tokio_postgres::{
 };
 
 use super::{connection::timed, error::of_client, types::PgType};
-use crate::table::UnsupportedColumn;
+use crate::{comparison::Difference, table::UnsupportedColumn};
 
 /// The oldest supported server, as `server_version_num`.
 const OLDEST_VERSION: i32 = 120_000;
@@ -23,9 +26,14 @@ const RELATION: &str = "SELECT c.oid, n.nspname::text, c.relname::text, c.relkin
     scale(0::money::numeric)::int2 \
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)";
 
+/// The last column says whether the collation orders by code points. `datlocprovider` came with version 15.
 const COLUMNS: &str = "SELECT a.attname::text, a.atttypid, a.atttypmod, format_type(a.atttypid, a.atttypmod), \
     a.attgenerated <> '', coalesce(l.collisdeterministic, true), \
-    (SELECT array_position(k.conkey, a.attnum) FROM pg_constraint k WHERE k.conrelid = a.attrelid AND k.contype = 'p') \
+    (SELECT array_position(k.conkey, a.attnum) FROM pg_constraint k WHERE k.conrelid = a.attrelid AND k.contype = 'p'), \
+    (SELECT CASE coalesce(nullif(l.collprovider::text, 'd'), to_jsonb(d) ->> 'datlocprovider') \
+    WHEN 'i' THEN l.oid IS NULL WHEN 'b' THEN true ELSE l.oid IS NULL \
+    OR coalesce(nullif(l.collcollate::text, ''), d.datcollate::text) ~ '^(C|POSIX)([.]|$)' END \
+    FROM pg_database d WHERE d.datname = current_database()) \
     FROM pg_attribute a LEFT JOIN pg_collation l ON l.oid = a.attcollation \
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum";
 
@@ -65,6 +73,7 @@ pub(super) struct Column {
     pub(super) generated: bool,
     /// Under its collation, only identical texts are equal.
     pub(super) deterministic: bool,
+    pub(super) difference: Option<Difference>,
 }
 
 impl Description {
@@ -112,11 +121,14 @@ pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Descrip
     let types = Types {
         by_oid: rows_of(client, TYPES, oid).await?.iter().map(TypeEntry::read).collect::<Result<_>>()?,
         money_scale: i8::try_from(get::<i16>(relation, 6)?).unwrap_or(2),
+        trims_char: trims_char(remote).unwrap_or(false),
     };
     let (mut columns, mut key) = (Vec::new(), Vec::new());
     for row in rows_of(client, COLUMNS, oid).await? {
         let (name, type_oid, type_modifier): (String, u32, i32) = (get(&row, 0)?, get(&row, 1)?, get(&row, 2)?);
         key.extend(get::<Option<i32>>(&row, 6)?.map(|position| (position, name.clone())));
+        let (deterministic, byte_order): (bool, bool) = (get(&row, 5)?, get(&row, 7)?);
+        let of_collation = if deterministic { Difference::Collation } else { Difference::Insensitive };
         columns.push(Column {
             name,
             type_oid,
@@ -124,7 +136,8 @@ pub(super) async fn describe(client: &Client, remote: &Remote) -> Result<Descrip
             type_name: get(&row, 3)?,
             pg_type: types.resolve(type_oid, type_modifier),
             generated: get(&row, 4)?,
-            deterministic: get(&row, 5)?,
+            deterministic,
+            difference: types.difference(type_oid).or((!byte_order).then_some(of_collation)),
         });
     }
     key.sort();
@@ -152,6 +165,7 @@ pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, index: usize) -> Result<T> {
 struct Types {
     by_oid: HashMap<u32, TypeEntry>,
     money_scale: i8,
+    trims_char: bool,
 }
 
 /// A row of `pg_type`.
@@ -182,12 +196,27 @@ impl TypeEntry {
 }
 
 impl Types {
+    fn difference(&self, oid: u32) -> Option<Difference> {
+        let entry = self.by_oid.get(&oid)?;
+        match (entry.kind.as_str(), entry.name.as_str()) {
+            ("d", _) => self.difference(entry.base),
+            ("e", _) => Some(Difference::Enum),
+            _ if entry.send == "array_send" => self.difference(entry.element),
+            (_, "bpchar") if !self.trims_char => Some(Difference::Padding),
+            (_, "citext") => Some(Difference::Insensitive),
+            (_, "interval" | "timetz" | "inet" | "cidr" | "jsonb") => Some(Difference::Value),
+            (_, "uuid" | "macaddr" | "macaddr8") => Some(Difference::Spelling),
+            _ => None,
+        }
+    }
+
     fn resolve(&self, oid: u32, modifier: i32) -> Option<PgType> {
         let entry = self.by_oid.get(&oid)?;
         match (entry.kind.as_str(), entry.send.as_str()) {
             ("d", _) => self.resolve(entry.base, entry.base_modifier),
             ("e", _) => Some(PgType::Label),
             (_, "array_send") => Some(PgType::Array(Box::new(self.resolve(entry.element, modifier)?))),
+            _ if entry.built_in && entry.name == "bpchar" && self.trims_char => Some(PgType::TrimmedChar),
             _ if entry.built_in && entry.name != "citext" => PgType::built_in(&entry.name, modifier, self.money_scale),
             (_, "textsend") if entry.name == "citext" => Some(PgType::Label),
             _ => None,

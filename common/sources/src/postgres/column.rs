@@ -113,6 +113,10 @@ impl Buffers {
             PgType::Text | PgType::Char | PgType::Label | PgType::Document | PgType::Bytea => {
                 out.extend_from_slice(bytes);
             }
+            PgType::TrimmedChar => {
+                let length = bytes.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
+                out.extend_from_slice(&bytes[..length]);
+            }
             // The first byte is the format's version.
             PgType::Jsonb => out.extend_from_slice(bytes.strip_prefix(b"\x01").ok_or(BadValue::Malformed)?),
             PgType::Date => out.push(values::date(bytes)?),

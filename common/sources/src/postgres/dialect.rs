@@ -21,8 +21,8 @@ impl Dialect for Description {
             PgType::Text if column.deterministic && !comparison.is_ordering() => Condition::exact(compared(&name)),
             PgType::Text | PgType::Label => Condition::exact(compared(&format!("{name}::text COLLATE \"C\""))),
             // The server ignores trailing spaces.
-            PgType::Char if comparison == Comparison::Eq => Condition::superset(compared(&name)),
-            PgType::Char => return None,
+            PgType::Char | PgType::TrimmedChar if comparison == Comparison::Eq => Condition::superset(compared(&name)),
+            PgType::Char | PgType::TrimmedChar => return None,
             // The server has one NaN, above all numbers; in Arrow its sign decides.
             PgType::Float4 | PgType::Float8 => Condition::superset(format!("({} OR {name} = 'NaN')", compared(&name))),
             _ => Condition::exact(compared(&name)),
@@ -37,7 +37,7 @@ fn literal(pg_type: &PgType, value: &Value<'_>, utf8: bool) -> Option<String> {
         // The server does not tell 0 from -0.
         (PgType::Float4 | PgType::Float8, Value::Float(value)) if value.is_normal() => format!("'{value:e}'::float8"),
         // Another encoding may lack a character, or order it differently.
-        (PgType::Text | PgType::Char | PgType::Label, Value::Text(text))
+        (PgType::Text | PgType::Char | PgType::TrimmedChar | PgType::Label, Value::Text(text))
             if !text.contains('\0') && (utf8 || text.is_ascii()) =>
         {
             escape_literal(text)

@@ -19,6 +19,7 @@ use super::{
     ranges,
 };
 use crate::{
+    comparison::Difference,
     sql::Translator,
     table::{ScanRequest, SourceTable, UnsupportedColumn},
 };
@@ -152,6 +153,10 @@ impl SourceTable for PostgresTable {
 
     fn unsupported_columns(&self) -> Vec<UnsupportedColumn> {
         self.description.unsupported_columns()
+    }
+
+    fn differences(&self) -> Vec<(String, Difference)> {
+        self.description.columns.iter().filter_map(|column| Some((column.name.clone(), column.difference?))).collect()
     }
 
     fn primary_key(&self) -> Vec<String> {

@@ -29,6 +29,8 @@ pub(super) enum PgType {
     Text,
     /// `char(n)`, with its padding.
     Char,
+    /// `char(n)`, without it.
+    TrimmedChar,
     /// Enums, `name` and `citext`: sent as text, but with comparisons of their own.
     Label,
     /// `json` and `xml`: sent as text.
@@ -116,6 +118,7 @@ impl PgType {
             Self::Array(item) => DataType::List(Arc::new(Field::new_list_field(item.data_type(), true))),
             Self::Text
             | Self::Char
+            | Self::TrimmedChar
             | Self::Label
             | Self::Document
             | Self::Jsonb

@@ -19,6 +19,11 @@ fn a_disk_that_is_almost_full_takes_no_rows_and_gives_them() {
             refused(&client, sql, ErrorKind::Exhausted, "free").await?;
         }
         ensure!(single_integer(&client.query("SELECT count(*) FROM d").await?)? == 0, "reads go on");
+        let full = "SELECT count(*) FROM system.disks WHERE state = 'full' AND free_bytes <= total_bytes";
+        ensure!(single_integer(&client.query(full).await?)? == 2);
+        let status = client.status().await?;
+        ensure!(status["executors"][1]["disk"]["state"] == "full", "{status}");
+        ensure!(status["schedulers"][0]["disk"]["free_bytes"].as_u64() > Some(0), "{status}");
         cluster.stop().await
     });
 }

@@ -1,5 +1,6 @@
 //! Statements that write to datasets, and through or back to a real PostgreSQL server.
 mod full;
+mod strings;
 
 use std::time::Duration;
 

@@ -16,7 +16,7 @@ use ancho_control::{
 };
 use tokio::time::sleep;
 
-use super::{pauses, remote_of};
+use super::{Streamed, pauses, remote_of};
 use crate::context::QueryEngine;
 
 /// Characters of the cluster's ID in a name. With the longest table ID, a name then has 47.
@@ -56,6 +56,15 @@ pub(super) async fn adopt(node: &RaftNode, table: &Table) -> Result<()> {
         return Ok(());
     }
     record(node, &subscriber, &dataset.spec()?).await
+}
+
+/// Keeps the subscription of a halted stream from making the source's own writes fail.
+pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String) {
+    let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
+    while let Err(error) = dataset.source.guard(&subscriber).await {
+        tracing::warn!(dataset = dataset.spec.name, subscriber, %error, "cannot check the subscription of a halted stream");
+        sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
+    }
 }
 
 /// Releases a subscription, and tries until that works.

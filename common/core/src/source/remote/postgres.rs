@@ -6,9 +6,13 @@ mod tests;
 use std::{fmt, time::Duration};
 
 use super::{Problem, Remote};
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    source::Secret,
+};
 
 const CONNECTION_STRING: &str = "pg_connection_string";
+const CHAR_PADDING: &str = "pg_char_padding";
 
 /// The keys of `params`, and the settings that they stand for.
 const PARAMS: [(&str, &str); 10] = [
@@ -190,6 +194,22 @@ pub fn is_ignored(key: &str) -> bool {
     matches!(key, "connection_pool_min_idle" | "pg_connection_pool_min_idle") || key.starts_with("pg_replication_")
 }
 
+/// Whether `char(n)` values lose their padding, if that is stated. A stored definition that does not say keeps it.
+#[doc(hidden)]
+#[must_use]
+pub fn trims_char(remote: &Remote) -> Option<bool> {
+    remote.params.get(CHAR_PADDING).map(|value| *value == Secret::new("trim"))
+}
+
+/// Sets [`trims_char`] in the form that definitions store.
+#[doc(hidden)]
+pub fn set_trims_char(remote: &mut Remote, trims: bool) {
+    match trims {
+        true => remote.params.insert(CHAR_PADDING.to_owned(), Secret::new("trim")),
+        false => remote.params.remove(CHAR_PADDING),
+    };
+}
+
 /// What is wrong with the declaration.
 #[must_use]
 pub fn problems(remote: &Remote) -> Vec<Problem> {
@@ -201,12 +221,17 @@ pub fn problems(remote: &Remote) -> Vec<Problem> {
             ("pg_pass" | CONNECTION_STRING, _) => {
                 Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
             }
+            (CHAR_PADDING, _) if ["trim", "keep"].map(Secret::new).contains(value) => Ok(()),
+            (CHAR_PADDING, _) => Err("expected trim or keep".to_owned()),
             // A value with references is checked when it is resolved.
             (_, Some(setting)) => {
                 value.resolve_with(|_| None).map_or(Ok(()), |text| ConnectOptions::defaults().set(setting, &text))
             }
             _ if is_ignored(key) => Ok(()),
-            _ => Err(format!("unknown key; expected {} or {CONNECTION_STRING}", PARAMS.map(|(key, _)| key).join(", "))),
+            _ => Err(format!(
+                "unknown key; expected {}, {CHAR_PADDING} or {CONNECTION_STRING}",
+                PARAMS.map(|(key, _)| key).join(", ")
+            )),
         });
         checked.err().map(|message| Problem { param: Some(key.clone()), message })
     });

@@ -42,6 +42,8 @@ pub(super) struct Definition {
     pub oid: u32,
     /// `pg_class.relkind`.
     pub kind: char,
+    /// From PostgreSQL 18 on. Generated columns of the replica identity then have to be published.
+    pub can_publish_generated: bool,
     pub readable: bool,
     pub row_security: bool,
     /// Other tables inherit from it, without being partitions.
@@ -61,6 +63,8 @@ pub(super) struct Attribute {
     pub type_oid: u32,
     pub type_modifier: i32,
     pub generated: bool,
+    /// It is generated and not virtual.
+    pub stored: bool,
     /// The transaction that last altered it.
     pub version: String,
 }
@@ -88,6 +92,8 @@ pub(super) struct Publication {
     /// It changes when the publication is altered, or the table removed from it and added again.
     pub version: String,
     pub all_operations: bool,
+    /// It includes stored generated columns.
+    pub has_generated: bool,
     pub has_table: bool,
     /// It has a row filter or a column list for the table.
     pub filtered: bool,
@@ -152,6 +158,22 @@ impl Definition {
                 key.join(", ")
             ))),
         }
+    }
+
+    /// Why the server rejects updates and deletes of the table while its publication, or one that we create, has it.
+    pub(super) fn blocked_writes(&self) -> Option<String> {
+        let has_stored = self.publication.as_ref().is_none_or(|publication| publication.has_generated);
+        let is_unpublished =
+            |column: &&Attribute| self.can_publish_generated && column.generated && !(column.stored && has_stored);
+        self.heaps.iter().filter(|heap| heap.logged).find_map(|Heap { name, identity, .. }| {
+            if identity.as_ref().is_some_and(Vec::is_empty) {
+                return Some(format!("{name} has no replica identity"));
+            }
+            let identifies = |column: &&Attribute| identity.as_ref().is_none_or(|names| names.contains(&column.name));
+            let column = self.columns.iter().filter(is_unpublished).find(identifies)?;
+            let kind = if column.stored { "unpublished" } else { "virtual" };
+            Some(format!("the replica identity of {name} has the {kind} generated column `{}`", column.name))
+        })
     }
 
     /// Checks that the publication `name` has all changes of the table.

@@ -32,7 +32,7 @@ use self::{
     definition::Lookup,
     position::{Fingerprint, Token},
     slot::Slot,
-    stream::{Stream, Watch},
+    stream::{CATALOG_INTERVAL, Stream, Watch},
     wire::{Lsn, malformed},
 };
 use super::{
@@ -123,12 +123,26 @@ impl ChangeSource for Replication {
         let client = Box::pin(connect(&options)).await?;
         let lookup = Lookup::new(check_server(&client).await?, &self.table, &slot.publication);
         let fingerprint = Token::parse(&position.token)?.fingerprint;
-        let mut watch = Watch { client, lookup, followed: columns.clone(), fingerprint };
+        let mut watch = Watch { client, slot, lookup, followed: columns.clone(), fingerprint };
         match watch.check().await {
             Ok(_) => Ok(false),
             Err(Stop::SchemaChanged(_)) => Ok(true),
             Err(Stop::Failed(error)) => Err(error),
         }
+    }
+
+    async fn guard(&self, subscriber: &str) -> Result<()> {
+        let options = ConnectOptions::resolve(&self.remote)?;
+        let slot = Slot::new(subscriber, &options)?;
+        let client = Box::pin(connect(&options)).await?;
+        while let Some(table) = slot.published_table(&client).await? {
+            let lookup = Lookup::new(OLDEST_VERSION, &table, &slot.publication);
+            if let Some(definition) = lookup.read(&client).await? {
+                slot.unblock_writes(&client, &definition).await?;
+            }
+            tokio::time::sleep(CATALOG_INTERVAL).await;
+        }
+        Ok(())
     }
 
     async fn unsubscribe(&self, subscriber: &str) -> Result<()> {
@@ -154,11 +168,12 @@ impl Replication {
         let lookup = Lookup::new(check_server(client).await?, &self.table, &slot.publication);
         let missing = || Error::not_found(format!("PostgreSQL has no table {}", self.table));
         // Publishing a table without a replica identity would make its owner's updates and deletes fail.
-        lookup.read(client).await?.ok_or_else(missing)?.check_table(&self.table, primary_key)?;
+        let unpublished = lookup.read(client).await?.ok_or_else(missing)?;
+        unpublished.check_table(&self.table, primary_key)?;
         let mut connection = Box::pin(ReplicationConnection::open(options)).await?;
         let (system, _) = connection.identify_system().await?;
         // The slot decodes with the catalog as it was at each change, so the publication has to exist first.
-        slot.create_publication(client, &self.table).await?;
+        slot.create_publication(client, &self.table, &unpublished).await?;
         let definition = lookup.read(client).await?.ok_or_else(missing)?;
         definition.check_publication(&self.table, &slot.publication)?;
         let (lsn, snapshot) = slot.create(&mut connection).await?;
@@ -179,7 +194,8 @@ impl Replication {
         token.check_server(system, end)?;
         slot.check(&client, token.lsn).await?;
 
-        let mut watch = Watch { client, lookup, followed: followed.clone(), fingerprint: token.fingerprint };
+        let mut watch =
+            Watch { client, slot: slot.clone(), lookup, followed: followed.clone(), fingerprint: token.fingerprint };
         token.fingerprint = watch.check().await?;
         let decoder = Decoder::new(&Box::pin(describe(&watch.client, &self.remote)).await?, followed, token)?;
         slot.take_over(&watch.client).await?;

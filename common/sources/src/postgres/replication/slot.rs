@@ -11,6 +11,7 @@ use tokio_postgres::{Client, Row, types::Type};
 
 use super::{
     connection::ReplicationConnection,
+    definition::Definition,
     wire::{Lsn, malformed},
 };
 use crate::postgres::{catalog::get, connection::timed};
@@ -18,7 +19,7 @@ use crate::postgres::{catalog::get, connection::timed};
 /// How long the holder of a slot has to exit.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(10);
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Slot {
     pub name: String,
     pub publication: String,
@@ -37,13 +38,21 @@ impl Slot {
     }
 
     /// Publishes `table`, a quoted name, unless the user named a publication.
-    pub(super) async fn create_publication(&self, client: &Client, table: &str) -> Result<()> {
+    pub(super) async fn create_publication(&self, client: &Client, table: &str, definition: &Definition) -> Result<()> {
         if !self.owns_publication {
             return Ok(());
         }
+        if let Some(cause) = definition.blocked_writes() {
+            return Err(Error::unsupported(format!(
+                "publishing {table} would make its updates and deletes fail, since {cause}; set its `REPLICA IDENTITY` \
+                 to `DEFAULT` or `USING INDEX`, or use `refresh_mode: full`"
+            )));
+        }
+        // Also without such columns: they may be added later.
+        let generated = if definition.can_publish_generated { ", publish_generated_columns = stored" } else { "" };
         let sql = format!(
             "SET LOCAL lock_timeout = '10s'; \
-             CREATE PUBLICATION {} FOR TABLE ONLY {table} WITH (publish_via_partition_root = true)",
+             CREATE PUBLICATION {} FOR TABLE ONLY {table} WITH (publish_via_partition_root = true{generated})",
             escape_identifier(&self.publication)
         );
         timed(client.batch_execute(&sql)).await.map_err(|mut error| {
@@ -108,6 +117,26 @@ impl Slot {
     pub(super) async fn remove(&self, client: &Client) -> Result<()> {
         self.take_over(client).await?;
         self.select(client, "pg_drop_replication_slot(slot_name)::text").await?;
+        self.drop_publication(client).await
+    }
+
+    /// Drops our publication if it makes the server reject updates and deletes, and returns why it does.
+    pub(super) async fn unblock_writes(&self, client: &Client, definition: &Definition) -> Result<Option<String>> {
+        let Some(cause) = definition.blocked_writes().filter(|_| self.owns_publication) else { return Ok(None) };
+        tracing::warn!(publication = self.publication, cause, "dropping a publication that blocks the source's writes");
+        self.drop_publication(client).await?;
+        Ok(Some(cause))
+    }
+
+    /// The present, quoted name of the table in our publication.
+    pub(super) async fn published_table(&self, client: &Client) -> Result<Option<String>> {
+        let sql = "SELECT prrelid::regclass::text FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid \
+                   WHERE pubname::text = $1";
+        let row = first_row(client, sql, &self.publication).await?.filter(|_| self.owns_publication);
+        row.map(|row| get::<String>(&row, 0)).transpose()
+    }
+
+    async fn drop_publication(&self, client: &Client) -> Result<()> {
         // `IF EXISTS` alone fails for a user whose transactions are read-only.
         let exists = "SELECT 1 FROM pg_publication WHERE pubname::text = $1";
         if self.owns_publication && first_row(client, exists, &self.publication).await?.is_some() {

@@ -26,6 +26,7 @@ use super::{
     definition::Lookup,
     pgoutput,
     position::Fingerprint,
+    slot::Slot,
     wire::Lsn,
 };
 use crate::{
@@ -34,7 +35,7 @@ use crate::{
 };
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
-const CATALOG_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const CATALOG_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the server may leave our requests for a reply unanswered.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The least time between batches that are not full, so that small transactions share one.
@@ -47,6 +48,7 @@ type Sender = mpsc::Sender<Result<Vec<Event>>>;
 /// Looks for the changes of a table that the log does not carry.
 pub(super) struct Watch {
     pub client: Connection,
+    pub slot: Slot,
     pub lookup: Lookup,
     pub followed: Followed,
     pub fingerprint: Fingerprint,
@@ -59,6 +61,9 @@ impl Watch {
         let Some(definition) = self.lookup.read(&self.client).await? else {
             return Err(Stop::SchemaChanged(format!("{table} was dropped or renamed")));
         };
+        if let Some(cause) = self.slot.unblock_writes(&self.client, &definition).await? {
+            return Err(Stop::SchemaChanged(cause));
+        }
         self.fingerprint = self.fingerprint.advance(&definition, &self.followed).map_err(Stop::SchemaChanged)?;
         definition
             .check_table(table, &self.followed.primary_key)

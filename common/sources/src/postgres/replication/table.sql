@@ -3,13 +3,14 @@
 SELECT pg_catalog.json_build_object(
     'oid', c.oid::int8,
     'kind', c.relkind::text,
+    'can_publish_generated', pg_catalog.current_setting('server_version_num')::int4 >= 180000,
     'readable', pg_catalog.has_any_column_privilege(c.oid, 'SELECT'),
     'row_security', pg_catalog.row_security_active(c.oid),
     'inherited', c.relkind = 'r' AND EXISTS (SELECT FROM pg_catalog.pg_inherits WHERE inhparent = c.oid),
     'columns', ARRAY(
         SELECT pg_catalog.json_build_object(
             'name', attname, 'number', attnum, 'type_oid', atttypid::int8, 'type_modifier', atttypmod,
-            'generated', attgenerated <> '', 'version', xmin::text)
+            'generated', attgenerated <> '', 'stored', attgenerated = 's', 'version', xmin::text)
         FROM pg_catalog.pg_attribute
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
         ORDER BY attnum),
@@ -43,6 +44,7 @@ SELECT pg_catalog.json_build_object(
         SELECT pg_catalog.json_build_object(
             'version', pg_catalog.concat_ws(' ', p.oid, p.xmin, r.oid, /* schema entries */ NULL),
             'all_operations', p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate,
+            'has_generated', pg_catalog.to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 's',
             'has_table', CASE WHEN r.oid IS NOT NULL AND NOT c.relispartition THEN c.relkind = 'r' OR p.pubviaroot
                 ELSE EXISTS (SELECT FROM pg_catalog.pg_get_publication_tables(p.pubname::text) WHERE relid = c.oid) END,
             'filtered', COALESCE(pg_catalog.to_jsonb(r) ->> 'prqual', pg_catalog.to_jsonb(r) ->> 'prattrs') IS NOT NULL)

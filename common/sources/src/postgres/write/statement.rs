@@ -76,7 +76,7 @@ impl Statement {
                 is_key: key.contains(name),
                 is_fixed: matches!(action, Action::Upsert { fixed } if fixed.contains(name)),
                 is_numeric: matches!(element(pg_type).0, PgType::Numeric { .. }),
-                is_padded: *element(pg_type).0 == PgType::Char,
+                is_padded: matches!(element(pg_type).0, PgType::Char | PgType::TrimmedChar),
                 value: format!("v.c{index}{cast}"),
                 cast,
             });
@@ -109,7 +109,7 @@ fn sql(described: &Description, action: Action<'_>, key: &[String], given: &[Giv
         |overriding: &str| format!("INSERT INTO {table} AS t ({names}){overriding} SELECT {values} FROM {rows}");
     match action {
         Action::LockEqual => {
-            let same_values = list(&|c| !c.is_key, &|c| same_value(c, c.is_numeric), "");
+            let same_values = list(&|c| !c.is_key, &|c| same_value(c, c.is_numeric || c.is_padded), "");
             format!("SELECT FROM {table} AS t, {rows} WHERE {same_key}{same_values} FOR NO KEY UPDATE OF t")
         }
         Action::Delete => format!("DELETE FROM {table} AS t USING {rows} WHERE {same_key}"),
@@ -208,7 +208,7 @@ fn same_value(column: &Given, by_operator: bool) -> String {
 fn cast(column: &Column, pg_type: &PgType) -> String {
     match element(pg_type) {
         (PgType::Text, array) => format!("::text{array}"),
-        (PgType::Char, array) => format!("::bpchar{array}"),
+        (PgType::Char | PgType::TrimmedChar, array) => format!("::bpchar{array}"),
         (PgType::Bits, array) => format!("::varbit{array}"),
         // The text form of money depends on the locale.
         (PgType::Money { .. }, array) => format!("::numeric{array}::money{array}"),

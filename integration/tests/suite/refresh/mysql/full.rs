@@ -49,7 +49,9 @@ fn datasets_are_loaded_appended_and_queried_at_the_source() {
 
         appends_follow_soft_deletes(&client, &mysql).await?;
 
-        client.apply(&spec(&mysql, "direct", "test.events", "acceleration: {enabled: false}")).await?;
+        let direct = spec(&mysql, "direct", "test.events", "acceleration: {enabled: false}");
+        let reply = String::from_utf8(client.action("ancho.apply", direct).await?.to_vec())?;
+        ensure!(reply.contains("`status`") && reply.contains("the source ignores case"), "{reply}");
         check(&client, "SELECT count(*) FROM direct", &["4"]).await?;
         check(&client, "SELECT id FROM direct WHERE status = 'Archived'", &["4"]).await?;
         check_received(&mysql, "`status` = 'Archived'")?;

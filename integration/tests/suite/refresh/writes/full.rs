@@ -1,5 +1,6 @@
 //! Writes to a source that is down, rejects rows, changes its columns, or is written to at the same time.
 mod discarded;
+mod postgres_18;
 mod redundant;
 mod rules;
 mod unique;
@@ -275,9 +276,9 @@ fn values_and_names_arrive_as_they_are_and_what_the_source_makes_of_them_comes_b
             )
             .await?;
         client.apply(&spec(&postgres, "k", BACK, "partition_by: [part],")).await?;
-        changes(&client, "INSERT INTO k VALUES ('a', 1, 'x'), ('abc', 2, 'y')", 2).await?;
-        let rows = converged(&client, &postgres, "SELECT concat(code, part, v) FROM k").await?;
-        ensure!(rows == ["a  1X", "abc2Y"], "{rows:?}");
+        changes(&client, "INSERT INTO k VALUES ('a ', 1, 'x'), ('abc', 2, 'y')", 2).await?;
+        let rows = converged(&client, &postgres, "SELECT concat(CAST(code AS text), part, v) FROM k").await?;
+        ensure!(rows == ["a1X", "abc2Y"], "{rows:?}");
         cluster.stop().await
     });
 }

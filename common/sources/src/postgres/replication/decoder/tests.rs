@@ -46,6 +46,7 @@ fn decoder(all_columns: bool) -> Decoder {
         pg_type: Some(PgType::Text),
         generated: false,
         deterministic: true,
+        difference: None,
     };
     let table = Description {
         oid: TABLE,

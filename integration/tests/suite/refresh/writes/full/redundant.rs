@@ -23,8 +23,8 @@ fn a_suppressed_write_is_retired_and_its_row_stays_as_the_source_spells_it() {
             .await?;
         client.apply(&spec(&postgres, "t", BACK, BUCKETS)).await?;
         changes(&client, "UPDATE t SET v = CASE WHEN id = 7 THEN 1 ELSE 0 END, c = 'a', j = '[1,2]'", 300).await?;
-        let rows = converged(&client, &postgres, "SELECT concat(id, ':', v, ':', c, j) FROM t").await?;
-        ensure!(rows.len() == 300 && rows.contains(&"1:0:a  [1, 2]".to_owned()), "{rows:?}");
+        let rows = converged(&client, &postgres, "SELECT concat(id, ':', v, ':', CAST(c AS text), j) FROM t").await?;
+        ensure!(rows.len() == 300 && rows.contains(&"1:0:a[1, 2]".to_owned()), "{rows:?}");
         ensure!(there(&postgres, "SELECT concat(id, ':', v) FROM audit").await? == ["7:1"]);
 
         // The keys are no longer pending, so the source's changes apply.

@@ -1,0 +1,56 @@
+//! Types of PostgreSQL that arrive as strings compare as they do there, or `apply` names their columns.
+use super::*;
+
+const TABLES: &str = "CREATE EXTENSION citext; CREATE TYPE priority AS ENUM ('low', 'medium', 'high'); \
+    CREATE DOMAIN code AS char(4); CREATE DOMAIN urgency AS priority; \
+    CREATE TABLE t (id code PRIMARY KEY, state char(6), tags char(3)[]); \
+    INSERT INTO t VALUES ('a', 'open', '{x}'), ('b', 'closed', '{y}'); \
+    CREATE TABLE old (id char(4) PRIMARY KEY, v int); INSERT INTO old VALUES ('a', 1); \
+    CREATE TABLE other (plain text, p priority, u urgency[], took interval, mail citext, \
+    name text COLLATE \"und-x-icu\", unused inet)";
+
+#[test]
+fn char_loses_its_padding_and_other_types_get_a_warning() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
+        let client = cluster.client()?;
+        postgres.execute(TABLES).await?;
+        let shown = warnings(&client, &spec(&postgres, "t", THROUGH, "")).await?;
+        ensure!(!shown.contains("byte by byte"), "{shown}");
+        postgres.execute("INSERT INTO t VALUES ('c', 'open', '{z}')").await?;
+        changes(&client, "DELETE FROM t WHERE state <> 'open'", 1).await?;
+        changes(&client, "UPDATE t SET state = 'done' WHERE id = 'c' AND tags[1] = 'z'", 1).await?;
+        expect(&client, &postgres, "SELECT id || state || length(state) FROM t", &["aopen4", "cdone4"]).await?;
+        let direct = spec(&postgres, "t", ("", "enabled: false"), "").replace("name: t", "name: direct");
+        client.apply(&direct).await?;
+        ensure!(here(&client, "SELECT id FROM direct WHERE state = 'open'").await? == ["a"]);
+
+        // `keep` stores the definition that earlier releases did.
+        let silent = spec(&postgres, "old", THROUGH, "");
+        let stating = |padding: &str| silent.replace("pg_host", &format!("pg_char_padding: {padding}, pg_host"));
+        client.apply(&stating("keep")).await?;
+        let shown = warnings(&client, &silent).await?;
+        ensure!(shown.contains("`id`") && shown.contains("pg_char_padding: trim"), "{shown}");
+        changes(&client, "UPDATE old SET v = 2", 1).await?;
+        ensure!(here(&client, "SELECT concat(id, v) FROM old").await? == ["a   2"]);
+        for spec in [stating("trim"), silent.clone()] {
+            client.apply(&spec).await?;
+            ensure!(here(&client, "SELECT concat(id, v) FROM old").await? == ["a2"]);
+        }
+        ensure!(client.apply(&stating("pad")).await.is_err_and(|failure| failure.kind() == ErrorKind::Invalid));
+
+        let selection = "refresh_sql: 'SELECT plain, p, u, took, mail, name FROM other'";
+        let shown = warnings(&client, &spec(&postgres, "other", ("", selection), "")).await?;
+        for (columns, cause) in [
+            ("`p`, `u`", "sorts in the enum's order"),
+            ("`took`", "compares by value"),
+            ("`mail`", "ignores case"),
+            ("`name`", "sorts by a collation"),
+        ] {
+            ensure!(shown.contains(&format!("compares {columns} byte by byte, but the source {cause}")), "{shown}");
+        }
+        ensure!(!shown.contains("`plain`") && !shown.contains("`unused`"), "{shown}");
+        cluster.stop().await
+    });
+}
