@@ -2,6 +2,7 @@
 use std::path::{Path, PathBuf};
 
 use ancho_common::{
+    disk::{DISK_CALL, Disk},
     error::Error as CallError,
     node_calls::{NodeCalls, encode},
     snapshot::ROOM_CALL,
@@ -30,10 +31,8 @@ impl DiskSpace {
     /// # Errors
     /// The directory cannot be looked at.
     pub fn of(dir: &Path) -> Result<Self> {
-        let stat = nix::sys::statvfs::statvfs(dir)
-            .map_err(|e| Error::io("asking for the free space of", dir)(std::io::Error::from(e)))?;
-        let block = stat.fragment_size();
-        Ok(Self { total: stat.blocks().saturating_mul(block), free: stat.blocks_available().saturating_mul(block) })
+        let disk = Disk::of(dir, 0).map_err(Error::io("asking for the free space of", dir))?;
+        Ok(Self { total: disk.total_bytes, free: disk.free_bytes })
     }
 
     /// Whether an operator should look.
@@ -45,17 +44,23 @@ impl DiskSpace {
     }
 }
 
-/// Answers [`ROOM_CALL`] with what is free beyond the reserve.
+/// Answers [`DISK_CALL`], and [`ROOM_CALL`] with what is free beyond the reserve.
 pub(crate) fn serve_room(calls: &NodeCalls, dir: PathBuf, reserve: u64) {
-    calls.serve(ROOM_CALL, move |_| {
-        let dir = dir.clone();
-        Box::pin(async move {
-            let space = tokio::task::spawn_blocking(move || DiskSpace::of(&dir)).await;
-            let space = space.map_err(|e| CallError::internal(e.to_string()))?;
-            let space = space.map_err(|e| CallError::unavailable(e.to_string()))?;
-            encode(&space.free.saturating_sub(reserve))
-        })
+    let same = dir.clone();
+    calls.serve(DISK_CALL, move |_| {
+        let disk = measure_disk(same.clone(), reserve);
+        Box::pin(async move { encode(&disk.await?) })
     });
+    calls.serve(ROOM_CALL, move |_| {
+        let disk = measure_disk(dir.clone(), reserve);
+        Box::pin(async move { encode(&disk.await?.usable_bytes()) })
+    });
+}
+
+/// On a blocking thread, since asking a sick disk can hang.
+pub(crate) async fn measure_disk(dir: PathBuf, reserve: u64) -> Result<Disk, CallError> {
+    let disk = tokio::task::spawn_blocking(move || Disk::of(&dir, reserve)).await;
+    disk.map_err(|e| CallError::internal(e.to_string()))?.map_err(|e| CallError::unavailable(e.to_string()))
 }
 
 /// The network file system that holds a directory, if it is one: SQLite's locks cannot be relied on there, and each commit waits

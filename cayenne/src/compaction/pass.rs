@@ -82,7 +82,11 @@ impl Partition {
         let options = self.inner.tuning().compaction.clone().checked()?;
         let mut report = CompactionReport::default();
         for _ in 0..options.max_levels {
-            if !self.compact_once(resources, &mut report, |files, table| policy::pick(files, table, &options)).await? {
+            let pick = |files: &[FileFacts], table: TableFacts| match self.is_short_of_space() {
+                true => policy::pick_to_reclaim(files, self.inner.options.disk.room_for_rewrite(&self.inner.dir)),
+                false => policy::pick(files, table, &options),
+            };
+            if !self.compact_once(resources, &mut report, pick).await? {
                 break;
             }
         }
@@ -112,7 +116,13 @@ impl Partition {
             file.busy = false;
         }
         let table = TableFacts { now_ms: u64::MAX, ..self.table_facts() };
-        Ok(policy::pick(&without_cold(files, &pin), table, &tuning.compaction.clone().checked()?).is_some())
+        let files = without_cold(files, &pin);
+        let may_reclaim = policy::pick_to_reclaim(&files, u64::MAX).is_some() && self.is_short_of_space();
+        Ok(may_reclaim || policy::pick(&files, table, &tuning.compaction.clone().checked()?).is_some())
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        self.inner.check_space().is_err_and(|error| error.is_disk_full())
     }
 
     /// One pass over what `pick` chooses. Whether there was one.
@@ -191,7 +201,12 @@ impl Partition {
             stored.rows,
         )?;
         let mut replacement = self.replace_files(pin, &ids, writing)?;
-        replacement.for_compaction();
+        let kept: u64 = picked
+            .iter()
+            .map(|entry| policy::kept_bytes(entry.file.summary.bytes, entry.file.summary.rows, entry.deleted_rows()))
+            .sum();
+        let frees_space = picked.iter().any(|entry| entry.deleted_rows() > 0);
+        replacement.for_compaction(frees_space && kept <= self.inner.options.disk.room_for_rewrite(&self.inner.dir));
 
         let ids: HashSet<Uuid> = ids.into_iter().collect();
         let read = |files: HashSet<Uuid>, in_order| {

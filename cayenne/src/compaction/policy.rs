@@ -12,6 +12,8 @@ use crate::options::compaction::CompactionOptions;
 const MAX_GROWTH: u64 = 4;
 /// A pick reads about this many target sizes at most, so that a pass ends in reasonable time.
 const MAX_TARGETS: u64 = 4;
+/// On a full disk, a file is rewritten once one in so many of its rows is deleted.
+const RECLAIM_ONE_IN: u64 = 20;
 
 /// What the policy needs to know about one visible file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,6 +92,26 @@ pub(crate) fn pick_all(files: &[FileFacts], ordered: bool) -> Option<Pick> {
     let free: Vec<usize> = (0..files.len()).filter(|index| !files[*index].busy).collect();
     let gains = free.len() > 1 || ordered || free.iter().any(|index| files[*index].hides_rows());
     (gains && !free.is_empty()).then_some(Pick { files: free, trigger: CompactionTrigger::Asked })
+}
+
+/// On a full disk: files whose deleted rows free space, the emptiest first, as far as their other rows fit into `room`.
+pub(crate) fn pick_to_reclaim(files: &[FileFacts], mut room: u64) -> Option<Pick> {
+    let frees = |file: &FileFacts| !file.busy && file.deleted_rows.saturating_mul(RECLAIM_ONE_IN) >= file.rows.max(1);
+    let kept = |index: &usize| kept_bytes(files[*index].bytes, files[*index].rows, files[*index].deleted_rows);
+    let mut picked: Vec<usize> = (0..files.len()).filter(|index| frees(&files[*index])).collect();
+    picked.sort_by_key(|index| kept(index).saturating_mul(100) / files[*index].bytes.max(1));
+    picked.retain(|index| {
+        let left = room.checked_sub(kept(index));
+        room = left.unwrap_or(room);
+        left.is_some()
+    });
+    picked.sort_unstable();
+    (!picked.is_empty()).then_some(Pick { files: picked, trigger: CompactionTrigger::DeletedRows })
+}
+
+/// About how large a file is without its deleted rows.
+pub(crate) fn kept_bytes(bytes: u64, rows: u64, deleted_rows: u64) -> u64 {
+    (u128::from(bytes) * u128::from(rows.saturating_sub(deleted_rows)) / u128::from(rows.max(1))) as u64
 }
 
 struct Policy<'a> {

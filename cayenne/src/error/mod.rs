@@ -354,7 +354,7 @@ pub enum Error {
     /// So little of the disk is free that nothing new is written.
     #[error(
         "{place}: {free} of {total} bytes are free on the disk of '{}' and writes leave {limit} free; \
-         free some space and retry, reads go on",
+         delete rows, drop a table or add disk space, and retry; reads go on",
         path.display()
     )]
     DiskAlmostFull {

@@ -42,6 +42,8 @@ pub(crate) struct FileSet {
     pool: Option<Arc<dyn MemoryPool>>,
     /// The files are compaction's.
     rewrites: bool,
+    /// The files free more space than they take, so they may use the disk's reserve.
+    uses_reserve: bool,
     /// The files get the time of this one in their IDs.
     as_old_as: Option<Uuid>,
     encoding: DeltaEncoding,
@@ -110,6 +112,7 @@ impl FileSet {
             // The tail saves syncs, of which there are none in memory.
             options: if context.in_memory() { WriteOptions { tail_bytes: 0, ..options } } else { options },
             rewrites: false,
+            uses_reserve: false,
             as_old_as: None,
             encoding: DeltaEncoding::Auto,
             pool: context.options.memory_pool.clone(),
@@ -123,7 +126,8 @@ impl FileSet {
     }
 
     /// The files are compaction's, which answers for the memory of the open file.
-    pub(crate) fn for_compaction(&mut self) {
+    pub(crate) fn for_compaction(&mut self, uses_reserve: bool) {
+        self.uses_reserve = uses_reserve;
         self.pool = None;
         self.rewrites = true;
     }
@@ -217,6 +221,10 @@ impl FileSet {
     }
 
     async fn write_slice(&mut self, batch: RecordBatch) -> Result<()> {
+        // Before each file, and not when a write begins: one without rows only deletes.
+        if self.open.is_none() && !self.uses_reserve {
+            self.context.check_space()?;
+        }
         self.few.push(batch);
         let first = self.open.is_none() && self.finished.is_empty() && self.options.tail_bytes > 0;
         if first && self.few.iter().map(slice_bytes).sum::<u64>() <= self.options.tail_bytes {

@@ -95,7 +95,6 @@ impl DataFileWriter {
             .arrow()
             .from_arrow_schema(&integers.schema(&schema.stored))
             .map_err(|source| vortex_error(context, "prepare", &name, source))?;
-        context.check_space()?;
         let memory = pool.map(|pool| encoder_memory::reserve(pool, &context.place, &schema.logical)).transpose()?;
         let index = Collector::new(context, schema, file, pool)?;
         let statistics = (!context.in_memory()).then(|| StatisticsBuilder::new(schema, file));

@@ -1,5 +1,5 @@
 //! A limit on how full the disk may become. Above it writes are refused while there is still room to clean up and to
-//! commit what is staged; reads, publishing, discarding and garbage collection go on.
+//! commit what is staged; reads, deletes, publishing, discarding and garbage collection go on.
 
 use std::fmt;
 use std::io;
@@ -59,6 +59,11 @@ impl DiskLimit {
             return Ok(());
         }
         Err(Error::DiskAlmostFull { place: Arc::clone(place), path: dir.to_path_buf(), free, total, limit })
+    }
+
+    /// The bytes that files may take which replace others, the reserve included. The rest is left for commits.
+    pub(crate) fn room_for_rewrite(&self, dir: &Path) -> u64 {
+        self.look(dir).map_or(0, |space| space.free / 4 * 3)
     }
 
     fn look(&self, dir: &Path) -> io::Result<DiskSpace> {

@@ -95,7 +95,11 @@ impl Alignment {
         let place = Arc::clone(&inner.place);
         let fetch = Fetch { dir: &inner.dir, files: &wanted, place, source, options, alone: false };
         let missing = fetch.missing().await?;
-        inner.options.disk.check_copy(&inner.dir, &inner.place, missing.iter().map(|file| file.bytes).sum())?;
+        let needed: u64 = missing.iter().map(|file| file.bytes).sum();
+        // They replace others, and without them no delete can be replicated.
+        if needed > inner.options.disk.room_for_rewrite(&inner.dir) {
+            inner.options.disk.check_copy(&inner.dir, &inner.place, needed)?;
+        }
         fetch.fetch(missing).await?;
         self.here.extend(wanted.iter().map(|file| file.id));
         Ok(())

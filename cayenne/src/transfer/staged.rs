@@ -112,7 +112,9 @@ impl Partition {
         if known.is_some() {
             return Ok(());
         }
-        inner.check_space()?;
+        if !manifest.files.is_empty() {
+            inner.check_space()?;
+        }
         let (staged, records) = self.staged_of(manifest)?;
         let names = records.iter().map(|record| record.path.clone()).collect();
         // From here on they go with whatever ends this early.

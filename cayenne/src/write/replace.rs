@@ -87,8 +87,8 @@ impl Replacement {
     }
 
     /// As [`FileSet::for_compaction`].
-    pub(crate) fn for_compaction(&mut self) {
-        self.files.for_compaction();
+    pub(crate) fn for_compaction(&mut self, uses_reserve: bool) {
+        self.files.for_compaction(uses_reserve);
     }
 
     /// Whether a file is being written: an encoder holds its buffers.

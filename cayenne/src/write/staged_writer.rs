@@ -117,7 +117,6 @@ impl Partition {
     /// As [`begin_write_with`](Self::begin_write_with), except [`Error::WriteSealed`].
     pub fn begin_new_write(&self, write_id: Uuid, mode: WriteMode, options: WriteOptions) -> Result<StagedWriter> {
         self.inner.check_writable()?;
-        self.inner.check_space()?;
         if mode == WriteMode::Alter {
             let detail = "columns are changed by Partition::alter, and a write of rows cannot".to_owned();
             return Err(Error::BadOption { option: "mode", detail });

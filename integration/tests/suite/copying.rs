@@ -220,3 +220,29 @@ fn files_are_read_as_the_table_says() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn other_programs_find_the_types_of_exported_parquet() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        let path = |name: &str| cluster.dir().join(name).display().to_string();
+        let copy = |rows: &str, name: &str| format!("COPY ({rows}) TO 'file://{}'", path(name));
+        client.update("CREATE TABLE t (whole TIMESTAMP(0))").await?;
+        client.update("INSERT INTO t VALUES ('2024-01-02 03:04:05')").await?;
+        let rows = "SELECT whole, from_unixtime(1704164645, 'Asia/Tokyo') AS zoned, \
+            arrow_cast(whole, 'Dictionary(Int32, Timestamp(s))') AS coded, arrow_cast('03:04:05', 'Time32(s)') AS clock, \
+            arrow_cast(DATE '1969-01-02', 'Date64') AS born, named_struct('times', [whole, NULL]) AS nested, \
+            map(['k'], [whole]) AS mapped FROM t";
+        client.update(&copy(rows, "all.parquet")).await?;
+        crate::python::python(&["parquet_export", &path("all.parquet")]).await?;
+
+        client.update(&copy("SELECT * FROM t", "t.parquet")).await?;
+        client.update(&format!("COPY t FROM 'file://{}'", path("t.parquet"))).await?;
+        ensure!(count(&client, "t WHERE whole = '2024-01-02 03:04:05'").await? == 2);
+        let far = "SELECT arrow_cast(9000000000000000000, 'Timestamp(s)') AS far";
+        refused(client.update(&copy(far, "far.parquet")).await, ErrorKind::OutOfRange, "column far")?;
+        cluster.stop().await
+    });
+}

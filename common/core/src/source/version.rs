@@ -1,5 +1,5 @@
 //! Which cluster version can store a source in a dataset's definition.
-use super::{FileFormat, Location, SourceSpec};
+use super::{FileFormat, Location, SourceSpec, remote::postgres::trims_char};
 use crate::release::ClusterVersion;
 
 impl SourceSpec {
@@ -8,6 +8,7 @@ impl SourceSpec {
     pub fn since(&self) -> ClusterVersion {
         match (&self.format, &self.from) {
             (FileFormat::Snapshot, _) => ClusterVersion::V1,
+            (_, Location::Remote(remote)) if trims_char(remote) == Some(true) => ClusterVersion::V3,
             (FileFormat::Files(_) | FileFormat::Remote, _) | (_, Location::Cloud(_) | Location::Remote(_)) => {
                 ClusterVersion::V2
             }

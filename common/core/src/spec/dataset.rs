@@ -137,7 +137,7 @@ impl DatasetSpec {
     /// The oldest cluster version at which every scheduler understands it.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
-        if self.is_new_style() { ClusterVersion::V2 } else { self.source.since() }
+        if self.is_new_style() { self.source.since().max(ClusterVersion::V2) } else { self.source.since() }
     }
 
     /// Makes the definition one that a cluster of this version can store, where that only loses a setting that release

@@ -64,6 +64,17 @@ impl SmallDisk {
         self.dir.join("ballast")
     }
 
+    /// Takes all of it but `free` bytes.
+    pub(super) fn fill(&self, free: u64) -> anyhow::Result<()> {
+        fs::write(self.ballast(), [])?;
+        let bytes = ancho_common::disk::Disk::of(&self.dir, free)?.usable_bytes();
+        match fs::write(self.ballast(), vec![0; usize::try_from(bytes)?]) {
+            // The node has written meanwhile.
+            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => Ok(()),
+            written => Ok(written?),
+        }
+    }
+
     /// Whether the failpoint has filled it.
     pub(super) fn is_full(&self) -> bool {
         self.ballast().exists()

@@ -1,14 +1,10 @@
 //! The Compose file and the Helm chart pass their tools' checks, and the commands that they render form a secure cluster.
 //!
 //! No container runs. Compose talks to no daemon, and Helm only to a mock.
-use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::Path, time::Duration};
 
 use ancho_common::tls::NODE_NAME;
-use ancho_integration::{run, turns};
+use ancho_integration::{conda, run, turns};
 use anyhow::{Context, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Deserialize;
@@ -24,29 +20,9 @@ use super::{
 const COMPOSE: &str = "docker-compose=5.5.1";
 const HELM: &str = "kubernetes-helm=4.2.0";
 
-/// The directory of a conda-forge package, installed if it is not there yet.
-async fn install(package: &str) -> anyhow::Result<PathBuf> {
-    let name = package.replace('=', "-");
-    let scratch = turns::scratch_dir()?;
-    let lock = File::create(scratch.join(format!("{name}.lock")))?;
-    lock.lock()?;
-    let dir = scratch.join(name);
-    let stamp = dir.join("installed");
-    if !stamp.is_file() {
-        if dir.exists() {
-            fs::remove_dir_all(&dir)?;
-        }
-        let mut micromamba = Command::new("micromamba");
-        micromamba.args(["create", "-y", "-q", "-c", "conda-forge", package, "-p"]).arg(&dir);
-        output(&mut micromamba).await.with_context(|| format!("install {package}: this test needs micromamba"))?;
-        fs::write(stamp, package)?;
-    }
-    Ok(dir)
-}
-
 /// A tool in `deploy/`, without the user's settings.
-async fn tool(package: &str, name: &str) -> anyhow::Result<Command> {
-    let dir = install(package).await?;
+async fn tool(package: &'static str, name: &str) -> anyhow::Result<Command> {
+    let dir = tokio::task::spawn_blocking(move || conda::install(package)).await??;
     let mut tool = Command::new(dir.join("bin").join(name));
     tool.env_clear().env("HOME", &dir).env("DOCKER_HOST", format!("unix://{}/none", dir.display()));
     tool.current_dir(root().join("deploy"));

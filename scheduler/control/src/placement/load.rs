@@ -29,10 +29,13 @@ struct Held {
 }
 
 impl Load {
-    /// Of the live executors, but for those that are being emptied.
+    /// Of the live executors, but for those that are being emptied, and those without disk space unless all are.
     pub(super) fn of(state: &ClusterState) -> Self {
         let mut executors: BTreeMap<ExecutorId, Held> =
             state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), Held::default())).collect();
+        if executors.keys().any(|id| state.has_room(id, 0)) {
+            executors.retain(|id, _| state.has_room(id, 0));
+        }
         let mut add = |owner: &ExecutorId, partitions: u64, bytes: u64| {
             if let Some(held) = executors.get_mut(owner) {
                 held.weight = held.weight.saturating_add(partitions.saturating_mul(bytes.max(LEAST_WEIGHT)));

@@ -92,7 +92,8 @@ impl fmt::Display for MovePlan {
 pub fn due(state: &ClusterState, policy: &PlacementPolicy) -> MovePlan {
     // Those that are over but for the former owner cannot be moved again yet, and a plan without them would not be even.
     let busy = !state.moves.is_empty();
-    if busy || !(lacks(state) || leaves(state)) { MovePlan::default() } else { rebalance(state, policy) }
+    let is_full = state.live_executors().any(|executor| !state.has_room(&executor.id, 0));
+    if busy || !(is_full || lacks(state) || leaves(state)) { MovePlan::default() } else { rebalance(state, policy) }
 }
 
 /// An executor is being emptied and owns something.
@@ -153,6 +154,8 @@ struct Scales<'a> {
     movable: BTreeMap<ExecutorId, BTreeMap<Family, ByWeight>>,
     /// The units with the replicas of each partition that has several.
     replicas: BTreeMap<PartitionId, Vec<usize>>,
+    /// The disk space that the plan takes on each executor. What it frees comes too late to count.
+    received: BTreeMap<ExecutorId, u64>,
 }
 
 impl<'a> Scales<'a> {
@@ -161,7 +164,14 @@ impl<'a> Scales<'a> {
             state.executors.values().filter(|e| e.may_take()).map(|e| (e.id.clone(), 0)).collect();
         let families: BTreeSet<&Family> = units.iter().map(|unit| &unit.family).collect();
         let families = families.into_iter().map(|family| (family.clone(), total.clone())).collect();
-        let mut scales = Self { state, total, families, movable: BTreeMap::new(), replicas: BTreeMap::new() };
+        let mut scales = Self {
+            state,
+            total,
+            families,
+            movable: BTreeMap::new(),
+            replicas: BTreeMap::new(),
+            received: BTreeMap::new(),
+        };
         for (position, unit) in units.iter().enumerate() {
             scales.put(position, unit);
             if !unit.peers.is_empty() {
@@ -194,6 +204,23 @@ impl<'a> Scales<'a> {
         !unit.peers.contains(to) && near(to) <= near(&unit.owner)
     }
 
+    fn has_room(&self, executor: &ExecutorId, bytes: u64) -> bool {
+        let received = self.received.get(executor).copied().unwrap_or_default();
+        self.state.has_room(executor, received.saturating_add(bytes))
+    }
+
+    /// The gaps to the lightest executor. If that is short of disk space, those to the next one follow, and so on.
+    fn gaps(&self, weights: &BTreeMap<ExecutorId, u64>, tolerance: u8) -> Vec<Gap> {
+        let mut gaps = Gap::all(weights, &self.total, tolerance);
+        if let Some(short) = gaps.first().map(|gap| &gap.to).filter(|to| !self.has_room(to, u64::MAX)) {
+            let mut others = weights.clone();
+            others.remove(short);
+            gaps.extend(self.gaps(&others, tolerance));
+        }
+        gaps.retain(|gap| self.has_room(&gap.to, 0));
+        gaps
+    }
+
     /// Takes a unit out of those that may move.
     fn withdraw(&mut self, position: usize, unit: &Unit) {
         if let Some(movable) = self.movable.get_mut(&unit.owner).and_then(|families| families.get_mut(&unit.family)) {
@@ -205,7 +232,9 @@ impl<'a> Scales<'a> {
     /// together; the first of several that weigh the same. Each of `sets` comes with the most that its units may weigh.
     fn choose(&self, units: &[Unit], gap: &Gap, sets: &[(&ByWeight, u64)]) -> Option<usize> {
         let up_to = |weight: u64, most: u64| ..=(weight.min(most).min(gap.width - 1), Reverse(0_usize));
-        let fits = |(_, Reverse(position)): &(u64, Reverse<usize>)| self.keeps_apart(&units[*position], &gap.to);
+        let fits = |(_, Reverse(position)): &(u64, Reverse<usize>)| {
+            self.has_room(&gap.to, units[*position].disk_bytes) && self.keeps_apart(&units[*position], &gap.to)
+        };
         let heaviest = |weight: u64| {
             sets.iter().filter_map(|(set, most)| set.range(up_to(weight, *most)).copied().rfind(fits)).max()
         };
@@ -230,6 +259,8 @@ impl<'a> Scales<'a> {
             *weight = weight.saturating_sub(unit.weight);
         }
         unit.owner = to.clone();
+        let received = self.received.entry(to.clone()).or_default();
+        *received = received.saturating_add(unit.disk_bytes);
         self.put(chosen, unit);
     }
 
@@ -243,9 +274,10 @@ impl<'a> Scales<'a> {
             let lightest = self
                 .total
                 .iter()
-                .filter(|(id, _)| !unit.fixed && !unit.peers.contains(id))
+                .filter(|(id, _)| !unit.fixed && !unit.peers.contains(id) && self.state.has_room(id, 0))
                 .min_by_key(|(id, total)| {
-                    (neighbours(self.state, id, &unit.peers), self.of_family(&unit.family, id), **total)
+                    let is_tight = !self.has_room(id, unit.disk_bytes);
+                    (neighbours(self.state, id, &unit.peers), is_tight, self.of_family(&unit.family, id), **total)
                 })
                 .map(|(id, _)| id.clone());
             if let Some(to) = lightest {
@@ -260,7 +292,7 @@ impl<'a> Scales<'a> {
         let mut moved = false;
         for family in families {
             while let Some(weights) = self.families.get(&family) {
-                let step = Gap::all(weights, &self.total, tolerance).into_iter().find_map(|gap| {
+                let step = self.gaps(weights, tolerance).into_iter().find_map(|gap| {
                     let movable = self.movable.get(&gap.from)?.get(&family)?;
                     let unit = self.choose(units, &gap, &[(movable, u64::MAX)])?;
                     Some((unit, gap.to))
@@ -277,7 +309,7 @@ impl<'a> Scales<'a> {
     fn even_executors(&mut self, units: &mut [Unit], tolerance: u8) -> bool {
         let mut moved = false;
         loop {
-            let step = Gap::all(&self.total, &self.total, tolerance).into_iter().find_map(|gap| {
+            let step = self.gaps(&self.total, tolerance).into_iter().find_map(|gap| {
                 let surplus =
                     |family: &Family| self.of_family(family, &gap.from).saturating_sub(self.of_family(family, &gap.to));
                 let sets: Vec<(&ByWeight, u64)> =

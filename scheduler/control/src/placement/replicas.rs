@@ -70,7 +70,7 @@ fn rebuilds(state: &ClusterState, table: &Table, policy: &PlacementPolicy) -> Ve
     let owners = table.partitions.owners().chain(coming);
     let mut spread = Spread::new(state, &table.partition_spec, owners);
     let rebuild = |p: &Partition| {
-        let to = spread.next(&p.key, &p.owners)?;
+        let to = spread.next(&p.key, &p.owners, table.disk_bytes(p)).filter(|to| state.has_room(to, 0))?;
         Some(NewMove { partition: p.id, epoch: p.epoch, to, relieves: Relieves::Nobody })
     };
     lacking.into_iter().filter_map(rebuild).collect()

@@ -1,5 +1,5 @@
-//! Where the next replica of a partition goes: to another zone; then to where the same bucket of other tables is; then to the
-//! executor that has least of the table.
+//! Where the next replica of a partition goes: to a disk with room; then to another zone; then to where the same bucket of
+//! other tables is; then to the executor that has least of the table.
 use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_core::{
@@ -35,8 +35,9 @@ impl<'a> Spread<'a> {
         Self { state, held, alike: Shape::tables_like(state, spec).collect() }
     }
 
-    /// One more executor for a partition; `None` if it has no owner, or all that may take it have it.
-    pub(super) fn next(&mut self, key: &PartitionKey, owners: &[ExecutorId]) -> Option<ExecutorId> {
+    /// One more executor for a partition of `bytes`; `None` if it has no owner, or all that may take it have it.
+    pub(super) fn next(&mut self, key: &PartitionKey, owners: &[ExecutorId], bytes: u64) -> Option<ExecutorId> {
+        let state = self.state;
         let primary = owners.first()?;
         let alike: BTreeSet<&ExecutorId> =
             self.alike.iter().filter_map(|table| table.partition(key)).flat_map(|p| &p.owners).collect();
@@ -46,7 +47,14 @@ impl<'a> Spread<'a> {
         let (chosen, held) = free.min_by_key(|(e, held)| {
             let near = zones.iter().filter(|zone| **zone == e.zone.as_str()).count();
             // Among equals the one after the primary, so that followers go round as primaries do.
-            (near, !alike.contains(&e.id), *held, e.id < *primary)
+            (
+                !state.has_room(&e.id, 0),
+                near,
+                !state.has_room(&e.id, bytes),
+                !alike.contains(&e.id),
+                *held,
+                e.id < *primary,
+            )
         })?;
         *held += 1;
         Some(chosen.id.clone())
@@ -55,7 +63,7 @@ impl<'a> Spread<'a> {
     /// Adds owners until there are `wanted`, or nobody is left.
     pub(super) fn fill(&mut self, key: &PartitionKey, owners: &mut Vec<ExecutorId>, wanted: usize) {
         while owners.len() < wanted
-            && let Some(next) = self.next(key, owners)
+            && let Some(next) = self.next(key, owners, 0)
         {
             owners.push(next);
         }

@@ -33,6 +33,8 @@ pub(super) struct Unit {
     pub(super) owner: ExecutorId,
     /// Bytes, but no partition weighs nothing.
     pub(super) weight: u64,
+    /// What it needs on a disk.
+    pub(super) disk_bytes: u64,
     /// Which, and at what epoch.
     pub(super) parts: Vec<Part>,
     /// It stays: it is on its way already, its table is being loaded, or its owner is down or cannot serve it.
@@ -67,6 +69,7 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 family: family.clone(),
                 owner: owner.clone(),
                 weight: 0,
+                disk_bytes: 0,
                 parts: Vec::new(),
                 fixed,
                 peers: Vec::new(),
@@ -77,6 +80,7 @@ pub(super) fn units(state: &ClusterState) -> Vec<Unit> {
                 }
             }
             unit.weight = unit.weight.saturating_add(partition.bytes.max(LEAST_WEIGHT));
+            unit.disk_bytes = unit.disk_bytes.saturating_add(table.disk_bytes(partition));
             unit.parts.push(Part { partition: partition.id, epoch: partition.epoch, bytes: partition.bytes });
         }
     }

@@ -13,11 +13,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ancho_core::release::ClusterVersion;
+use ancho_core::{disk::Disk, release::ClusterVersion};
+use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, params};
 use tokio::sync::oneshot;
 
-use super::error::{Error, Result};
+use super::{
+    error::{Error, Result},
+    reserve::Reserve,
+};
 
 /// Layout of the tables, in `PRAGMA user_version`. Raised when a release can no longer read what an older one wrote.
 const FORMAT_VERSION: i64 = 1;
@@ -79,6 +83,7 @@ pub(super) struct StoredIdentity {
 pub(super) struct Database {
     commands: Sender<Command>,
     path: Arc<PathBuf>,
+    disk: Arc<Mutex<Option<Disk>>>,
 }
 
 impl Database {
@@ -95,11 +100,18 @@ impl Database {
         let identity = read_identity(&connection).map_err(|e| fail(describe(&e)))?.map_err(fail)?;
 
         let (commands, queue) = mpsc::channel();
+        let reserve = Reserve::new(dir);
+        let disk = Arc::clone(&reserve.disk);
         std::thread::Builder::new()
             .name("raft-db".into())
-            .spawn(move || serve(connection, &queue))
+            .spawn(move || serve(connection, &queue, reserve))
             .map_err(|e| fail(format!("cannot start its thread: {e}")))?;
-        Ok((Self { commands, path: Arc::new(path) }, identity))
+        Ok((Self { commands, path: Arc::new(path), disk }, identity))
+    }
+
+    /// The disk, as it was before the last append or job.
+    pub(super) fn disk(&self) -> Option<Disk> {
+        *self.disk.lock()
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -237,7 +249,7 @@ fn describe(error: &rusqlite::Error) -> String {
 }
 
 /// The thread: commands in order, neighbouring appends in one transaction.
-fn serve(mut connection: Connection, queue: &Receiver<Command>) {
+fn serve(mut connection: Connection, queue: &Receiver<Command>, mut reserve: Reserve) {
     let mut writer = Writer { committed: None, failed: None, unsynced: false };
     let mut held = None;
     loop {
@@ -245,6 +257,9 @@ fn serve(mut connection: Connection, queue: &Receiver<Command>) {
             Some(command) => Some(command),
             None => writer.wait(&connection, queue),
         };
+        if matches!(next, Some(Command::Append { .. } | Command::Run(_))) {
+            reserve.adjust();
+        }
         match next {
             None => {
                 writer.write_committed(&connection);

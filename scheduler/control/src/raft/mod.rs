@@ -21,6 +21,7 @@ mod options;
 mod peers;
 mod propose;
 mod read;
+mod reserve;
 mod routes;
 mod rules;
 mod service;

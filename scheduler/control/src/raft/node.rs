@@ -231,6 +231,14 @@ impl RaftNode {
         self.inner.db.close().await;
     }
 
+    /// Measures the disk of the log.
+    #[doc(hidden)]
+    pub async fn measure_disk(&self) -> Option<ancho_core::disk::Disk> {
+        // The store does so before each job.
+        self.inner.db.run(|_| Ok(())).await.ok()?;
+        self.inner.db.disk()
+    }
+
     pub(super) fn metrics(&self) -> RaftMetrics<TypeConfig> {
         self.inner.raft.metrics().borrow_watched().clone()
     }

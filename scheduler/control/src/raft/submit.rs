@@ -52,6 +52,7 @@ fn fenced(command: Command) -> Command {
 /// Refusals of the state machine; `Unavailable` or `Unknown` where the log, or the catalog in the object store,
 /// could not be reached; `Conflict` where that catalog is newer than the state.
 pub async fn propose(node: &RaftNode, command: Command) -> Result<Outcome> {
+    super::reserve::check(node.node_id(), node.inner.db.disk(), &command)?;
     let need = Need::of(&node.state(), &command);
     Box::pin(node.before_proposal(need)).await?;
     let request = Request { id: RequestId::new(), now_ms: 0, command: fenced(command) };

@@ -180,11 +180,18 @@ impl MoveWatch {
         if source.is_none() || target.is_none_or(|target| target.draining) {
             return Some(MoveAction::Abandon);
         }
+        let (table, partition) = state.find_partition(id)?;
+        let said = copies.of(id, known);
+        // It would never end, and keep all other moves from beginning. A copy that makes progress has taken its room.
+        let is_stalled = known.phase == MovePhase::Waiting || said.is_some_and(|(_, copied)| !copied.fault.is_empty());
+        let is_needed = known.adds || source.is_some_and(|source| source.draining);
+        let bytes = if is_needed { 0 } else { table.disk_bytes(partition).saturating_sub(known.copied_bytes) };
+        if is_stalled && !state.has_room(&known.to, bytes) {
+            return Some(MoveAction::Abandon);
+        }
         if known.phase == MovePhase::Waiting {
             return lanes.enter(state, id, known).then_some(MoveAction::Copy);
         }
-        let (_, partition) = state.find_partition(id)?;
-        let said = copies.of(id, known);
         if let Some((incarnation, copied)) = said
             && copied.version == Some(partition.version)
             && target.is_some_and(|target| target.incarnation == incarnation)
@@ -350,6 +357,18 @@ mod tests {
         fn phase(&self, partition: PartitionId) -> Option<MovePhase> {
             self.state.moves.get(&partition).map(|m| m.phase)
         }
+    }
+
+    #[test]
+    fn a_move_to_a_full_disk_is_abandoned_unless_it_makes_progress() {
+        let mut cluster = Cluster::new();
+        let [one, two] = cluster.ids();
+        assert_eq!(cluster.steps(0), [(one, MoveAction::Copy)]);
+        cluster.state.rooms.insert(id("b"), 5);
+        assert_eq!(cluster.steps(1), [(two, MoveAction::Abandon)]);
+        let failed = v1::Copied { partition_id: one.0, epoch: 1, fault: "no room".into(), ..Default::default() };
+        cluster.copies.take(&id("b"), "1", &[failed]);
+        assert_eq!(cluster.steps(2), [(one, MoveAction::Abandon)]);
     }
 
     fn switch(version: u64) -> MoveAction {

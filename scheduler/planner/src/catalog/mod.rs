@@ -1,9 +1,13 @@
 //! The catalog `ancho`: the schemas, tables and views of the replicated state, and `system`.
 pub mod aggregates;
 pub mod clustering;
+mod column_zones;
 mod columns;
 mod comments;
 pub mod definition;
+#[doc(hidden)]
+pub mod disks;
+mod dropped;
 pub mod federation;
 pub mod files;
 mod grants;
@@ -11,6 +15,8 @@ pub mod guard;
 mod keys;
 pub mod loads;
 pub mod names;
+#[doc(hidden)]
+pub mod past;
 pub mod published;
 pub mod queries;
 mod refreshes;
@@ -113,7 +119,8 @@ pub fn reads_outside_state(plan: &LogicalPlan) -> bool {
     let walk = plan.apply_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
         let is_loads = scan.table_name.schema() == Some(SYSTEM_SCHEMA) && scan.table_name.table() == system::LOADS;
-        let is_outside = is_loads || files::is_file_scan(scan) || DatasetTable::of(scan).is_some();
+        let is_outside =
+            is_loads || files::is_file_scan(scan) || published::is_scan(scan) || DatasetTable::of(scan).is_some();
         Ok(if is_outside { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
     !matches!(walk, Ok(TreeNodeRecursion::Continue)) || session_functions::are_called(plan)
@@ -204,7 +211,7 @@ impl SchemaProvider for TableSchema {
             return Ok(Some(Arc::new(dataset)));
         }
         let provider = |t: &Arc<Table>| match self.row_ids {
-            false => AnchoTable::new(Arc::clone(t)),
+            false => AnchoTable::for_clients(Arc::clone(t)),
             true => AnchoTable::with_row_ids(Arc::clone(t)),
         };
         Ok(table.map(|t| Arc::new(provider(t)) as Arc<dyn TableProvider>))

@@ -17,6 +17,7 @@ use datafusion::{
 
 use super::{
     clustering::{self, AdviceTable},
+    disks::{self, DisksTable},
     loads::{LoadStatus, RunningLoads},
     queries::{self, QueriesTable},
     scrub::{self, ScrubTable},
@@ -25,10 +26,12 @@ use super::{
 pub(super) const LOADS: &str = "loads";
 
 /// Names of the tables.
-pub const NAMES: [&str; 20] = [
+pub const NAMES: [&str; 22] = [
     "api_keys",
     clustering::NAME,
     "comments",
+    "dropped_tables",
+    disks::NAME,
     "executors",
     "grants",
     "leases",
@@ -64,6 +67,9 @@ pub(super) fn table_with_loads(
     if name == queries::NAME {
         return Ok(Some(Arc::new(QueriesTable)));
     }
+    if name == disks::NAME {
+        return Ok(Some(Arc::new(DisksTable::new()?)));
+    }
     if name == clustering::NAME {
         return Ok(Some(Arc::new(AdviceTable::new(state))));
     }
@@ -87,6 +93,8 @@ fn rows(name: &str, state: &ClusterState, running: &RunningLoads) -> Result<Opti
         "api_keys" => batch(super::users::api_keys(state))?,
         clustering::NAME => RecordBatch::new_empty(clustering::schema()),
         "comments" => batch(super::comments::columns(state))?,
+        disks::NAME => disks::rows(&[])?,
+        "dropped_tables" => batch(super::dropped::columns(state))?,
         "executors" => executors(state)?,
         "grants" => batch(super::grants::columns(state))?,
         "leases" => leases(state)?,
@@ -133,6 +141,10 @@ fn executors(state: &ClusterState) -> Result<RecordBatch> {
         ("rows", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.rows))))),
         ("bytes", Arc::new(UInt64Array::from_iter_values(all.iter().map(|e| held(&e.id, &|p| p.bytes))))),
         ("zone", text(all.iter().map(|e| e.zone.clone()).collect())),
+        (
+            "has_disk_space",
+            Arc::new(all.iter().map(|e| Some(state.has_room(&e.id, 0))).collect::<arrow::array::BooleanArray>()),
+        ),
     ])
 }
 
@@ -213,6 +225,7 @@ fn tables(state: &ClusterState) -> Result<RecordBatch> {
         ("bytes", number(&|t| t.bytes())),
         ("replicas", number(&|t| t.replicas() as u64)),
         ("durability", text(all.iter().map(|t| t.durability().as_str().to_owned()).collect())),
+        ("undo_retention_seconds", number(&|t| state.undo_retention(t).as_secs())),
     ])
 }
 
@@ -306,7 +319,7 @@ fn snapshots(state: &ClusterState) -> Result<RecordBatch> {
     ])
 }
 
-fn moments(at_ms: impl Iterator<Item = u64>) -> ArrayRef {
+pub(super) fn moments(at_ms: impl Iterator<Item = u64>) -> ArrayRef {
     let values = at_ms.map(|at| i64::try_from(at).unwrap_or(i64::MAX));
     Arc::new(TimestampMillisecondArray::from_iter_values(values).with_timezone("UTC"))
 }

@@ -5,7 +5,11 @@ use ancho_common::{
     error::{Error, Result},
     spec::source::{Format, ReadOptions},
 };
-use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
+use arrow::{
+    compute::{CastOptions, cast_with_options},
+    datatypes::SchemaRef,
+    record_batch::RecordBatch,
+};
 use bytes::Bytes;
 use datafusion::{error::DataFusionError, execution::SendableRecordBatchStream};
 use futures::{
@@ -123,15 +127,19 @@ fn not_parquet(error: ParquetError) -> Error {
     Error::unsupported(format!("these columns cannot be stored as Parquet: {error}"))
 }
 
-/// The rows under the names that were announced.
+/// The rows with the names and types of the file.
 fn in_columns(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
+    let never_null = CastOptions { safe: false, ..CastOptions::default() };
     let columns = batch
         .columns()
         .iter()
         .zip(schema.fields())
-        .map(|(column, field)| arrow::compute::cast(column, field.data_type()))
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))?;
+        .map(|(column, field)| {
+            cast_with_options(column, field.data_type(), &never_null).map_err(|e| {
+                Error::out_of_range(format!("column {} cannot be written as {}: {e}", field.name(), field.data_type()))
+            })
+        })
+        .collect::<Result<Vec<_>>>()?;
     RecordBatch::try_new(Arc::clone(schema), columns)
         .map_err(|e| Error::internal(format!("rows do not fit what was announced: {e}")))
 }

@@ -10,7 +10,7 @@ use arrow::record_batch::RecordBatch;
 use datafusion::datasource::file_format::file_compression_type::FileCompressionType;
 use futures::TryStreamExt;
 
-use super::{Copy, What, encoding::Encoding};
+use super::{Copy, What, encoding::Encoding, parquet_types};
 use crate::context::QueryEngine;
 
 impl QueryEngine {
@@ -28,7 +28,14 @@ impl QueryEngine {
         self.attempts(|_, attempt| async move {
             let mut file = caller.unless_gone(NewFile::create(&copy.files)).await?;
             let plan = attempt.logical(of_query(query.clone())?, parameters).await?;
-            let schema = attempt.announced(&plan)?;
+            let mut schema = attempt.announced(&plan)?;
+            if options.format == Format::Parquet {
+                let (portable, notices) = parquet_types::portable(&schema);
+                schema = portable;
+                for notice in notices {
+                    self.request.notices.add(notice);
+                }
+            }
             // If this is cancelled, dropping the file removes its parts.
             let work = async move {
                 let rows = attempt.stream(plan).await.map_err(|failure| failure.error)?;

@@ -63,6 +63,58 @@ fn who_joins_gets_a_share_and_buckets_stay_together() {
 }
 
 #[test]
+fn a_full_disk_gets_new_partitions_only_if_no_other_has_room() {
+    let mut state = cluster(3);
+    create(&mut state, new_table("alike", 6, &[]));
+    state.rooms.insert(id("e0"), 0);
+    let mut replicated = new_table("t", 6, &[]);
+    replicated.params.insert("replicas".into(), "2".into());
+    let table = create(&mut state, replicated);
+    let held = ["e0", "e1", "e2"].map(|name| state.tables[&table].partitions.count_owned_by(&id(name)));
+    assert_eq!(held, [0, 6, 6]);
+    state.rooms.extend([(id("e1"), 0), (id("e2"), 0)]);
+    let table = create(&mut state, new_table("u", 3, &[]));
+    assert_eq!(spread(&state, table), (1, 1));
+}
+
+#[test]
+fn moves_take_only_the_room_that_there_is() {
+    let mut state = cluster(1);
+    let table = create(&mut state, new_table("t", 12, &[]));
+    fill(&mut state, table, 10 << 20);
+    for name in ["e1", "e2", "e3"] {
+        apply(&mut state, register(name, "1"));
+    }
+    state.rooms.extend([(id("e1"), 0), (id("e2"), 25 << 20)]);
+    let received = |state: &ClusterState| {
+        let plan = due(state, &policy());
+        ["e1", "e2", "e3"].map(|name| plan.moves.iter().filter(|planned| planned.to == id(name)).count())
+    };
+    assert_eq!(received(&state), [0, 2, 5]);
+    apply(&mut state, Command::SetDraining { executor: id("e0"), draining: true });
+    assert_eq!(received(&state), [0, 2, 10]);
+}
+
+#[test]
+fn free_space_is_recorded_only_when_it_matters() {
+    use ancho_core::{disk::Disk, release::ClusterVersion};
+    let disks = |free_bytes| BTreeMap::from([(id("e0"), Disk { total_bytes: 9000, free_bytes, reserve_bytes: 50 })]);
+    let mut state = cluster(1);
+    let table = create(&mut state, whole("t"));
+    fill(&mut state, table, 1000);
+    state.cluster_version = ClusterVersion::V2;
+    assert!(state.room_update(&disks(0)).is_none());
+    state.cluster_version = ClusterVersion::V3;
+    for (free, room) in [(5000, None), (900, Some(800)), (850, Some(800)), (99, Some(0)), (0, Some(0)), (5000, None)] {
+        if let Some(command) = state.room_update(&disks(free)) {
+            apply(&mut state, command);
+        }
+        assert_eq!(state.rooms.get(&id("e0")).copied(), room, "{free}");
+        assert!(state.room_update(&disks(free)).is_none());
+    }
+}
+
+#[test]
 fn who_drains_gives_all_away_and_gets_nothing() {
     let mut state = cluster(3);
     let buckets = create(&mut state, new_table("t", 12, &[]));

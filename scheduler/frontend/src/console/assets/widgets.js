@@ -4,8 +4,8 @@ import { fill, h } from "./dom.js";
 const TONES = {
   good: ["finished", "up", "served", "ready", "leader"],
   busy: ["running", "refreshing", "initializing", "copying"],
-  warn: ["queued", "draining"],
-  bad: ["failed", "down", "unassigned", "error", "unreachable", "damaged"],
+  warn: ["queued", "draining", "low"],
+  bad: ["failed", "down", "unassigned", "error", "unreachable", "damaged", "full"],
 };
 
 export function badge(state) {

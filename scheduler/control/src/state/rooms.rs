@@ -1,0 +1,53 @@
+//! How much more each executor's disk can take, for placement.
+//!
+//! Only executors that could not hold all stored data are listed, and only large changes are written, so free space
+//! causes no log entries while disks are ample.
+use std::collections::BTreeMap;
+
+use ancho_core::{disk::Disk, ids::ExecutorId, release::ClusterVersion};
+
+use super::{
+    cluster::{ClusterState, Partition, Table},
+    cold::has_cold_tier,
+    command::Command,
+};
+
+/// Placement leaves as much again as the reserve, at most this, so that what it places can still be written to.
+const MAX_HEADROOM: u64 = 1 << 30;
+
+impl ClusterState {
+    /// Whether an executor can take a further partition of this size.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_room(&self, executor: &ExecutorId, bytes: u64) -> bool {
+        self.rooms.get(executor).is_none_or(|room| *room > bytes)
+    }
+
+    /// The command that records these measurements, if they matter. Executors without one keep their entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn room_update(&self, disks: &BTreeMap<ExecutorId, Disk>) -> Option<Command> {
+        let stored = self.tables.values().map(|table| table.bytes()).fold(0, u64::saturating_add);
+        let mut rooms = self.rooms.clone();
+        for (executor, disk) in disks {
+            let room = disk.usable_bytes().saturating_sub(disk.reserve_bytes.min(MAX_HEADROOM));
+            if rooms.get(executor).is_some_and(|known| known.abs_diff(room) <= known / 8) {
+                continue;
+            }
+            match room > stored {
+                true => rooms.remove(executor),
+                false => rooms.insert(executor.clone(), room),
+            };
+        }
+        rooms.retain(|executor, _| self.executors.contains_key(executor));
+        (self.cluster_version >= ClusterVersion::V3 && rooms != self.rooms).then_some(Command::SetRooms { rooms })
+    }
+}
+
+impl Table {
+    /// The most disk space that a copy of a partition needs. Deleted and replaced rows still count, so this must not
+    /// keep a lost replica from being rebuilt, or an executor from being drained.
+    pub(crate) fn disk_bytes(&self, partition: &Partition) -> u64 {
+        if self.is_in_memory() || has_cold_tier(&self.params) { 0 } else { partition.bytes }
+    }
+}

@@ -1,0 +1,86 @@
+//! `system.disks`. Only the nodes know its rows, so a scan gets them from its session.
+use std::sync::Arc;
+
+use ancho_common::disk::Disk;
+use arrow::{
+    array::{ArrayRef, RecordBatch, StringArray, UInt64Array},
+    datatypes::SchemaRef,
+};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::Session,
+    datasource::{MemTable, TableProvider},
+    error::Result,
+    logical_expr::{Expr, TableType},
+    physical_plan::ExecutionPlan,
+};
+use futures::future::BoxFuture;
+
+pub(super) const NAME: &str = "disks";
+
+/// What a node says of its disk.
+#[derive(Debug)]
+pub struct DiskReport {
+    /// `scheduler` or `executor`.
+    pub role: &'static str,
+    pub id: String,
+    pub url: String,
+    /// `None` if it does not answer.
+    pub disk: Option<Disk>,
+}
+
+/// In a session: asks the nodes, once for each scan.
+pub struct DiskReports(pub Box<dyn Fn() -> BoxFuture<'static, Vec<DiskReport>> + Send + Sync>);
+
+pub(super) fn rows(reports: &[DiskReport]) -> Result<RecordBatch> {
+    let texts =
+        |of: fn(&DiskReport) -> &str| Arc::new(StringArray::from_iter_values(reports.iter().map(of))) as ArrayRef;
+    let bytes = |of: fn(Disk) -> u64| {
+        Arc::new(reports.iter().map(|report| report.disk.map(of)).collect::<UInt64Array>()) as ArrayRef
+    };
+    let columns = [
+        ("role", texts(|report| report.role)),
+        ("node_id", texts(|report| &report.id)),
+        ("url", texts(|report| &report.url)),
+        ("state", texts(|report| report.disk.as_ref().map_or("unknown", Disk::state))),
+        ("total_bytes", bytes(|disk| disk.total_bytes)),
+        ("free_bytes", bytes(|disk| disk.free_bytes)),
+        ("reserve_bytes", bytes(|disk| disk.reserve_bytes)),
+    ];
+    Ok(RecordBatch::try_from_iter_with_nullable(columns.map(|(name, values)| (name, values, true)))?)
+}
+
+#[derive(Debug)]
+pub(super) struct DisksTable(SchemaRef);
+
+impl DisksTable {
+    pub(super) fn new() -> Result<Self> {
+        Ok(Self(rows(&[])?.schema()))
+    }
+}
+
+#[async_trait]
+impl TableProvider for DisksTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.0)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::View
+    }
+
+    async fn scan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        _: &[Expr],
+        _: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let reports = match session.config().get_extension::<DiskReports>() {
+            Some(reports) => (reports.0)().await,
+            None => Vec::new(),
+        };
+        let table = MemTable::try_new(self.schema(), vec![vec![rows(&reports)?]])?;
+        table.scan(session, projection, &[], None).await
+    }
+}

@@ -1,0 +1,101 @@
+//! The free disk space of all nodes: gathered for operators, and recorded by the leader for placement.
+use std::{collections::BTreeMap, time::Duration};
+
+use ancho_common::{
+    disk::{DISK_CALL, Disk},
+    error::Error,
+    ids::ExecutorId,
+    node_calls::{self, NodeCalls, decode, encode},
+    plan::channels::Channels,
+};
+use ancho_control::raft::{RaftNode, submit::propose};
+use ancho_planner::catalog::disks::{DiskReport, DiskReports};
+use bytes::Bytes;
+use futures::future::{BoxFuture, join_all};
+use serde_json::{Value, json};
+
+const SCHEDULER: &str = "scheduler";
+const EXECUTOR: &str = "executor";
+/// How long a node may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+/// Tells other nodes of this scheduler's disk.
+pub(crate) fn serve(node: RaftNode, calls: &NodeCalls) {
+    calls.serve(DISK_CALL, move |_| {
+        let node = node.clone();
+        Box::pin(async move {
+            encode(&node.measure_disk().await.ok_or_else(|| Error::unavailable("the disk cannot be measured"))?)
+        })
+    });
+}
+
+/// Keeps the metrics current, and on the leader the cluster state, for as long as it is polled.
+pub(crate) async fn run(node: RaftNode, channels: Channels) {
+    loop {
+        let own = node.measure_disk().await.inspect(|disk| disk.record(SCHEDULER));
+        tokio::time::sleep(CHECK_EVERY).await;
+        let is_leader = node.leadership().borrow().is_leader;
+        if !is_leader {
+            continue;
+        }
+        let (mut executors, mut has_successor) = (BTreeMap::new(), false);
+        for DiskReport { role, id, disk, .. } in gather(&node, &channels).await {
+            let Some(disk) = disk else { continue };
+            if role == EXECUTOR {
+                executors.insert(ExecutorId(id), disk);
+            } else if let Ok(id) = id.parse::<u64>() {
+                has_successor |= !disk.is_full() && id != node.node_id() && !node.is_learner(id);
+            }
+        }
+        let update = node.state().room_update(&executors);
+        if let Some(command) = update
+            && let Err(error) = Box::pin(propose(&node, command)).await
+        {
+            tracing::warn!(%error, "the free space of executors could not be recorded yet");
+        }
+        // The leader runs the refreshes and change streams, whose commits its full disk would refuse.
+        if has_successor && own.is_some_and(|disk| disk.is_full()) {
+            Box::pin(node.transfer_leadership()).await;
+        }
+    }
+}
+
+/// Where a session gets the rows of `system.disks`.
+pub(crate) fn reports(node: &RaftNode, channels: &Channels) -> DiskReports {
+    let (node, channels) = (node.clone(), channels.clone());
+    DiskReports(Box::new(move || gather(&node, &channels)))
+}
+
+/// Asks all schedulers, and the executors that are up.
+pub(crate) fn gather(node: &RaftNode, channels: &Channels) -> BoxFuture<'static, Vec<DiskReport>> {
+    let state = node.state();
+    let schedulers = node.member_urls().into_iter().map(|(id, url)| (SCHEDULER, id.to_string(), url));
+    let executors = state.live_executors().map(|executor| (EXECUTOR, executor.id.0.clone(), executor.url.clone()));
+    let calls: Vec<_> =
+        schedulers.chain(executors).map(|(role, id, url)| ask(channels.clone(), role, id, url)).collect();
+    Box::pin(join_all(calls))
+}
+
+async fn ask(channels: Channels, role: &'static str, id: String, url: String) -> DiskReport {
+    let answer = match channels.get(&url) {
+        Ok(channel) => node_calls::call(channel, DISK_CALL, Bytes::new(), TIMEOUT).await,
+        Err(error) => Err(error),
+    };
+    DiskReport { role, id, url, disk: answer.and_then(|body| decode::<Disk>(&body)).ok() }
+}
+
+/// Gives each node of the cluster status its `disk`, if it has answered.
+pub(crate) fn add_to_status(status: &mut Value, reports: &[DiskReport]) {
+    for report in reports {
+        let (list, key, name) = match report.role {
+            SCHEDULER => ("schedulers", "url", &report.url),
+            _ => ("executors", "id", &report.id),
+        };
+        let node = status[list].as_array_mut().into_iter().flatten().find(|node| node[key] == name.as_str());
+        if let (Some(node), Some(disk)) = (node, report.disk) {
+            node["disk"] = json!(disk);
+            node["disk"]["state"] = disk.state().into();
+        }
+    }
+}
