@@ -1,6 +1,8 @@
 //! Files that SQL names, in `COPY` and in calls like `read_csv`: their source, and which local ones may be used.
 mod announced;
+mod guard;
 mod locations;
+mod stored;
 
 use std::sync::Arc;
 
@@ -8,7 +10,7 @@ use ancho_common::{
     error::{Error, Result},
     spec::source::{Format, SourceSpec, long_option_name},
 };
-use ancho_connectors::{Columns, connector_for};
+use ancho_connectors::Columns;
 use ancho_planner::catalog::files::FileOpener;
 use ancho_sql::ast::file_calls::FileCall;
 use datafusion::{catalog::TableProvider, execution::SessionState};
@@ -16,6 +18,7 @@ use futures::future::BoxFuture;
 
 pub(crate) use self::{
     announced::AnnouncedFiles,
+    guard::FileGuard,
     locations::{LocalFiles, Use},
 };
 
@@ -38,8 +41,7 @@ pub(crate) fn source(location: &str, options: Vec<(String, String)>) -> Result<S
 /// Opens calls through the connectors.
 #[derive(Debug)]
 pub(crate) struct CallOpener {
-    pub(crate) local_files: LocalFiles,
-    pub(crate) is_admin: bool,
+    pub(crate) guard: FileGuard,
     pub(crate) announced: Arc<AnnouncedFiles>,
     pub(crate) purpose: Purpose,
 }
@@ -60,9 +62,8 @@ impl FileOpener for CallOpener {
     ) -> BoxFuture<'a, Result<Arc<dyn TableProvider>>> {
         Box::pin(async move {
             let source = source_of_call(call).map_err(|e| e.context(call.function))?;
-            self.local_files.check(self.is_admin, Use::Statement, call.function, &source.from).await?;
-            let connector = connector_for(&source);
-            let inspect = connector.open(session, Columns::Inferred { declared: Vec::new(), stored: None });
+            let files = self.guard.read(call.function, &source).await?;
+            let inspect = Box::pin(files.open(session, Columns::Inferred { declared: Vec::new(), stored: None }));
             match self.purpose {
                 Purpose::Announce => self.announced.keep(&source, inspect).await,
                 Purpose::Run => match self.announced.take(&source).await {

@@ -18,7 +18,7 @@ pub struct AuthArgs {
     auth: bool,
     /// File with the password of the built-in user admin; without it, ANCHO_ADMIN_PASSWORD is read
     #[arg(long, value_name = "FILE", env = "ANCHO_ADMIN_PASSWORD_FILE")]
-    admin_password_file: Option<PathBuf>,
+    pub(super) admin_password_file: Option<PathBuf>,
     /// How long the token of a login is valid
     #[arg(long, value_name = "TIME", default_value = "12h", value_parser = duration)]
     token_lifetime: Duration,

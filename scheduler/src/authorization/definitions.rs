@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use ancho_common::{
     error::Result,
     identity::Role,
-    snapshot::SnapshotLocation,
+    snapshot::{SnapshotLocation, address::Address},
     spec::{ClusterSpec, settings::snapshot_location, source::Location},
     table_options::{SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, cold::names_store},
 };
@@ -25,7 +25,14 @@ impl QueryEngine {
     }
 
     pub(crate) async fn check_snapshot_location(&self, what: &str, location: &SnapshotLocation) -> Result<()> {
-        self.check_location(Use::Declaration, what, &location.as_source().from).await
+        self.check_location(Use::Declaration, what, &location.as_source().from).await?;
+        let state = self.node().linearizable().await?;
+        if let Location::File(path) = location.as_source().from
+            && let Ok(real) = std::fs::canonicalize(path)
+        {
+            state.check_not_original(&Address::new(&format!("file://{}", real.display()), ""))?;
+        }
+        state.check_not_original(&location.address())
     }
 
     /// Checks all locations of a spec, before any part of it is applied.
@@ -46,6 +53,7 @@ impl QueryEngine {
         if let Some(option) = of_cold_tier {
             self.access(&self.node().state())?.require_role(Role::Admin, &format!("table option {option}"))?;
             let state = self.node().state();
+            Address::of_cold_tier(new).map_or(Ok(()), |address| state.check_not_original(&address))?;
             probe::check_store(&state, new).boxed().await?;
         }
         let changed = [SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS].into_iter().find(|key| old.get(*key) != new.get(*key));

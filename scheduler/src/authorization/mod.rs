@@ -24,17 +24,9 @@ use datafusion::execution::SessionState;
 
 use crate::{
     context::QueryEngine,
-    permit::{Need, Permit},
+    permit::{Need, Permit, access_of},
     statements::statement::Statement,
 };
-
-fn access_of(principal: &Principal, state: &ClusterState) -> Result<Access> {
-    match principal {
-        Principal::User(user) => state.access(user),
-        Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
-        other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
-    }
-}
 
 impl QueryEngine {
     /// What the request's user may do in `state`.

@@ -2,7 +2,7 @@
 //!
 //! | who | files in SQL | datasets, snapshot locations, certificates | URLs, `${env:…}` |
 //! |---|---|---|---|
-//! | not an admin | in `--local-files` | no | no |
+//! | not an admin | in `--local-files`, as far as `guard` allows | no | no |
 //! | an admin | in `--local-files` | anywhere; in `--local-files` with `--restrict-local-files` | yes |
 use std::{
     collections::BTreeSet,
@@ -21,7 +21,7 @@ use ancho_common::{
 };
 
 /// Characters that make a path a pattern.
-const WILDCARDS: [char; 3] = ['*', '?', '['];
+pub(super) const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// The directories that a scheduler opens to its clients.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +29,8 @@ pub(crate) struct LocalFiles {
     pub(crate) directories: Arc<[PathBuf]>,
     /// `--restrict-local-files`.
     pub(crate) binds_admins: bool,
+    /// The scheduler's keys, password file and audit log.
+    pub(crate) private: Arc<[PathBuf]>,
 }
 
 /// What a location is named for.
@@ -123,13 +125,18 @@ fn is_within(path: &Path, directories: &[PathBuf]) -> bool {
 /// Whether no symbolic link leads out of the directories: in the path, or below the directory or pattern that it names.
 fn stays_within(path: &str, directories: &[PathBuf]) -> io::Result<bool> {
     let real: Vec<PathBuf> = directories.iter().map(|directory| resolved(directory)).collect::<io::Result<_>>()?;
+    all_reachable(path, &mut |next| real.iter().any(|directory| next.starts_with(directory)))
+}
+
+/// Whether `is_allowed` holds for a path and for all directories and link targets below what it names.
+pub(super) fn all_reachable(path: &str, is_allowed: &mut dyn FnMut(&Path) -> bool) -> io::Result<bool> {
     // A name with a wildcard may also be taken literally.
     let mut pending = vec![PathBuf::from(path)];
     pending.extend(path.find(WILDCARDS).and_then(|at| path[..at].rfind('/')).map(|at| PathBuf::from(&path[..=at])));
     let mut seen = BTreeSet::new();
     while let Some(next) = pending.pop() {
         let next = resolved(&next)?;
-        if !real.iter().any(|directory| next.starts_with(directory)) {
+        if !is_allowed(&next) {
             return Ok(false);
         }
         if next.is_dir() && seen.insert(next.clone()) {
@@ -145,7 +152,7 @@ fn stays_within(path: &str, directories: &[PathBuf]) -> io::Result<bool> {
 }
 
 /// The path without symbolic links. Its end need not exist, but must not be a link to nothing.
-fn resolved(path: &Path) -> io::Result<PathBuf> {
+pub(super) fn resolved(path: &Path) -> io::Result<PathBuf> {
     for ancestor in path.ancestors() {
         match fs::canonicalize(ancestor) {
             Ok(real) => return Ok(real.join(path.strip_prefix(ancestor).map_err(io::Error::other)?)),
@@ -182,7 +189,7 @@ mod tests {
             (false, false, Use::Statement, [None, Some(Denied), Some(Denied), Some(Denied)]),
             (false, false, Use::Declaration, [Some(Denied); 4]),
         ] {
-            let files = LocalFiles { directories: Arc::clone(&directories), binds_admins };
+            let files = LocalFiles { directories: Arc::clone(&directories), binds_admins, ..LocalFiles::default() };
             for (url, expected) in [inside.as_str(), &beside, &above, "s3://lake/b.csv"].into_iter().zip(expected) {
                 assert_eq!(refusal(&files, is_admin, purpose, url).await, expected, "{is_admin} {purpose:?} {url}");
             }
@@ -207,7 +214,7 @@ mod tests {
         ] {
             symlink(at(target), at(link)).unwrap();
         }
-        let files = LocalFiles { directories: Arc::new([at("open")]), binds_admins: false };
+        let files = LocalFiles { directories: Arc::new([at("open")]), ..LocalFiles::default() };
         let url = |name: &str| format!("file://{}/open/{name}", dir.path().display());
         for name in ["clean/", "clean/*.csv", "clean/loop/new.csv", "new/new.csv"] {
             assert_eq!(refusal(&files, false, Use::Statement, &url(name)).await, None, "{name}");

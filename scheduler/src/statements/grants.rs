@@ -9,7 +9,7 @@ use ancho_common::{
 };
 use ancho_control::{
     raft::submit::propose,
-    state::{ClusterState, Command, GrantChange, Privilege, Securable, Update, UserChange},
+    state::{ClusterState, Command, EVERYONE, GrantChange, Privilege, Securable, Update, UserChange},
 };
 use ancho_planner::catalog::{names::Names, object_name};
 use datafusion::logical_expr::sqlparser::{
@@ -34,6 +34,7 @@ pub struct GrantStatement {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Granted {
     Role(Role),
+    ReadFiles,
     /// `None` is `ALL PRIVILEGES`.
     Privileges(Option<BTreeSet<Privilege>>, Objects),
 }
@@ -58,6 +59,8 @@ impl GrantStatement {
         let what = if parser.parse_keyword(Keyword::ALL) {
             let _ = parser.parse_keyword(Keyword::PRIVILEGES);
             Granted::Privileges(None, objects(parser)?)
+        } else if parser.parse_keywords(&[Keyword::READ, Keyword::FILES]) {
+            Granted::ReadFiles
         } else {
             let is_role = parser.parse_keyword(Keyword::ROLE);
             let words = names(parser)?;
@@ -106,12 +109,16 @@ impl GrantStatement {
         for command in self.commands(&state)? {
             propose(engine.node(), command).await?;
         }
+        let is_for_users = self.what == Granted::ReadFiles && !self.users.contains(EVERYONE);
+        if self.revoke && is_for_users && state.file_readers().any(|reader| reader == EVERYONE) {
+            engine.request.notices.add("every user can still read files; run REVOKE READ FILES FROM PUBLIC");
+        }
         Ok(0)
     }
 
     fn commands(&self, state: &ClusterState) -> Result<Vec<Command>> {
         let mut roles = Vec::new();
-        for name in &self.users {
+        for name in self.users.iter().filter(|name| self.what != Granted::ReadFiles || *name != EVERYONE) {
             let user = state.user(name).ok_or_else(|| {
                 Error::not_found(format!("user {name} does not exist; grants go to users made with CREATE USER"))
             })?;
@@ -120,6 +127,10 @@ impl GrantStatement {
         match &self.what {
             Granted::Privileges(privileges, objects) => {
                 Ok(vec![Command::Grants(self.change(state, privileges.as_ref(), objects)?)])
+            }
+            Granted::ReadFiles => {
+                state.require(ClusterVersion::V3, "the privilege READ FILES")?;
+                Ok(vec![Command::GrantReadFiles { revoke: self.revoke, users: self.users.iter().cloned().collect() }])
             }
             Granted::Role(role) => {
                 let mut commands = Vec::new();
@@ -201,20 +212,8 @@ pub(super) fn show_grants(sql: &str) -> Option<Result<String>> {
 }
 
 /// Whether these are the first words, comments aside.
-fn begins_with(mut sql: &str, words: &[&str]) -> bool {
-    words.iter().all(|word| {
-        loop {
-            sql = sql.trim_start();
-            let Some((_, end)) = [("--", "\n"), ("/*", "*/")].into_iter().find(|(start, _)| sql.starts_with(start))
-            else {
-                break;
-            };
-            sql = sql.split_once(end).map_or("", |(_, rest)| rest);
-        }
-        let (first, rest) = sql.split_at(sql.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(sql.len()));
-        sql = rest;
-        first.eq_ignore_ascii_case(word)
-    })
+fn begins_with(sql: &str, words: &[&str]) -> bool {
+    words.iter().try_fold(sql, |rest, word| ancho_sql::parse::after_word(rest, word)).is_some()
 }
 
 fn parsed<T>(sql: &str, read: &dyn Fn(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
@@ -315,6 +314,9 @@ mod tests {
     fn errors_name_their_cause() {
         for (sql, cause) in [
             ("GRANT SELECT ON t TO bob", "user bob does not exist"),
+            ("GRANT READ FILES TO bob", "user bob does not exist"),
+            ("REVOKE READ FILES FROM PUBLIC", "version 3"),
+            ("GRANT SELECT ON t TO PUBLIC", "user public does not exist"),
             ("GRANT root TO ann", "read, write and admin"),
             ("GRANT read ON t TO ann", "read is not a privilege"),
             ("GRANT SELECT (a) ON t TO ann", "columns"),

@@ -1,4 +1,7 @@
 //! Roles, grants, local files and the audit log.
+mod files;
+mod undo;
+
 use std::{
     fs,
     net::{Ipv4Addr, SocketAddr},
@@ -41,7 +44,7 @@ impl Guarded {
             peers: [(1, format!("http://{internal}"))].into(),
             session_ttl: Duration::from_secs(30),
             local_files: vec![dir.path().join("files")],
-            ..SchedulerOptions::new(dir.path().join("scheduler"))
+            ..SchedulerOptions::new(dir.path().join("files/scheduler"))
         };
         let mut auth = AuthOptions::default();
         auth.admin_password = Some(Secret::new(ADMIN_PASSWORD));
@@ -52,7 +55,7 @@ impl Guarded {
         let scheduler = Scheduler::start_with(options, more).await?;
         scheduler.node().wait_ready(Duration::from_secs(60)).await?;
         let urls = vec![format!("http://{internal}")];
-        let executor = Executor::start(ExecutorOptions::new(dir.path().join("executor"), urls)).await?;
+        let executor = Executor::start(ExecutorOptions::new(dir.path().join("files/executor"), urls)).await?;
         let mut login = FlightSqlServiceClient::new(rpc::channel(&format!("http://{}", scheduler.flight_addr()))?);
         login.handshake("admin", ADMIN_PASSWORD).await?;
         let admin = client(&scheduler, login.token().context("no token")?)?;
@@ -288,7 +291,7 @@ mod full {
         fs::write(cluster.path("files/keyed.csv"), "k,v\n1,copied\n")?;
         let copy = format!("COPY keyed FROM '{}'", cluster.path("files/keyed.csv").display());
         let row = RecordBatch::try_from_iter([("k", Arc::new(Int64Array::from(vec![1])) as ArrayRef)])?;
-        let ida = cluster.user("ida", &["INSERT ON keyed"]).await?;
+        let ida = cluster.user("ida", &["INSERT ON keyed", "READ FILES"]).await?;
         let skipping = [
             "INSERT INTO keyed VALUES (1, 'x'), (2, 'new') ON CONFLICT DO NOTHING",
             "INSERT OR IGNORE INTO keyed VALUES (1, 'x')",
@@ -384,7 +387,7 @@ mod full {
             let outside = [read("note.csv"), read("files/../note.csv"), read("files/link.csv"), export("out.csv")];
             let outside: Vec<&str> = outside.iter().map(String::as_str).collect();
 
-            let will = cluster.user("will", &["write"]).await?;
+            let will = cluster.user("will", &["write", "READ FILES"]).await?;
             let http = cluster.scheduler.http_addr().context("no HTTP")?;
             // Even if it were allowed, it would reach only this cluster, and only with variables that are not set.
             let bucket = format!(

@@ -35,6 +35,11 @@ impl Access {
         &self.user
     }
 
+    /// The name under which the user can have grants.
+    pub(super) fn stored_user(&self) -> Option<&str> {
+        self.is_stored.then_some(self.user.as_str())
+    }
+
     /// Whether the user has this role or a higher one.
     #[must_use]
     pub fn has_role(&self, role: Role) -> bool {
@@ -165,6 +170,16 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Checks that a user may read local files with `what`.
+    ///
+    /// # Errors
+    /// `PermissionDenied`.
+    #[doc(hidden)]
+    pub fn check_read_files(&self, access: &Access, what: &str) -> Result<()> {
+        let is_granted = self.accounts.file_readers.include(access.is_stored.then_some(access.user.as_str()));
+        access.unless(is_granted || access.has_role(Role::Admin), || format!("the privilege READ FILES for {what}"))
+    }
+
     fn owners(&self, name: &TableName) -> Vec<Access> {
         let owned = (Securable::Table(name.clone()), Privilege::Owner);
         let owners = self.grants.by_user().filter(|(_, grants)| grants.contains(&owned));
@@ -187,6 +202,7 @@ impl ClusterState {
         visible.tables.retain(|_, table| sees(&table.name));
         if !access.has_role(Role::Read) {
             visible.awaited.retain(|name, _| sees(&TableName::public(name)));
+            visible.undo.dropped.retain(|_, dropped| dropped.is_managed_by(access));
             let objects = visible.objects_mut();
             objects.schemas.retain(|schema, _| access.sees_schema(schema));
             objects.views.values_mut().for_each(|views| views.retain(|_, view| sees(&view.name)));

@@ -1,7 +1,7 @@
 //! `system.grants`: the role and the privileges of each user.
 use std::sync::Arc;
 
-use ancho_common::identity::Role;
+use ancho_common::{identity::Role, release::ClusterVersion};
 use ancho_control::state::{ClusterState, Securable};
 use arrow::array::{ArrayRef, StringArray};
 
@@ -27,7 +27,9 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
         };
         [Some(user), Some(kind), Some(schema), table, Some(privilege.name())]
     });
-    let rows: Vec<[Option<&str>; 5]> = roles.chain(privileges).collect();
+    let readers = state.file_readers().filter(|_| state.cluster_version() >= ClusterVersion::V3);
+    let files = readers.map(|user| [Some(user), Some("files"), None, None, Some("READ FILES")]);
+    let rows: Vec<[Option<&str>; 5]> = roles.chain(privileges).chain(files).collect();
     let column = |index: usize| -> ArrayRef { Arc::new(rows.iter().map(|row| row[index]).collect::<StringArray>()) };
     COLUMNS.into_iter().enumerate().map(|(index, name)| (name, column(index))).collect()
 }
