@@ -1,8 +1,22 @@
 //! What the statement of a request needs, kept so that each attempt checks it on the state that it reads.
 use std::collections::BTreeSet;
 
-use ancho_common::{error::Result, identity::Role, spec::settings::keeps_repeats};
+use ancho_common::{
+    error::{Error, Result},
+    identity::Role,
+    spec::settings::keeps_repeats,
+};
 use ancho_control::state::{Access, ClusterState, Privilege, TableName};
+use ancho_frontend::request::Principal;
+
+/// What a client may do in `state`.
+pub(crate) fn access_of(principal: &Principal, state: &ClusterState) -> Result<Access> {
+    match principal {
+        Principal::User(user) => state.access(user),
+        Principal::Local | Principal::Anonymous => Ok(Access::unrestricted()),
+        other => Err(Error::permission_denied(format!("{} has no privileges", other.name()))),
+    }
+}
 
 /// One condition for running a statement. Reading what does not exist passes, so the statement reports it as missing.
 #[derive(Debug, Clone, PartialEq, Eq)]

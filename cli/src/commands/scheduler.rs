@@ -84,6 +84,9 @@ pub struct Args {
     /// Partitions that an executor copies from others at a time
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
     copies_per_executor: u16,
+    /// Replicas of new tables and datasets without that option, up to the number of executors; the leader's value counts
+    #[arg(long, value_name = "N", default_value_t = 1, env = "ANCHO_DEFAULT_REPLICAS")]
+    default_replicas: usize,
     /// Scheduled refreshes of datasets that run at a time; the leader's value counts
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
     refresh_concurrency: u16,
@@ -126,7 +129,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     more.join = args.join.clone().filter(|url| !url.is_empty());
     more.refresh_concurrency = args.refresh_concurrency.into();
     more.restrict_local_files = args.restrict_local_files;
+    let secrets = [&args.tls.tls_dir, &args.client_tls.tls_key, &args.auth.admin_password_file];
+    more.private_files = secrets.into_iter().flatten().cloned().collect();
     more.audit_log = args.audit_log.clone();
+    more.default_replicas = args.default_replicas;
     more.auth = args.auth.options()?;
     args.admission.apply(&mut more);
     let handle = Scheduler::start_with(options(args)?, more).await?;

@@ -9,7 +9,7 @@ pub(super) struct NodeTlsArgs {
     /// Directory with ca.crt, node.crt and node.key (see `ancho tls init`): turns on TLS for clients and mutual TLS between
     /// nodes. Changed files are reloaded
     #[arg(long, value_name = "DIR", env = "ANCHO_TLS_DIR")]
-    tls_dir: Option<PathBuf>,
+    pub(super) tls_dir: Option<PathBuf>,
     /// To turn on TLS in a running cluster, restart the nodes one by one with allow, then prefer, then require, the default
     #[arg(long, value_name = "MODE", value_enum, env = "ANCHO_TLS_MODE")]
     tls_mode: Option<ModeArg>,
@@ -26,7 +26,7 @@ pub(super) struct ClientTlsArgs {
     tls_cert: Option<PathBuf>,
     /// Private key of --tls-cert
     #[arg(long, value_name = "FILE", requires = "tls_cert", env = "ANCHO_TLS_KEY")]
-    tls_key: Option<PathBuf>,
+    pub(super) tls_key: Option<PathBuf>,
     /// Accept Flight SQL and HTTP without TLS too, as behind a proxy that terminates TLS
     #[arg(long)]
     tls_plaintext_clients: bool,

@@ -1,4 +1,6 @@
 //! `ancho cluster restore`: rebuilds the cluster state from the catalog in the object store and the executors' disks.
+mod moved;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -8,6 +10,7 @@ use ancho_common::{
     clock::now_ms,
     cold_tier::claims_folder,
     error::{Error, Result},
+    identity::Role,
     ids::PartitionId,
     recovery::Inventory,
     release::ClusterVersion,
@@ -17,7 +20,7 @@ use ancho_common::{
 use ancho_control::{
     archive::{self, Name},
     raft::{MAX_MESSAGE_BYTES, submit::propose},
-    state::{Catalog, ClusterState, Command, Restore, RestoreReport},
+    state::{Catalog, ClusterState, Command, Liveness, Restore, RestoreReport},
 };
 use ancho_proto::v1::{InventoryRequest, recovery_client::RecoveryClient};
 use futures::future::join_all;
@@ -47,38 +50,98 @@ struct Wanted {
     /// Which cluster, if the store has the catalogs of several.
     #[serde(default)]
     cluster: Option<String>,
+    /// New URLs of locations outside the store, by their old ones.
+    #[serde(default)]
+    relocate: BTreeMap<String, String>,
+    /// `from` is a copy even if it has the original's URL.
+    #[serde(default)]
+    copy: bool,
+    /// The original is gone for good.
+    #[serde(default)]
+    take_over: bool,
     #[serde(default)]
     dry_run: bool,
     #[serde(default)]
     accept_loss: bool,
 }
 
+impl Wanted {
+    fn location(&self) -> Result<Option<SnapshotLocation>> {
+        self.from.as_ref().map(|url| SnapshotLocation::parse(url, &self.params).map_err(Error::invalid)).transpose()
+    }
+}
+
+/// The newest catalog in a store.
+struct Found {
+    location: SnapshotLocation,
+    store: SnapshotStore,
+    name: Name,
+}
+
 /// Restores the cluster, or only reports what that would do: for a dry run, and while losses are not accepted.
 pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
     let wanted: Wanted = read("restore", body)?;
-    if let Some(url) = &wanted.from {
-        let location = SnapshotLocation::parse(url, &wanted.params).map_err(Error::invalid)?;
-        engine.check_snapshot_location("a restore", &location).await?;
-    }
+    moved::check(engine, &wanted).await?;
     let node = engine.node();
     let state = node.linearizable().await?;
     state.require(ClusterVersion::V2, "`ancho cluster restore`")?;
     let found = find_catalog(&state, &wanted).await?;
     // Read again, so that it includes whatever this cluster had saved by the time of the listing.
     let state = node.linearizable().await?;
-    let catalog = match &found {
-        Some((store, name)) if !name.is_known_to(&state) => Some(archive::read(store, name).await?),
-        _ => None,
-    };
+    let (mut catalog, mut relocation, mut is_moved) = (None, None, false);
+    let mut is_copy = state.is_copy();
+    if let Some(Found { location, store, name }) = found.as_ref().filter(|found| !found.name.is_known_to(&state)) {
+        let stored = archive::read(store, name).await?;
+        is_moved = wanted.copy || moved::differs(stored.location(), location);
+        if is_moved && wanted.from.is_none() {
+            return Err(Error::invalid(format!("{location} holds a copy of another store; name it with --from")));
+        }
+        let becomes_copy = is_moved && !wanted.take_over;
+        if becomes_copy {
+            state.require(ClusterVersion::V3, "a restore from a copy of the store without --take-over")?;
+        }
+        relocation = moved::relocation(&wanted, &stored, location, becomes_copy)?;
+        is_copy = becomes_copy || stored.is_copy();
+        catalog = Some(stored);
+    }
     let revision = catalog.as_ref().map(Catalog::revision);
-    let (inventories, unreached) = take_inventories(&state, catalog.as_ref()).await;
+    let (mut inventories, unreached) = take_inventories(&state, catalog.as_ref(), is_copy).await;
+    if let Some((relocation, catalog)) = relocation.as_mut().zip(catalog.as_mut()) {
+        relocation.apply(catalog, &mut inventories)?;
+    }
     let surveyed: Vec<String> = inventories.iter().map(|inventory| inventory.url.clone()).collect();
-    let restore = Restore { timeline: Uuid::new_v4(), catalog, trusts_journals: found.is_some(), inventories };
+    let foreign = found.as_ref().map(|found| &found.location);
+    let foreign = foreign.filter(|location| moved::differs(state.snapshots.location.as_ref(), location));
+    // A copy lacks what was acknowledged after it was made, so disks that are ahead of it count.
+    let trusts_journals = found.is_some() && !is_moved && (revision.is_some() || foreign.is_none());
+    let restore = Restore { timeline: Uuid::new_v4(), catalog, trusts_journals, inventories };
     check_size(&restore)?;
 
     let mut restored = ClusterState::clone(&*node.linearizable().await?);
     let mut report = restored.restore(restore.clone(), now_ms())?;
     check_journals(&restored, &mut report).await;
+    if let Some(relocation) = &relocation {
+        moved::explain(relocation, &restored, &mut report);
+    }
+    if let Some((own, other)) = state.snapshots.location.as_ref().zip(foreign).filter(|_| !state.is_blank()) {
+        match revision {
+            Some(_) => report.losses.push(format!("this cluster leaves its store {own} for the state in {other}")),
+            None => report.notes.push(format!("{other} has nothing newer, so this cluster keeps its store {own}")),
+        }
+    }
+    if revision.is_none() && (wanted.copy || !wanted.relocate.is_empty()) {
+        report.notes.push("--copy and --relocate have no effect, since no catalog is taken from the store".to_owned());
+    }
+    if revision.is_some() || !trusts_journals || state.is_behind_an_executor() {
+        report.notes.push(age_note(&restored, revision.is_some()));
+    }
+    if is_copy && !wanted.take_over {
+        report.notes.push(
+            "this cluster is a copy: it leaves the original's store and executors alone, follows no change stream and \
+             writes to no source; once the original is gone for good, run `ancho cluster restore --take-over`"
+                .to_owned(),
+        );
+    }
     if restored.cold_tiers().next().is_some() {
         report.notes.push(format!(
             "unless all executors of the old cluster join this one, no unused cold file is deleted; once the old \
@@ -89,6 +152,10 @@ pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     let applied = !wanted.dry_run && (wanted.accept_loss || report.losses.is_empty());
     if applied {
         propose(node, Command::Restore(Box::new(restore))).await?;
+        if is_copy && wanted.take_over {
+            propose(node, Command::TakeOverFromOriginal {}).await?;
+            report.notes.push("this cluster has taken over the sources of its original".to_owned());
+        }
         tracing::warn!(cluster = restored.cluster_id, catalog = ?revision, ?report, "the cluster was restored");
         protect(engine, &restored, &mut report).await;
     }
@@ -99,11 +166,23 @@ pub(super) async fn restore(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     }))
 }
 
+/// Executors have rows and new tables, but nothing else that came after a backup.
+fn age_note(restored: &ClusterState, from_store: bool) -> String {
+    let backup = if from_store { "the stored catalog" } else { "the backup of the schedulers" };
+    let admins = restored.users().filter(|(_, user)| user.role == Some(Role::Admin));
+    let admins: Vec<&str> = admins.map(|(name, _)| name.as_str()).collect();
+    let admins =
+        if admins.is_empty() { String::new() } else { format!("; these users are admins: {}", admins.join(", ")) };
+    format!(
+        "users, passwords, API keys, grants, views, schemas, datasets, and the names, options and constraints of tables \
+         are as old as {backup}; repeat any later change, above all DROP USER, DROP API KEY and REVOKE{admins}"
+    )
+}
+
 /// The newest catalog of the cluster that is to be restored; `None` if this one keeps none.
-async fn find_catalog(state: &ClusterState, wanted: &Wanted) -> Result<Option<(SnapshotStore, Name)>> {
-    let locations = match &wanted.from {
-        Some(url) => {
-            let location = SnapshotLocation::parse(url, &wanted.params).map_err(Error::invalid)?;
+async fn find_catalog(state: &ClusterState, wanted: &Wanted) -> Result<Option<Found>> {
+    let locations = match wanted.location()? {
+        Some(location) => {
             // The second is where the older spec section `snapshots` puts it.
             vec![location.below(STATE_FOLDER), location]
         }
@@ -111,12 +190,15 @@ async fn find_catalog(state: &ClusterState, wanted: &Wanted) -> Result<Option<(S
         None => state.snapshots.location.iter().cloned().collect(),
     };
     for location in &locations {
+        if !wanted.take_over {
+            state.check_not_original(&location.address())?;
+        }
         let store = location.open()?;
         let clusters = archive::clusters(&store).await?;
         if let Some(cluster) = choose_cluster(state, wanted.cluster.as_deref(), &clusters)?
             && let Some(name) = archive::newest(&store, cluster).await?
         {
-            return Ok(Some((store, name)));
+            return Ok(Some(Found { location: location.clone(), store, name }));
         }
     }
     let is_lost = state.is_blank() && !state.is_behind_an_executor();
@@ -156,14 +238,17 @@ fn choose_cluster<'a>(
     Ok(ids.first().copied())
 }
 
-/// Asks every executor whose address is known. Returns the answers, and the errors by address.
+/// Asks every executor whose address is known. Returns the answers, and the errors by address. A copy asks only those
+/// that have come to it, since the others may serve the original.
 async fn take_inventories(
     state: &ClusterState,
     catalog: Option<&Catalog>,
+    is_copy: bool,
 ) -> (Vec<Inventory>, BTreeMap<String, String>) {
-    let mut urls: BTreeSet<String> = state.executors.values().map(|executor| executor.url.clone()).collect();
+    let own = state.executors.values().filter(|executor| !is_copy || executor.liveness == Liveness::Up);
+    let mut urls: BTreeSet<String> = own.map(|executor| executor.url.clone()).collect();
     urls.extend(state.waiting().values().map(|waiting| waiting.url.clone()));
-    if let Some(catalog) = catalog {
+    if let Some(catalog) = catalog.filter(|_| !is_copy) {
         urls.extend(catalog.executors().map(|executor| executor.url.clone()));
     }
     let (mut inventories, mut unreached) = (BTreeMap::new(), BTreeMap::new());
@@ -248,7 +333,7 @@ fn missing(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
         let (table, partition) = state.find_partition(*id)?;
         Some(json!({
             "table": table.name.to_string(), "partition": id, "key": partition.key.display(), "rows": partition.rows,
-            "why": why, "reloads": table.is_reloadable(),
+            "why": why, "reloads": table.is_reloadable() && !(state.is_copy() && table.is_streamed()),
         }))
     });
     listed.collect()

@@ -64,7 +64,8 @@ pub async fn run(node: RaftNode, engine: Arc<QueryEngine>, compute: Compute) {
                 mirrors.ended(&look, Err(()), Instant::now());
             }
         }
-        listeners.keep(&mirrors.queues());
+        // A restored copy would take the original's events out of the queues.
+        listeners.keep(&if node.state().is_copy() { Default::default() } else { mirrors.queues() });
         while running.len() < AT_ONCE && !waiting.is_empty() {
             let look = waiting.remove(0);
             let (engine, wanted) = (Arc::clone(&engine), look.clone());

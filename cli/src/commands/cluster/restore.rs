@@ -15,7 +15,7 @@ use crate::{
 /// What to restore from.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// runtime.state.location of the lost cluster; by default that of this cluster, if it has one
+    /// runtime.state.location of the lost cluster, or a copy of it; by default that of this cluster, if it has one
     #[arg(long, value_name = "URL")]
     from: Option<String>,
     /// One of its runtime.state.params, such as s3_region=eu-west-1; may be repeated
@@ -24,6 +24,15 @@ pub struct Args {
     /// ID of the lost cluster, if the store has the catalogs of several
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
+    /// New URL of a table's own snapshot location or cold tier; may be repeated
+    #[arg(long, value_name = "OLD=NEW", value_parser = relocation, requires = "from")]
+    relocate: Vec<(String, String)>,
+    /// Treat --from as a copy although it has the URL of the original, as on another machine
+    #[arg(long, requires = "from", conflicts_with = "take_over")]
+    copy: bool,
+    /// The original cluster is gone for good: follow its change streams, write to its sources and use its other locations
+    #[arg(long)]
+    take_over: bool,
     /// Only show what would be restored
     #[arg(long)]
     dry_run: bool,
@@ -37,6 +46,12 @@ pub struct Args {
 fn parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+/// Either URL may contain `=`, so the one before the second scheme separates them.
+fn relocation(text: &str) -> Result<(String, String), String> {
+    let at = text.rfind("://").and_then(|scheme| text[..scheme].rfind('=')).ok_or("write OLD_URL=NEW_URL")?;
+    Ok((text[..at].to_owned(), text[at + 1..].to_owned()))
 }
 
 #[derive(Debug, Deserialize)]
@@ -72,11 +87,17 @@ struct Missing {
 }
 
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
-    let Args { from, params, cluster, dry_run, accept_loss, target } = args;
+    let Args { from, params, cluster, relocate, copy, take_over, dry_run, accept_loss, target } = args;
     let params = BTreeMap::from_iter(params);
-    let body = serde_json::json!({
+    let mut body = serde_json::json!({
         "from": from, "params": params, "cluster": cluster, "dry_run": dry_run, "accept_loss": accept_loss,
     });
+    // Older schedulers refuse keys that they do not know.
+    if copy || take_over || !relocate.is_empty() {
+        body["relocate"] = serde_json::json!(BTreeMap::from_iter(relocate));
+        body["copy"] = copy.into();
+        body["take_over"] = take_over.into();
+    }
     let mut connection = target.connect().await?;
     let reply = connection.act("ancho.restore_cluster", body.to_string().into_bytes()).await?;
     let report: Report = serde_json::from_slice(&reply).context("read the cluster's answer")?;

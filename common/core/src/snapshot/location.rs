@@ -8,7 +8,7 @@ use object_store::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{events::S3Object, store::SnapshotStore};
+use super::{address::Address, events::S3Object, store::SnapshotStore};
 use crate::{
     error::{Error, Result},
     object_stores::{bucket_builder, with_single_deletes},
@@ -85,6 +85,34 @@ impl SnapshotLocation {
             Location::Remote(_) => self.place.clone(),
         };
         Self { place, s3: self.s3.clone() }
+    }
+
+    /// Which objects it stands for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address(&self) -> Address {
+        let server = match &self.place {
+            Location::Cloud(cloud) => cloud.server(),
+            _ => self.s3.endpoint.clone().unwrap_or_default(),
+        };
+        Address::new(&self.to_string(), &server)
+    }
+
+    /// Another URL of the same scheme, reached in the same way.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    #[doc(hidden)]
+    pub fn at(&self, url: &str) -> Result<Self, String> {
+        let place = match (&self.place, Self::parse(url, &BTreeMap::new())?.place) {
+            (Location::Cloud(own), Location::Cloud(other)) => {
+                let mut moved = own.clone();
+                moved.url = other.url;
+                Location::Cloud(moved)
+            }
+            (_, other) => other,
+        };
+        Ok(Self { place, s3: self.s3.clone() })
     }
 
     /// The object with this key in the location; `None` unless that is in S3.

@@ -22,6 +22,8 @@
 //! * [`change`] – changes of the head: tried again, recognised when the answer was lost
 //! * [`events`] – the objects that S3 event notifications name; pure
 //! * [`probe`] – whether a store keeps the conditions of writes
+#[doc(hidden)]
+pub mod address;
 pub mod change;
 pub mod events;
 mod folder;

@@ -112,6 +112,14 @@ impl Cloud {
         }
     }
 
+    /// The values of the parameters that choose the server or the account.
+    pub(crate) fn server(&self) -> String {
+        let chooses =
+            |name: &str| ["endpoint", "base_url", "account_name", "emulator"].iter().any(|e| name.ends_with(e));
+        let values = self.params.iter().filter(|(name, _)| chooses(name));
+        values.filter_map(|(_, value)| serde_json::to_string(value).ok()).collect()
+    }
+
     pub(crate) fn below(&self, folder: &str) -> Self {
         Self { url: format!("{}/{folder}", self.url), params: self.params.clone() }
     }

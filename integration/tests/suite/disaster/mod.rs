@@ -1,5 +1,11 @@
 //! Schedulers that are lost or put back from a backup, and `ancho cluster restore`.
+mod columns;
+mod default_replicas;
 mod definitions;
+mod drill;
+mod lagging;
+mod relocation;
+mod seeded;
 mod with_store;
 mod without_store;
 

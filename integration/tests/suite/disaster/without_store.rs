@@ -12,8 +12,11 @@ fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_id
         let client = cluster.client(0)?;
         create(&client, "a", "").await?;
         insert(&client, "a", 1, 100).await?;
+        client.update("CREATE USER former ROLE admin").await?;
         back_up(&mut cluster).await?;
         let client = cluster.client(0)?;
+        client.update("DROP USER former").await?;
+        client.update("ALTER TABLE a ADD CONSTRAINT positive CHECK (k > 0)").await?;
         insert(&client, "a", 101, 150).await?;
         create(&client, "c", "").await?;
         insert(&client, "c", 1, 100).await?;
@@ -41,6 +44,10 @@ fn o2_disks_are_kept_and_adopted_although_the_backup_has_caught_up_and_reused_id
         ensure!(before.len() == 9 && entries(&dir.join("partitions"))? == before);
         let (restored, report) = restore(&cluster, "--accept-loss").await?;
         ensure!(restored, "{report}");
+        for note in ["as old as the backup of the schedulers", "admins: former", "constraints of table a were changed"]
+        {
+            ensure!(report.contains(note), "{report}");
+        }
         insert(&client, "a", 151, 160).await?;
         check_rows(&client, "a", 160).await?;
         insert(&client, "d", 1, 5).await?;

@@ -37,10 +37,11 @@ impl Absence {
         }
         let mut given_up = BTreeSet::new();
         let mut next: Option<Instant> = None;
-        for (id, (_, since)) in &self.seen {
+        for (id, (incarnation, since)) in &self.seen {
             let stopped = state.executors.get(id).is_some_and(|e| e.stopped);
             let at = *since + if stopped { self.restart_grace } else { self.patience };
-            if at <= now {
+            let is_of_original = state.is_copy() && incarnation.is_empty() && !stopped;
+            if at <= now || is_of_original {
                 given_up.insert(id.clone());
             } else {
                 next = Some(next.map_or(at, |other| other.min(at)));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     recovery::{History, Lineage, Timeline},
+    snapshot::address::Address,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -25,6 +26,9 @@ pub(crate) struct Recovery {
     pub(super) group_id: Option<String>,
     /// Such IDs of all restores. Executors that joined before a restore keep them.
     pub(super) aliases: BTreeSet<String>,
+    /// The locations of the cluster that this one is a copy of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) original: Option<BTreeSet<Address>>,
 }
 
 impl Recovery {

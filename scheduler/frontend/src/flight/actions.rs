@@ -66,7 +66,7 @@ pub(super) fn offered() -> impl Iterator<Item = ActionType> + Send + use<> + Clo
         ("ancho.snapshots", "snapshots of a table; {\"table\": name} and one of \"create\": true, \"pin\": id, \"unpin\": true, \"restore\": id in, JSON out"),
         ("ancho.upgrade_status", "the cluster version, and the versions that each node supports; nothing in, JSON out"),
         ("ancho.upgrade_finalize", "raises the cluster version to the highest that all nodes support; nothing in, JSON out"),
-        ("ancho.restore_cluster", "rebuilds the cluster state; any of \"from\": url, \"params\", \"cluster\", \"dry_run\", \"accept_loss\" in, JSON out"),
+        ("ancho.restore_cluster", "rebuilds the cluster state; any of \"from\": url, \"params\", \"cluster\", \"relocate\", \"copy\", \"take_over\", \"dry_run\", \"accept_loss\" in, JSON out"),
         ("ancho.query_status", "the state and progress of a statement; {\"id\": its query ID} in, JSON out"),
         ("ancho.query_profile", "the same with its stages, rows and times; {\"id\": its query ID} in, JSON out"),
         ("ancho.kill_query", "stops a statement; {\"id\": its query ID} in, JSON out"),

@@ -35,6 +35,7 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(600);
 pub(crate) async fn apply(engine: &QueryEngine, spec: &DatasetSpec, refresh: bool) -> Result<Value> {
     let name = TableName::public(&spec.name);
     let state = engine.node().linearizable().await?;
+    state.check_owns_source(&spec.name)?;
     let Some(table) = state.table(&name).cloned() else { return Box::pin(create(engine, spec, refresh)).await };
     let definition = Some(spec.definition()).filter(|new| declared(&table).is_ok_and(|old| old.definition != *new));
     let mut keyed = spec.clone();

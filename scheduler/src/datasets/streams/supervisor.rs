@@ -62,6 +62,8 @@ struct Supervisor {
     groups: BTreeMap<GroupKey, RunningGroup>,
     copies: BTreeMap<TableId, AbortOnDropHandle<()>>,
     copy_turns: Arc<Semaphore>,
+    /// For halted streams. One that has ended is not needed again.
+    guards: BTreeMap<TableId, AbortOnDropHandle<()>>,
     deliveries: Vec<(Arc<Streamed>, AbortOnDropHandle<()>)>,
     releases: BTreeMap<String, AbortOnDropHandle<()>>,
     /// Started with the first stream, so that bulk loads cannot starve the apply loops.
@@ -74,12 +76,14 @@ pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
     loop {
         sleep(LOOK_EVERY).await;
         let is_leader = engine.node().leadership().borrow().is_leader;
-        if !is_leader {
+        let state = engine.node().state();
+        // A restored copy would use the original's subscriptions.
+        if !is_leader || state.is_copy() {
             supervisor = None;
             continue;
         }
         let leading = supervisor.get_or_insert_with(|| Supervisor::new(Arc::clone(&engine), compute.clone()));
-        Box::pin(leading.look(&engine.node().state())).await;
+        Box::pin(leading.look(&state)).await;
     }
 }
 
@@ -92,6 +96,7 @@ impl Supervisor {
             groups: BTreeMap::new(),
             copies: BTreeMap::new(),
             copy_turns: Arc::new(Semaphore::new(CONCURRENT_COPIES)),
+            guards: BTreeMap::new(),
             deliveries: Vec::new(),
             releases: BTreeMap::new(),
             pool: None,
@@ -104,7 +109,14 @@ impl Supervisor {
         let (mut outdated, mut unexplained) = (BTreeSet::new(), Vec::new());
         for (key, dataset) in self.known.values().filter_map(|known| known.streamed.as_ref()) {
             let name = &dataset.spec.name;
-            match Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt) {
+            let halt = Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt);
+            if matches!(halt, Some(Some(_))) {
+                self.guards.entry(dataset.table).or_insert_with(|| {
+                    let subscriber = subscription::name(&state.cluster_id, dataset.table);
+                    AbortOnDropHandle::new(tokio::spawn(subscription::guard(Arc::clone(dataset), subscriber)))
+                });
+            }
+            match halt {
                 Some(None) => groups.entry(key.clone()).or_default().push(Arc::clone(dataset)),
                 // An apply clears the error of a dataset that it leaves unchanged.
                 Some(Some(Halt::Gap(cause))) if !state.troubles.contains_key(name) => {
@@ -117,6 +129,7 @@ impl Supervisor {
             }
             metrics::lag(name, lag(&self.engine, dataset.table));
         }
+        self.guards.retain(|table, _| self.known.contains_key(table));
         self.follow(groups);
         self.deliver();
         self.copy_again(state, outdated);

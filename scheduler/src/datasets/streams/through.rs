@@ -37,6 +37,7 @@ pub(crate) struct Through {
 impl Through {
     pub(crate) async fn connect(engine: &QueryEngine, table: &Arc<Table>) -> Result<Self> {
         let spec = declared(table)?.spec()?;
+        engine.node().state().check_owns_source(&spec.name)?;
         let source = ancho_sources::writer(remote_of(&spec)?).await.map_err(of_source)?;
         Ok(Self { engine: engine.as_cluster(), table: Arc::clone(table), spec, source })
     }

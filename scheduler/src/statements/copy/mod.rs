@@ -7,6 +7,7 @@ mod csv_lines;
 mod encoding;
 mod from;
 mod json_lines;
+mod parquet_types;
 mod to;
 
 use ancho_common::{
@@ -15,9 +16,13 @@ use ancho_common::{
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
+use ancho_sql::{
+    parse::{after_word, parse_with},
+    passes,
+};
 use arrow::record_batch::RecordBatch;
 use datafusion::logical_expr::sqlparser::{
-    ast::{Ident, ObjectName, Query},
+    ast::{Ident, ObjectName, Query, Statement as Sql},
     keywords::Keyword,
     parser::{IsOptional, Parser, ParserError},
     tokenizer::Token,
@@ -47,17 +52,18 @@ enum What {
 impl QueryEngine {
     /// Copies, and says how many rows.
     pub(super) async fn copy(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        self.check_location(files::Use::Statement, "COPY", &copy.files.from).await?;
-        if copy.from { self.copy_from(copy, caller).await } else { self.copy_to(copy, parameters, caller).await }
+        if copy.from {
+            return self.copy_from(copy, caller).await;
+        }
+        self.file_guard().write("COPY", &copy.files.from).await?;
+        self.copy_to(copy, parameters, caller).await
     }
 }
 
 /// Whether a text is a `COPY` statement, right or wrong.
 #[must_use]
 pub fn is_copy(sql: &str) -> bool {
-    let sql = sql.trim_start();
-    let word = sql.get(..4).is_some_and(|word| word.eq_ignore_ascii_case("copy"));
-    word && sql[4..].starts_with(|c: char| c.is_whitespace() || c == '(')
+    after_word(sql, "COPY").is_some()
 }
 
 impl Copy {
@@ -76,11 +82,12 @@ impl Copy {
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
         let wrong = |e: ParserError| Error::invalid(format!("{e}"));
-        let (mut what, from, location, options) = ancho_sql::limits::with_dialect(sql.len(), |dialect| {
-            read(&mut Parser::new(dialect).try_with_sql(sql).map_err(wrong)?).map_err(wrong)
-        })?;
-        if let What::Query(query) = &mut what {
-            ancho_sql::limits::admit_query(query)?;
+        let (mut what, from, location, options) = parse_with(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
+        if let What::Query(query) = what {
+            let mut statement = Sql::Query(query);
+            passes::run_on_statement(&mut statement)?;
+            let Sql::Query(query) = statement else { return Err(Error::internal("the query of COPY is no query")) };
+            what = What::Query(query);
         }
         if from && matches!(what, What::Query(_)) {
             return Err(Error::invalid("COPY FROM needs a table: COPY t FROM 'location'"));

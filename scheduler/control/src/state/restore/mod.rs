@@ -2,6 +2,8 @@
 //!
 //! The catalog replaces the tables. Then each table is reconciled with the replicas on the disks (`adopt`).
 mod adopt;
+mod copy;
+mod relocate;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -17,6 +19,7 @@ use ancho_core::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use self::relocate::Relocation;
 use super::{
     catalog::Catalog,
     cluster::{ClusterState, Executor, Liveness, Table},
@@ -84,6 +87,7 @@ impl ClusterState {
             }
             own
         });
+        report.notes.extend(tables::outdated(self, &inventories));
         // Only these may rejoin: for the others a later refusal is news.
         let diverged = |disk: &&Inventory| {
             let continues = |seen: &Seen| next_timeline.is_none() && self.history().continues(self.revision, seen);
@@ -91,17 +95,24 @@ impl ClusterState {
         };
         let rejoining: BTreeSet<&ExecutorId> = inventories.iter().filter(diverged).map(|disk| &disk.executor).collect();
         inventories.iter().for_each(|inventory| self.admit(inventory, rejoining.contains(&inventory.executor)));
+        if next_timeline.is_some() {
+            self.fall_back_to_backups(&inventories, &mut report);
+        }
         adopt::reconcile(self, &inventories, rejoining, trusts_journals, now_ms, &mut report);
         // A slot moves on also while its table is idle, so it may be past the restored position. The leader copies again.
         let tables = &self.tables;
         self.positions.retain(|id, _| !tables.get(id).is_some_and(|table| follows_slot(table)));
         if let Some(timeline) = next_timeline {
             self.recovery.history.begin(timeline);
+            if self.is_copy() {
+                self.pause_sources();
+            }
         }
         for replica in inventories.iter().flat_map(|inventory| &inventory.replicas) {
             self.next_partition = self.next_partition.max(replica.partition.0);
             self.next_table = self.next_table.max(replica.table.unwrap_or_default().0);
         }
+        self.unverify_sequences();
         self.snapshots.last_epoch += LEASE_EPOCH_GAP;
         // Those that did not answer say so again when they are back.
         self.recovery.waiting.clear();
@@ -132,7 +143,7 @@ impl ClusterState {
             .collect()
     }
 
-    fn take_catalog(&mut self, Catalog { revision, cluster, tables, positions }: Catalog) {
+    fn take_catalog(&mut self, Catalog { revision, cluster, backups, tables, positions, undo }: Catalog) {
         if cluster.id != self.cluster_id {
             let own = std::mem::replace(&mut self.cluster_id, cluster.id);
             self.recovery.aliases.insert(own.clone());
@@ -143,6 +154,7 @@ impl ClusterState {
         self.recovery.history = cluster.history;
         self.recovery.history.restored_at = self.revision;
         self.recovery.adopted.clear();
+        self.recovery.original = cluster.original;
         self.next_table = self.next_table.max(cluster.next_table);
         self.next_partition = self.next_partition.max(cluster.next_partition);
         let last_epoch = self.snapshots.last_epoch.max(cluster.snapshots.last_epoch);
@@ -152,6 +164,8 @@ impl ClusterState {
         self.moves.clear();
         self.troubles.clear();
         self.positions = positions;
+        self.undo = undo;
+        self.backups = super::backups::Backups::of(backups);
         self.objects = cluster.objects;
         self.accounts = cluster.accounts;
         self.grants = cluster.grants;
