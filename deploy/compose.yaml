@@ -25,6 +25,7 @@ x-scheduler: &scheduler
   # A node derives its --memory from this limit.
   mem_limit: ${ANCHO_SCHEDULER_LIMIT:-2g}
   environment:
+    ANCHO_DEFAULT_REPLICAS: ${ANCHO_DEFAULT_REPLICAS:-2}
     ANCHO_PEERS: 1=http://scheduler-1:50052,2=http://scheduler-2:50052,3=http://scheduler-3:50052
   healthcheck:
     # Succeeds once this scheduler has caught up with a leader.

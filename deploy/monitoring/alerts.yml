@@ -145,6 +145,22 @@ groups:
         annotations:
           summary: "{{ $value }} keys of {{ $labels.dataset }} do not reach its source"
           runbook: system.write_back and system.rejected_writes show the cause (docs/source-writes.md).
+      - alert: AnchoTableAtRisk
+        expr: min by (job, table) (ancho_table_at_risk{job=~"ancho.*"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One lost disk would lose rows of {{ $labels.table }}
+          runbook: >-
+            `ancho cluster status` says why. Give the table a second replica or a journal (docs/production.md).
+      - alert: AnchoJournalLagging
+        expr: min by (job, table) (ancho_journal_lag_seconds{job=~"ancho.*"}) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The object store lacks commits of {{ $labels.table }} that are over a minute old
+          runbook: >-
+            The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables.md).
       - alert: AnchoSnapshotFailing
         expr: |
           sum by (job, dataset) (
@@ -167,6 +183,24 @@ groups:
           summary: "{{ $labels.dataset }} has changed since its last snapshot, which is over a day old"
           runbook: >-
             Run CREATE SNAPSHOT, or turn on automatic snapshots (docs/snapshots.md).
+      - alert: AnchoDiskLow
+        expr: |
+          (ancho_disk_free_bytes{job=~"ancho.*"} - ancho_disk_reserve_bytes{job=~"ancho.*"})
+          / ancho_disk_total_bytes{job=~"ancho.*"} < 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Less than a tenth of the disk of {{ $labels.role }} {{ $labels.instance }} is left
+          runbook: >-
+            Enlarge the disk, add an executor or delete data (docs/disks.md).
+      - alert: AnchoDiskFull
+        expr: ancho_disk_free_bytes{job=~"ancho.*"} < ancho_disk_reserve_bytes{job=~"ancho.*"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.role }} {{ $labels.instance }} is full, so it takes no new rows
+          runbook: >-
+            Free some space (docs/disks.md). Writes then work again without a restart.
       - alert: AnchoCompactionFailing
         expr: increase(cayenne_compaction_failures_total{job=~"ancho.*"}[10m]) > 0
         for: 30m

@@ -190,6 +190,32 @@ tests:
       - expr: count by (dataset) (ALERTS{alertname="AnchoWriteBackStuck", alertstate="firing"})
         eval_time: 22m
         exp_samples: [{labels: '{dataset="d"}', value: 1}]
+  - name: AnchoTableAtRisk
+    interval: 1m
+    input_series:
+      - series: 'ancho_table_at_risk{job="ancho", instance="a", table="t"}'
+        values: 1x19
+      - series: 'ancho_table_at_risk{job="ancho", instance="a", table="repaired"}'
+        values: 1x4 0x14
+    alert_rule_test:
+      - {alertname: AnchoTableAtRisk, eval_time: 9m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (table) (ALERTS{alertname="AnchoTableAtRisk", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{labels: '{table="t"}', value: 1}]
+  - name: AnchoJournalLagging
+    interval: 1m
+    input_series:
+      - series: 'ancho_journal_lag_seconds{job="ancho", instance="a", table="t"}'
+        values: 0+60x19
+      - series: 'ancho_journal_lag_seconds{job="ancho", instance="a", table="busy"}'
+        values: 1x19
+    alert_rule_test:
+      - {alertname: AnchoJournalLagging, eval_time: 6m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (table) (ALERTS{alertname="AnchoJournalLagging", alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{table="t"}', value: 1}]
   - name: AnchoSnapshotFailing
     interval: 1m
     input_series:
@@ -222,6 +248,34 @@ tests:
       - expr: count by (dataset) (ALERTS{alertname="AnchoSnapshotStale", alertstate="firing"})
         eval_time: 61m
         exp_samples: [{labels: '{dataset="d"}', value: 1}]
+  - name: AnchoDiskLow
+    interval: 1m
+    input_series:
+      - series: 'ancho_disk_free_bytes{job="ancho", instance="a", role="executor"}'
+        values: 150x19 149x19
+      - series: 'ancho_disk_reserve_bytes{job="ancho", instance="a", role="executor"}'
+        values: 50x39
+      - series: 'ancho_disk_total_bytes{job="ancho", instance="a", role="executor"}'
+        values: 1000x39
+    alert_rule_test:
+      - {alertname: AnchoDiskLow, eval_time: 34m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="AnchoDiskLow", alertstate="firing"})
+        eval_time: 36m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
+  - name: AnchoDiskFull
+    interval: 1m
+    input_series:
+      - series: 'ancho_disk_free_bytes{job="ancho", instance="a", role="scheduler"}'
+        values: 50x4 49x4
+      - series: 'ancho_disk_reserve_bytes{job="ancho", instance="a", role="scheduler"}'
+        values: 50x9
+    alert_rule_test:
+      - {alertname: AnchoDiskFull, eval_time: 5m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="AnchoDiskFull", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{instance="a"}', value: 1}]
   - name: AnchoCompactionFailing
     interval: 1m
     input_series:

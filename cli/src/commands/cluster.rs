@@ -1,4 +1,6 @@
 //! `ancho cluster …`: schedulers, executors, tables and moves at a moment; executors emptied and forgotten, partitions moved.
+mod disks;
+mod protection;
 mod schedulers;
 
 mod upgrade;
@@ -184,6 +186,8 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &mut out)?;
+    protection::print(&reply, &mut out)?;
+    disks::print(&reply, &mut out)?;
     let problems: ExecutorProblems = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     for line in problems.lines() {
         writeln!(out, "{line}")?;

@@ -20,7 +20,7 @@ use crate::{
 pub enum PartitionCommand {
     /// Read partitions again, and name what is damaged
     Verify(VerifyArgs),
-    /// Give up a partition that nobody can serve: it goes back to the newest snapshot, or becomes empty
+    /// Give up a partition that nobody can serve: it goes back to its journal or the newest snapshot, or becomes empty
     Recover(RecoverArgs),
 }
 
@@ -46,7 +46,7 @@ pub struct RecoverArgs {
     /// Its rows are given up for good, also if the executor that has them comes back
     #[arg(long, required = true)]
     accept_loss: bool,
-    /// Take nothing from a snapshot
+    /// Take nothing from a journal or snapshot
     #[arg(long)]
     empty: bool,
     #[command(flatten)]
@@ -137,10 +137,11 @@ async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
     let Recovered { table, rows, snapshot_id, restored_rows } =
         serde_json::from_slice(&reply).context("read the cluster's answer")?;
     let mut out = io::stdout().lock();
-    let now = snapshot_id.map_or_else(
-        || "an empty one".to_owned(),
-        |id| format!("one with its {} rows of snapshot {id}", grouped(restored_rows)),
-    );
+    let now = match snapshot_id {
+        Some(id) => format!("one with its {} rows of snapshot {id}", grouped(restored_rows)),
+        None if restored_rows > 0 => format!("one with the {} rows of its journal", grouped(restored_rows)),
+        None => "an empty one".to_owned(),
+    };
     writeln!(out, "table {table}: partition {} with {} rows was given up for {now}", args.partition, grouped(rows))?;
     Ok(())
 }

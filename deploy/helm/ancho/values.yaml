@@ -6,6 +6,9 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# `replicas` of new tables that do not set it. Keep it below executor.replicas, so that writes go on while one is down.
+defaultTableReplicas: 2
+
 # For both roles, such as AWS_* variables.
 env: []
 envFrom: []

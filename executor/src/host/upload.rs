@@ -37,7 +37,8 @@ impl PartitionHost {
         if pin.partition().tuning().memory_bound.is_some() {
             return Err(Error::unsupported("a dataset with `mode: memory` has no snapshots; give it `mode: file`"));
         }
-        let _one = self.snapshots().upload_turn(pin.summary().bytes).await?;
+        // Its size is known only once the two manifests are compared.
+        let comparing = self.snapshots().upload_turn(0).await?;
         let manifest = pin.export_with_indexes().await.map_err(|e| from_storage("exporting a partition", e))?;
         let mut manifest = manifest.without_cold_files();
         let there = match self.snapshots().trusted(request.former_manifest.as_ref()) {
@@ -47,6 +48,8 @@ impl PartitionHost {
         let dir = self.partition_dir(partition);
         let missing: Vec<_> = manifest.files.iter().filter(|file| !there.contains(&file.id)).collect();
         let (uploaded_files, data_bytes) = (missing.len() as u64, missing.iter().map(|file| file.bytes).sum::<u64>());
+        drop(comparing);
+        let _one = self.snapshots().upload_turn(data_bytes).await?;
         if let Err(error) = upload_files((&store, &request.folder), (&pin, &dir), &missing).await {
             if error.kind == ErrorKind::Corrupt {
                 self.verify(&[partition]).await?;

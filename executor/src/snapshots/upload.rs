@@ -15,6 +15,8 @@ use crate::storage::{from_storage, out_of_descriptors};
 
 /// Files of a partition that are on their way at a time.
 const FILES_IN_FLIGHT: usize = 3;
+/// The same if all are small, as those of a second's inserts are.
+const SMALL_FILES_IN_FLIGHT: usize = 16;
 
 /// Brings data files of a partition's directory into a folder of a store. Their bytes are checked on the way.
 pub(crate) async fn upload_files(
@@ -43,7 +45,9 @@ pub(crate) async fn upload_files(
         }
         arrived(store, &object).await
     };
-    stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(FILES_IN_FLIGHT, upload).await
+    let all_small = files.iter().all(|file| file.bytes <= LARGEST_TAIL_FILE);
+    let in_flight = if all_small { SMALL_FILES_IN_FLIGHT } else { FILES_IN_FLIGHT };
+    stream::iter((0..files.len()).map(Ok)).try_for_each_concurrent(in_flight, upload).await
 }
 
 pub(super) fn unreadable(file: &ManifestFile, error: &std::io::Error) -> Error {

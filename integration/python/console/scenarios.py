@@ -153,6 +153,7 @@ def nodes_have_their_partitions(world: World) -> None:
     for executor in world.cluster.sql("SELECT executor_id, version FROM system.executors"):
         expect(tab.row("Executors", executor["executor_id"][:8])).to_contain_text(executor["version"])
     expect(tab.region("Moves")).to_be_visible()
+    expect(tab.page.get_by_role("status").filter(has_text="One lost disk")).to_contain_text(TABLE)
     expect(tab.row("Partitions", "lineitem")).to_have_count(4)
     tab.screenshot("nodes")
     tab.page.get_by_label("Filter partitions").fill(TABLE)
@@ -165,6 +166,7 @@ def moves_and_faults_are_shown(world: World) -> None:
     status = tab.page.evaluate("fetch('v1/cluster').then((response) => response.json())")
     move = {"partition": 7, "table": TABLE, "from": "a", "to": "b", "phase": "copying", "since_ms": 0}
     status |= {"moves": [move | {"bytes": 4096, "copied_bytes": 1024}], "problem": VALUE}
+    status["tables"] = []
     tab.page.route("**/v1/cluster", lambda route: route.fulfill(json=status))
     tab.go("Nodes")
     expect(tab.row("Moves", TABLE)).to_contain_text("1.0 KiB of 4.0 KiB")

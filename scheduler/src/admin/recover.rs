@@ -1,27 +1,33 @@
-//! The operator's way out of a lost partition: what the newest sound snapshot has of it is loaded into a table of its own, and takes
+//! The operator's way out of a lost partition: its newest valid rows in the store are loaded into a table of their own, and take
 //! its place by one entry of the log. Whatever fails before that gives nothing up.
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     durability::DURABILITY,
     error::{Error, ErrorKind, Result},
     ids::{PartitionId, TableId},
-    snapshot::policy::OPTIONS,
+    plan::snapshot_scan::{SnapshotPart, SnapshotSource},
+    snapshot::{names, policy::OPTIONS},
 };
 use ancho_control::{
     raft::submit::propose,
-    sessions::unserved,
+    sessions::{stored::replayed, unserved},
     state::{ClusterState, Command, NewPartition, NewTable, Outcome, Partition, Table},
 };
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::definition::new_table;
+use ancho_planner::{
+    catalog::{definition::new_table, published::PublishedTable},
+    options::PlanOptions,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::read;
 use crate::{
-    context::QueryEngine, datasets::apply::loadable, snapshot::contents::Contents, statements::snapshot_sql::fitted,
+    context::QueryEngine,
+    datasets::apply::loadable,
+    statements::undo::restore::{changes_since, fitted},
     write::WriteKind,
 };
 
@@ -37,11 +43,11 @@ struct Recover {
     empty: bool,
 }
 
-/// Rows of a snapshot that are ready to take a partition's place.
+/// Rows of a snapshot or a journal that are ready to take a partition's place.
 #[derive(Debug, Clone, Copy)]
 struct Substitute {
     table: TableId,
-    snapshot: Uuid,
+    snapshot: Option<Uuid>,
     rows: u64,
 }
 
@@ -94,11 +100,11 @@ pub(super) async fn recover(engine: &QueryEngine, body: &[u8]) -> Result<Value> 
     Ok(json!({
         "table": table.name.to_string(), "key": partition.key.display(), "partition": id, "rows": partition.rows,
         "new_partition": partitions.first().map(|p| p.partition),
-        "snapshot_id": older.map(|older| older.snapshot), "restored_rows": older.map_or(0, |older| older.rows),
+        "snapshot_id": older.and_then(|older| older.snapshot), "restored_rows": older.map_or(0, |older| older.rows),
     }))
 }
 
-/// From the newest snapshot that is not damaged; `None` if there is no snapshot, or the partition came after the newest.
+/// From the newest snapshot or backup that is not corrupt; `None` if there is none, or the partition came after the newest.
 async fn substitute(
     engine: &QueryEngine,
     state: &ClusterState,
@@ -106,13 +112,20 @@ async fn substitute(
     lost: &Partition,
 ) -> Result<Option<Substitute>> {
     let mut damage = None;
-    for snapshot in state.snapshots.published.get(&table.id).into_iter().flatten().rev() {
+    let mut versions: Vec<(u64, Option<Uuid>)> = Vec::new();
+    versions.extend(state.backup(table.id).map(|backup| (backup.version, None)));
+    versions
+        .extend(state.snapshots.published.get(&table.id).into_iter().flatten().map(|s| (s.table_version, Some(s.id))));
+    versions.sort_by_key(|(version, _)| *version);
+    for (version, snapshot) in versions.into_iter().rev() {
         let loaded = async {
-            let all = engine.publisher().contents(state, table, snapshot.id).await?;
+            let Some(id) = snapshot else {
+                let Some(rows) = backed_up(state, table, lost) else { return Ok(None) };
+                return Box::pin(load(engine, table, lost, rows, version, None)).await.map(Some);
+            };
+            let all = engine.publisher().contents(state, table, id).await?;
             let Some(part) = all.set.partitions.iter().find(|part| part.key == lost.key) else { return Ok(None) };
-            load(engine, table, lost, &Contents { rows: Arc::new(all.rows.only(part.partition)), ..all })
-                .await
-                .map(Some)
+            load(engine, table, lost, all.rows.only(part.partition), version, snapshot).await.map(Some)
         };
         match loaded.await {
             Ok(None) => break,
@@ -127,9 +140,35 @@ async fn substitute(
     damage.map_or(Ok(None), Err)
 }
 
-async fn load(engine: &QueryEngine, table: &Table, lost: &Partition, contents: &Contents) -> Result<Substitute> {
-    let since = table.alterations.iter().filter(|alteration| alteration.version > contents.set.table_version);
-    let plan = &fitted(contents, table, &since.map(|alteration| &alteration.change).collect::<Vec<_>>())?;
+/// The rows that the asynchronous journal has of a partition.
+fn backed_up(state: &ClusterState, table: &Table, lost: &Partition) -> Option<PublishedTable> {
+    let backup = state.backup(table.id)?;
+    let stored = backup.partition(&lost.key)?;
+    let journal = stored.journal.as_ref()?;
+    let replay = replayed(journal, &names::journal(&state.cluster_id, stored.id));
+    let manifest = journal.checkpoint.manifest.clone();
+    let source = SnapshotSource {
+        table: table.name.to_string(),
+        location: replay.location.clone(),
+        folder: replay.folder.clone(),
+        schema: Arc::clone(&backup.schema.0),
+        parts: vec![SnapshotPart { partition: stored.id, version: stored.version, rows: stored.rows, manifest }],
+    };
+    Some(PublishedTable::of_journals(source, Arc::new(BTreeMap::from([(stored.id, replay)]))))
+}
+
+/// Loads the rows that a partition had at a version of its table.
+async fn load(
+    engine: &QueryEngine,
+    table: &Table,
+    lost: &Partition,
+    rows: PublishedTable,
+    version: u64,
+    snapshot: Option<Uuid>,
+) -> Result<Substitute> {
+    let (rows, changes) = (Arc::new(rows), changes_since(table, version));
+    let planning = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+    let plan = &Box::pin(fitted(planning.session(), rows, table, &changes)).await?;
     let mut params = table.params.clone();
     params.retain(|name, _| !OPTIONS.contains(&name.as_str()));
     // Rows that predate a constraint are better than none.
@@ -149,5 +188,5 @@ async fn load(engine: &QueryEngine, table: &Table, lost: &Partition, contents: &
         let table = loadable(&state, id)?;
         engine.writer().write(&attempt, &state, &table, plan.clone(), WriteKind::Fill, &Caller::default()).await
     });
-    Ok(Substitute { table: id, snapshot: contents.set.id, rows: load.run(written).await? })
+    Ok(Substitute { table: id, snapshot, rows: load.run(written).await? })
 }

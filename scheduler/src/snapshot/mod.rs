@@ -15,15 +15,21 @@
 //! * `warnings` – settings that have no effect
 //! * `cleanup` – what no snapshot names goes; [`journals`]: what no journal does
 //! * `inventory` – whether what a snapshot names is there; `verify`: and unchanged
+//! * `history` – former versions of journals; `filed`: the snapshots of a name; `past`: both, for the planner
 //! * `metrics` – what is counted
+//! * `backups` – journals that follow the commits of their tables
 pub mod automatic;
+pub(crate) mod backups;
 mod cleanup;
 pub mod contents;
 mod due;
+pub(crate) mod filed;
+pub(crate) mod history;
 mod inventory;
 pub mod journals;
 mod lease;
 pub(crate) mod metrics;
+pub(crate) mod past;
 mod pins;
 mod place;
 pub mod publisher;

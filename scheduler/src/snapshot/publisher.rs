@@ -349,20 +349,26 @@ impl Publisher {
 
     async fn upload_part(&self, route: &Route, request: v1::UploadSnapshotRequest) -> Result<(SetPartition, u64)> {
         let (partition, version) = (PartitionId(request.partition_id), request.version);
-        let mut call = trace::request(request);
-        call.set_timeout(UPLOAD_LIMIT);
-        let reply = ExecutorClient::new(self.channels.get(&route.url)?)
-            .max_decoding_message_size(MAX_REPLY)
-            .upload_snapshot(call)
-            .await;
-        let reply = reply.map_err(Error::from)?.into_inner();
-        let object = reply.manifest.ok_or_else(|| Error::internal("an uploaded partition without a manifest"))?;
-        let manifest = StoredObject::from(&object);
+        let (manifest, reply) = upload_partition(&self.channels, &route.url, request).await?;
         let ids = reply.files.iter().map(|id| Uuid::parse_str(id));
         let files = ids.collect::<Result<_, _>>().map_err(|e| Error::internal(format!("an id of a data file: {e}")))?;
         let (key, rows, bytes) = (route.key.clone(), reply.rows, reply.bytes);
         Ok((SetPartition { partition, key, version, manifest, rows, bytes, files }, reply.uploaded_bytes))
     }
+}
+
+/// Has the executor at `url` upload a partition. Returns its manifest and the rest of the reply.
+pub(super) async fn upload_partition(
+    channels: &Channels,
+    url: &str,
+    request: v1::UploadSnapshotRequest,
+) -> Result<(StoredObject, v1::UploadSnapshotReply)> {
+    let mut call = trace::request(request);
+    call.set_timeout(UPLOAD_LIMIT);
+    let mut client = ExecutorClient::new(channels.get(url)?).max_decoding_message_size(MAX_REPLY);
+    let mut reply = client.upload_snapshot(call).await.map_err(Error::from)?.into_inner();
+    let object = reply.manifest.take().ok_or_else(|| Error::internal("an uploaded partition without a manifest"))?;
+    Ok((StoredObject::from(&object), reply))
 }
 
 /// Whether a snapshot is still listed, and all of it is still there.

@@ -36,7 +36,10 @@ pub(super) fn resolved(statement: &DfStatement, state: &ClusterState) -> Result<
     } else {
         let table = existing(state, &name)?;
         let comments = state.comments(&table).map(|comments| commented("TABLE", &name, comments));
-        definition(&table, state.snapshots.location.is_some())? + &comments.unwrap_or_default()
+        // `local` would turn off the journal that the table has.
+        let is_local = table.durability() == Durability::Local && !state.journals_async(&table);
+        definition(&table, is_local && (state.snapshots.location.is_some() || table.replicas() > 1))?
+            + &comments.unwrap_or_default()
     };
     let text = literal(&text);
     let query = parse_query(&format!("SELECT {text} AS create_statement"));
@@ -77,11 +80,11 @@ fn qualified(name: &TableName) -> String {
     }
 }
 
-fn definition(table: &Table, has_store: bool) -> Result<String> {
+fn definition(table: &Table, states_local: bool) -> Result<String> {
     let lines = like::elements(table, &like::ALL)?;
     let mut text = format!("{} (\n  {}\n)", create("TABLE", &table.name), lines.join(",\n  "));
     let options: Vec<String> =
-        options(table, has_store).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
+        options(table, states_local).iter().map(|(name, value)| format!("{name} = {}", literal(value))).collect();
     if !options.is_empty() {
         text += &format!("\nWITH ({})", options.join(", "));
     }
@@ -108,10 +111,11 @@ fn definition(table: &Table, has_store: bool) -> Result<String> {
 }
 
 /// Credentials among them are references to the environment, since the cluster state holds no secret.
-fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
+fn options(table: &Table, states_local: bool) -> BTreeMap<String, String> {
     let mut options = table.params.clone();
     options.remove(CLUSTER_BY);
     options.remove(CONSTRAINTS);
+    options.remove(ancho_control::state::GENERATION);
     if table.dataset.is_some() {
         let of_datasets = |name: &str| {
             is_of_snapshots(name)
@@ -121,7 +125,7 @@ fn options(table: &Table, has_store: bool) -> BTreeMap<String, String> {
         options.retain(|name, _| !of_datasets(name));
     }
     // Stated where a new table would get another.
-    if table.durability() == Durability::Local && (has_store || table.replicas() > 1) {
+    if states_local {
         options.insert(DURABILITY.to_owned(), Durability::Local.as_str().to_owned());
     }
     options

@@ -103,6 +103,7 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
             {{- if eq $role "scheduler" }}
+            - {name: ANCHO_DEFAULT_REPLICAS, value: {{ $.Values.defaultTableReplicas | default 2 | quote }}}
             - name: ANCHO_NODE_ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}

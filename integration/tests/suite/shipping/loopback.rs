@@ -320,7 +320,11 @@ impl Deployment {
 }
 
 pub async fn write_rows(client: &Client) -> anyhow::Result<()> {
+    let status = client.status().await?;
+    let up = status["executors"].as_array().into_iter().flatten().filter(|executor| executor["state"] == "up").count();
     client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(6, k))").await?;
+    let replicas = single_integer(&client.query("SELECT CAST(max(replicas) AS BIGINT) FROM system.tables").await?)?;
+    ensure!(up < 2 || replicas == 2, "the deployment sets no default for replicas");
     client.update("INSERT INTO t SELECT value FROM generate_series(1, 100) AS g(value)").await?;
     Ok(())
 }

@@ -129,7 +129,7 @@ mod full {
         Ok(())
     }
 
-    /// Gives every metric a series: a snapshot, a change stream, a failed refresh, and refused clients.
+    /// Gives every metric a series: a snapshot, a journal, a change stream, a failed refresh, and refused clients.
     async fn exercise(cluster: &Processes, postgres: &Postgres, dir: &str) -> anyhow::Result<()> {
         postgres.execute("CREATE TABLE events (id BIGINT PRIMARY KEY); INSERT INTO events VALUES (1)").await?;
         fs::write(format!("{dir}/prices.csv"), "id,price\n1,250\n")?;
@@ -142,7 +142,8 @@ mod full {
         );
         client.apply(&spec).await?;
         fs::remove_file(format!("{dir}/prices.csv"))?;
-        let options = format!("WITH (snapshots_location = 'file://{dir}/snapshots/')");
+        client.apply(&format!("runtime: {{state: {{location: 'file://{dir}/state/'}}}}")).await?;
+        let options = format!("WITH (durability = 'local', snapshots_location = 'file://{dir}/snapshots/')");
         client.update(&format!("CREATE TABLE t (k BIGINT) {options} PARTITION BY (bucket(4, k))")).await?;
         let insert = "INSERT INTO t SELECT value FROM generate_series(1, 100) AS g(value)";
         for sql in [insert, "CREATE SNAPSHOT OF t", insert] {

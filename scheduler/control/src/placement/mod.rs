@@ -9,6 +9,7 @@
 //! The order of wishes: partitions of one table are spread evenly over the live executors; tables with the same
 //! buckets line up, so that joins on the bucketed column find both sides on one executor; executors hold the same
 //! weight of data, then the same number of partitions. The same state always gives the same answer.
+mod default_replicas;
 mod load;
 pub mod moves;
 pub mod readers;
@@ -145,15 +146,22 @@ pub fn next(state: &ClusterState, policy: &PlacementPolicy) -> Option<Command> {
 /// A new table that has neither a source nor replicas to fall back on gets its durability from the cluster's object store, if
 /// there is one.
 pub fn stamp(state: &ClusterState, request: &mut Request) {
-    stamp_command(state, &mut request.command);
+    stamp_with(state, request, 1);
 }
 
-fn stamp_command(state: &ClusterState, command: &mut Command) {
+/// As [`stamp`], in a cluster with a default for `replicas`.
+#[doc(hidden)]
+pub fn stamp_with(state: &ClusterState, request: &mut Request, default_replicas: usize) {
+    stamp_command(state, &mut request.command, default_replicas);
+}
+
+fn stamp_command(state: &ClusterState, command: &mut Command, default_replicas: usize) {
+    default_replicas::fill(state, command, default_replicas);
     match command {
         Command::CreateTable(new) => {
             let spec = new.partition_spec.clone();
-            let replicas = durability::replicas(&new.params);
             let is_kept = new.dataset.is_none() && !new.name.is_temporary();
+            let replicas = durability::replicas(&new.params);
             if is_kept && replicas == 1 && state.snapshots.location.is_some() {
                 new.params.entry(DURABILITY.to_owned()).or_insert_with(|| Durability::ObjectStore.as_str().to_owned());
             }
@@ -172,7 +180,7 @@ fn stamp_command(state: &ClusterState, command: &mut Command) {
             }
         }
         Command::Named { command, .. } | Command::InRefresh { command, .. } | Command::Owned { command, .. } => {
-            stamp_command(state, command);
+            stamp_command(state, command, default_replicas);
         }
         _ => {}
     }

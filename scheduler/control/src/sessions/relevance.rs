@@ -11,7 +11,9 @@ const DRIFT: u64 = 64;
 
 /// Executors or moves differ.
 pub(super) fn moves_differ(former: &ClusterState, state: &ClusterState) -> bool {
-    state.moves != former.moves || !state.executors.changes_since(&former.executors).is_empty()
+    state.moves != former.moves
+        || state.rooms != former.rooms
+        || !state.executors.changes_since(&former.executors).is_empty()
 }
 
 /// Anything differs that decides who should own a partition.
@@ -25,7 +27,8 @@ pub(super) fn layout_differs(former: &ClusterState, state: &ClusterState) -> boo
         before.epoch == after.epoch
             && before.owners == after.owners
             && before.eligible == after.eligible
-            && before.journal.is_some() == after.journal.is_some()
+            // An asynchronous journal comes and goes with the writes, and matters only once nobody serves.
+            && (before.journal.is_some() == after.journal.is_some() || state.serving_owner(after).is_some())
     };
     moves_differ(former, state)
         || state.tables.keys().any(|table| snapshot_differs(former, state, *table))

@@ -215,7 +215,8 @@ impl ClusterState {
                 // The texts of another type may be others.
                 *column = ColumnSummary { nulls: column.nulls, ..ColumnSummary::default() };
             } else if matches!(change, ColumnChange::Add { .. }) {
-                partition.columns.push(ColumnSummary { nulls: Some(partition.rows), ..ColumnSummary::default() });
+                let nulls = Some(if change.has_initial_value() { 0 } else { partition.rows });
+                partition.columns.push(ColumnSummary { nulls, ..ColumnSummary::default() });
             }
             partition.journal_change(write_id, &change);
             partition.version += 1;
@@ -271,6 +272,7 @@ impl ClusterState {
         if table.params != params {
             table.params = params;
             table.params_version += 1;
+            self.keep_journals_as_backup(id);
         }
         Ok(Outcome::Done)
     }

@@ -10,10 +10,12 @@ use ancho_core::{
     ids::{ExecutorId, PartitionId, TableId},
     recovery::History,
     release::ClusterVersion,
+    snapshot::address::Address,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
+    backups::{SharedCommit, StoredBackups},
     cluster::{Awaited, ClusterState, Executor, Liveness, Table},
     positions::Subscription,
     snapshots::Snapshots,
@@ -27,6 +29,10 @@ pub struct Catalog {
     pub(super) tables: BTreeMap<TableId, Arc<Table>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) positions: BTreeMap<TableId, String>,
+    #[serde(default, skip_serializing_if = "StoredBackups::is_empty")]
+    pub(super) backups: StoredBackups,
+    #[serde(default, skip_serializing_if = "super::undo::Undo::is_empty")]
+    pub(super) undo: super::undo::Undo,
 }
 
 /// Everything but the tables. Writes do not change it.
@@ -34,6 +40,8 @@ pub struct Catalog {
 pub(super) struct Cluster {
     pub(super) id: String,
     pub(super) aliases: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) original: Option<BTreeSet<Address>>,
     pub(super) version: ClusterVersion,
     pub(super) history: History,
     pub(super) next_table: u64,
@@ -64,13 +72,84 @@ pub struct CatalogChange {
     /// All source positions, if any changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     positions: Option<BTreeMap<TableId, String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backups: Option<BackupsChange>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    undo: Option<super::undo::UndoDiff>,
+}
+
+/// What leads from the backups of one catalog to those of a later one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct BackupsChange {
+    tables: TablesChange,
+    positions: BTreeMap<TableId, String>,
+    shared: Vec<SharedCommit>,
+}
+
+/// The difference between two sets of tables.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct TablesChange {
+    /// Each with only the partitions that changed.
+    tables: Vec<Table>,
+    dropped_tables: Vec<TableId>,
+    dropped_partitions: Vec<(TableId, PartitionId)>,
+}
+
+impl TablesChange {
+    fn between(former: &BTreeMap<TableId, Arc<Table>>, later: &BTreeMap<TableId, Arc<Table>>) -> Self {
+        let dropped_tables = former.keys().filter(|id| !later.contains_key(id)).copied().collect();
+        let mut change = Self { tables: Vec::new(), dropped_tables, dropped_partitions: Vec::new() };
+        for (id, table) in later {
+            let old = former.get(id);
+            if old.is_some_and(|old| Arc::ptr_eq(old, table) || old == table) {
+                continue;
+            }
+            let mut changed = Table::clone(table);
+            if let Some(old) = old {
+                changed.partitions.clear();
+                for (partition, _, now) in table.partitions.changes_since(&old.partitions) {
+                    if let Some(now) = now {
+                        changed.partitions.insert(*partition, now.clone());
+                    } else {
+                        change.dropped_partitions.push((*id, *partition));
+                    }
+                }
+            }
+            change.tables.push(changed);
+        }
+        change
+    }
+
+    fn is_empty(&self) -> bool {
+        self.tables.is_empty() && self.dropped_tables.is_empty()
+    }
+
+    fn apply(self, tables: &mut BTreeMap<TableId, Arc<Table>>) {
+        tables.retain(|id, _| !self.dropped_tables.contains(id));
+        for mut table in self.tables {
+            if let Some(old) = tables.remove(&table.id) {
+                let mut partitions = Arc::unwrap_or_clone(old).partitions;
+                for (_, dropped) in self.dropped_partitions.iter().filter(|(home, _)| *home == table.id) {
+                    partitions.remove(dropped);
+                }
+                partitions.append(&mut table.partitions);
+                table.partitions = partitions;
+            }
+            tables.insert(table.id, Arc::new(table));
+        }
+    }
 }
 
 impl CatalogChange {
     /// Whether only the revision differs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.cluster.is_none() && self.tables.is_empty() && self.dropped_tables.is_empty() && self.positions.is_none()
+        self.cluster.is_none()
+            && self.tables.is_empty()
+            && self.dropped_tables.is_empty()
+            && self.positions.is_none()
+            && self.backups.is_none()
+            && self.undo.is_none()
     }
 }
 
@@ -94,6 +173,7 @@ impl Catalog {
         let cluster = Cluster {
             id: state.cluster_id.clone(),
             aliases: state.recovery.aliases.clone(),
+            original: state.recovery.original.clone(),
             version: state.cluster_version(),
             history: state.history().clone(),
             next_table: state.next_table,
@@ -108,7 +188,14 @@ impl Catalog {
         };
         let mut tables = state.tables.clone();
         tables.retain(|_, table| !table.name.is_temporary());
-        Self { revision: state.revision, cluster, tables, positions: state.positions.clone() }
+        Self {
+            revision: state.revision,
+            cluster,
+            tables,
+            positions: state.positions.clone(),
+            backups: state.backups.stored.clone(),
+            undo: state.undo.stored(),
+        }
     }
 
     /// The revision of the state that it was taken from.
@@ -125,33 +212,23 @@ impl Catalog {
     /// What leads from `former` to this one.
     #[must_use]
     pub fn since(&self, former: &Self) -> CatalogChange {
-        let mut change = CatalogChange {
+        let (now, before) = (&self.backups, &former.backups);
+        let tables = TablesChange::between(&before.tables, &now.tables);
+        let is_same = tables.is_empty() && now.positions == before.positions && now.shared == before.shared;
+        let backups =
+            (!is_same).then(|| BackupsChange { tables, positions: now.positions.clone(), shared: now.shared.clone() });
+        let TablesChange { tables, dropped_tables, dropped_partitions } =
+            TablesChange::between(&former.tables, &self.tables);
+        CatalogChange {
             revision: self.revision,
             cluster: (self.cluster != former.cluster).then(|| self.cluster.clone()),
-            tables: Vec::new(),
-            dropped_tables: former.tables.keys().filter(|id| !self.tables.contains_key(id)).copied().collect(),
-            dropped_partitions: Vec::new(),
+            tables,
+            dropped_tables,
+            dropped_partitions,
+            backups,
+            undo: self.undo.since(&former.undo),
             positions: (self.positions != former.positions).then(|| self.positions.clone()),
-        };
-        for (id, table) in &self.tables {
-            let old = former.tables.get(id);
-            if old.is_some_and(|old| Arc::ptr_eq(old, table) || old == table) {
-                continue;
-            }
-            let mut changed = Table::clone(table);
-            if let Some(old) = old {
-                changed.partitions.clear();
-                for (partition, _, now) in table.partitions.changes_since(&old.partitions) {
-                    if let Some(now) = now {
-                        changed.partitions.insert(*partition, now.clone());
-                    } else {
-                        change.dropped_partitions.push((*id, *partition));
-                    }
-                }
-            }
-            change.tables.push(changed);
         }
-        change
     }
 
     /// Moves on to the later catalog.
@@ -160,21 +237,18 @@ impl Catalog {
         if let Some(cluster) = change.cluster {
             self.cluster = cluster;
         }
+        if let Some(undo) = change.undo {
+            self.undo.advance(undo);
+        }
         if let Some(positions) = change.positions {
             self.positions = positions;
         }
-        self.tables.retain(|id, _| !change.dropped_tables.contains(id));
-        for mut table in change.tables {
-            if let Some(old) = self.tables.remove(&table.id) {
-                let mut partitions = Arc::unwrap_or_clone(old).partitions;
-                for (_, dropped) in change.dropped_partitions.iter().filter(|(home, _)| *home == table.id) {
-                    partitions.remove(dropped);
-                }
-                partitions.append(&mut table.partitions);
-                table.partitions = partitions;
-            }
-            self.tables.insert(table.id, Arc::new(table));
+        if let Some(BackupsChange { tables, positions, shared }) = change.backups {
+            tables.apply(&mut self.backups.tables);
+            (self.backups.positions, self.backups.shared) = (positions, shared);
         }
+        let CatalogChange { tables, dropped_tables, dropped_partitions, .. } = change;
+        TablesChange { tables, dropped_tables, dropped_partitions }.apply(&mut self.tables);
     }
 }
 

@@ -130,6 +130,7 @@ impl CommitLog {
 impl ClusterState {
     /// Notes the commit that made the present version of a table.
     pub(super) fn log_commit(&mut self, id: TableId, at_ms: u64, partitions: impl Iterator<Item = PartitionId>) {
+        self.outdate_backup(id, at_ms);
         if self.cluster_version >= ClusterVersion::V2
             && let Some(table) = self.tables.get(&id)
         {

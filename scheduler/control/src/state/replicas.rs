@@ -55,7 +55,8 @@ impl Table {
         }
         Err(Error::unavailable(format!(
             "table {0}: partition {1} is on one executor only, and the table's durability is `replicated`; nothing was \
-             written; try again when a second executor has copied it, or ALTER TABLE {0} SET (durability = 'local')",
+             written; try again when a second executor has copied it, or ALTER TABLE {0} SET (durability = 'local'), which \
+             also turns its journal off",
             self.name, partition.id
         )))
     }

@@ -14,6 +14,8 @@ FROM system.partitions ${condition} ORDER BY state = 'served', table_name, parti
 
 const shortId = (id) => (id ? h("span", { class: "mono id", title: id }, id.slice(0, 8)) : "–");
 const address = (node) => node.url.replace(/^\w+:\/\//, "");
+const freeSpace = ({ disk }) =>
+  disk ? [disk.state !== "ok" && badge(disk.state), ` ${bytes(disk.free_bytes)} of ${bytes(disk.total_bytes)}`] : "–";
 const sum = (items, field) => items.reduce((total, item) => total + item[field], 0);
 
 export function nodesPage({ signal }) {
@@ -39,8 +41,18 @@ export function nodesPage({ signal }) {
   );
 }
 
+/** One notice for each reason, with the tables that it applies to. */
+function risks(tables) {
+  const exposed = tables.filter((entry) => entry.protection?.at_risk);
+  return [...new Set(exposed.map((entry) => entry.protection.advice))].map((advice) => {
+    const names = exposed.filter((entry) => entry.protection.advice === advice).map((entry) => entry.name);
+    return notice(`One lost disk would lose rows of ${names.join(", ")}: ${advice}.`, "bad");
+  });
+}
+
 function renderCluster({ schedulers, executors, moves, tables, unserved, problem }) {
   const fullest = Math.max(1, ...executors.map((executor) => executor.bytes));
+  const full = [...schedulers, ...executors].filter((node) => node.disk?.state === "full").map(address);
   const summary = facts({
     Schedulers: `${schedulers.filter((node) => node.reachable).length} of ${schedulers.length} reachable`,
     Executors: `${executors.filter((node) => node.state !== "down").length} of ${executors.length} up`,
@@ -51,8 +63,10 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
   });
   return [
     problem && notice(problem, "bad"),
+    full.length > 0 && notice(`Nodes that take no new rows because their disk is full: ${full.join(", ")}.`, "bad"),
     unserved.length > 0 &&
       notice(`Partitions that no executor serves: ${count(unserved.length)}. They are listed first below.`, "bad"),
+    ...risks(tables),
     h("section", { class: "card", "aria-label": "Summary" }, summary),
     card(
       "Schedulers",
@@ -63,6 +77,7 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
           ["Address", address, "mono"],
           ["Term", (node) => count(node.term), "number"],
           ["Applied log index", (node) => count(node.applied_index), "number"],
+          ["Free disk space", freeSpace, "number"],
         ],
         schedulers,
         "No schedulers are known.",
@@ -89,6 +104,7 @@ function renderCluster({ schedulers, executors, moves, tables, unserved, problem
             (node) => [bytes(node.bytes), progress(node.bytes / fullest, "Size relative to the fullest executor")],
             "number",
           ],
+          ["Free disk space", freeSpace, "number"],
         ],
         executors,
         "No executor has joined.",

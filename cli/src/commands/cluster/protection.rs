@@ -1,0 +1,84 @@
+//! The part of `ancho cluster status` that says what a lost disk, or the loss of all nodes, would cost.
+use std::{collections::BTreeMap, io::Write, time::Duration};
+
+use anyhow::Context;
+use serde::Deserialize;
+
+use crate::output::{align_right, escaped, grouped, table};
+
+#[derive(Debug, Deserialize)]
+struct Status {
+    /// Where the catalog is stored.
+    store: Option<String>,
+    #[serde(default)]
+    catalog_at_risk: bool,
+    #[serde(default)]
+    tables: Vec<Table>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Table {
+    name: String,
+    /// An older scheduler does not send it.
+    protection: Option<Protection>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Protection {
+    copies: u64,
+    journal: String,
+    lag_ms: Option<u64>,
+    restores: String,
+    restorable_rows: u64,
+    advice: Option<String>,
+}
+
+impl Protection {
+    fn restored(&self) -> String {
+        let rows = grouped(self.restorable_rows);
+        match self.restores.as_str() {
+            "all" => "all rows".to_owned(),
+            "earlier" => format!("an earlier commit ({rows} rows)"),
+            "source" => "a reload from its source".to_owned(),
+            "partial" => format!("SOME PARTITIONS ({rows} rows)"),
+            "nothing" => "NO ROWS".to_owned(),
+            other => other.to_owned(),
+        }
+    }
+}
+
+pub(super) fn print(reply: &[u8], out: &mut dyn Write) -> anyhow::Result<()> {
+    let status: Status = serde_json::from_slice(reply).context("read the cluster's answer")?;
+    let tables: Vec<(String, &Protection)> =
+        status.tables.iter().filter_map(|t| Some((escaped(&t.name).into_owned(), t.protection.as_ref()?))).collect();
+    if tables.is_empty() {
+        return Ok(());
+    }
+    if let Some(store) = &status.store {
+        let mut rows = table(&["table", "copies", "journal", "lag", "a restore brings back"]);
+        for (name, p) in &tables {
+            let lag = p.lag_ms.map_or("-".to_owned(), |ms| format!("{:.1} s", Duration::from_millis(ms).as_secs_f64()));
+            rows.add_row([name.clone(), p.copies.to_string(), p.journal.clone(), lag, p.restored()]);
+        }
+        align_right(&mut rows, &[1, 3]);
+        writeln!(out, "object store: {}\n{rows}", escaped(store))?;
+    } else {
+        writeln!(out, "no catalog in an object store: nothing can be restored if all nodes are lost")?;
+    }
+    if status.catalog_at_risk {
+        writeln!(
+            out,
+            "AT RISK: the catalog is on one scheduler's disk; add schedulers, or set runtime.state.location"
+        )?;
+    }
+    let mut by_advice: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, protection) in &tables {
+        if let Some(advice) = &protection.advice {
+            by_advice.entry(advice.as_str()).or_default().push(name.as_str());
+        }
+    }
+    for (advice, names) in by_advice {
+        writeln!(out, "AT RISK: one lost disk would lose rows of {}\n  {advice}", names.join(", "))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! Gauges for the lag of journals and for tables with one copy. Every scheduler takes them from the replicated state.
+use std::{collections::BTreeMap, time::Duration};
+
+use ancho_common::clock::now_ms;
+use ancho_control::{raft::RaftNode, state::is_internal_schema};
+use metrics::{Unit, describe_gauge, gauge};
+
+const LAG: &str = "ancho_journal_lag_seconds";
+const AT_RISK: &str = "ancho_table_at_risk";
+const UPDATE_EVERY: Duration = Duration::from_secs(2);
+
+pub(super) async fn run(node: &RaftNode) {
+    describe_gauge!(LAG, Unit::Seconds, "Age of the oldest commit of a table that the object store lacks");
+    describe_gauge!(AT_RISK, "1 if the loss of one executor's disk would lose rows of a table");
+    let mut shown: BTreeMap<(&'static str, String), f64> = BTreeMap::new();
+    loop {
+        tokio::time::sleep(UPDATE_EVERY).await;
+        let (state, now_ms) = (node.state(), now_ms());
+        // The recorder cannot remove a series, and the last value of a dropped table would keep an alert firing.
+        shown.values_mut().for_each(|value| *value = f64::NAN);
+        for table in state.listed().filter(|t| !t.name.is_temporary() && !is_internal_schema(&t.name.schema)) {
+            shown.insert((AT_RISK, table.name.to_string()), f64::from(u8::from(state.is_at_risk(table, now_ms))));
+            if let Some(lag_ms) = state.journal_lag_ms(table, now_ms) {
+                shown.insert((LAG, table.name.to_string()), Duration::from_millis(lag_ms).as_secs_f64());
+            }
+        }
+        for ((metric, table), value) in &shown {
+            let metric = *metric;
+            gauge!(metric, "table" => table.clone()).set(*value);
+        }
+        shown.retain(|_, value| !value.is_nan());
+    }
+}

@@ -1,0 +1,175 @@
+//! Keeps the asynchronous journals up to date. The leader works in rounds:
+//!
+//! ```text
+//!   one state ─► owners upload checkpoints ─► one Raft entry ─► the catalog is saved ─► noted in the log
+//! ```
+//!
+//! A table whose upload is slow or fails is left out of its round, with the tables that share a commit with it.
+mod metrics;
+mod upload;
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use ancho_common::{clock::now_ms, error::Result, ids::TableId, plan::channels::Channels};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{BackupChange, ClusterState, Command, NewBackup},
+};
+use tokio::{
+    task::{Id, JoinSet},
+    time::{Duration, Instant, sleep, sleep_until, timeout_at},
+};
+
+use self::upload::Uploader;
+use super::Publisher;
+use crate::write::Writer;
+
+/// The least time between two rounds, and the most that one waits for its uploads.
+const ROUND: Duration = Duration::from_secs(1);
+/// How often an idle leader looks for commits.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The pause before a failed upload is repeated.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// How often `object_store` tables are checked for missing journals.
+const COMPLETE_EVERY: Duration = Duration::from_secs(10);
+
+/// Runs for as long as it is polled.
+pub(crate) async fn run(publisher: Publisher) {
+    let (node, channels) = (publisher.node(), publisher.channels());
+    futures::future::join3(follow(node, channels), complete_journals(node, channels), metrics::run(node)).await;
+}
+
+/// The state, if this scheduler leads a cluster that keeps backups.
+fn led_state(node: &RaftNode) -> Option<Arc<ClusterState>> {
+    let leads = node.leadership().borrow().is_leader;
+    Some(node.state()).filter(|state| leads && state.backup_location().is_some())
+}
+
+async fn change(node: &RaftNode, change: BackupChange) -> Result<()> {
+    Box::pin(propose(node, Command::Backups(Box::new(change)))).await.map(drop)
+}
+
+async fn follow(node: &RaftNode, channels: &Channels) {
+    loop {
+        sleep(LOOK_EVERY).await;
+        let mut rounds = Rounds::default();
+        while let Some(state) = led_state(node) {
+            let began = Instant::now();
+            let started = rounds.start(channels, &state);
+            let mut pause = if started.is_empty() { LOOK_EVERY } else { ROUND };
+            let uploaded = rounds.collect(started, began + ROUND).await;
+            if let Err(error) = Box::pin(record(node, uploaded)).await {
+                // The task that keeps the catalog reports a failing store.
+                tracing::debug!(%error, "the journals could not be recorded");
+                pause = RETRY_PAUSE;
+            }
+            sleep_until(began + pause).await;
+        }
+    }
+}
+
+async fn record(node: &RaftNode, uploaded: Vec<NewBackup>) -> Result<()> {
+    if !uploaded.is_empty() {
+        change(node, BackupChange::Record(uploaded)).await?;
+    }
+    let state = node.state();
+    if state.has_needless_backups() {
+        change(node, BackupChange::Prune).await?;
+    }
+    if let Some(saved) = state.unsaved_backups() {
+        node.save_catalog().await?;
+        change(node, saved).await?;
+    }
+    Ok(())
+}
+
+/// The uploads of one leader. Dropping it cancels them.
+#[derive(Default)]
+struct Rounds {
+    uploader: Uploader,
+    tasks: JoinSet<Result<Vec<NewBackup>>>,
+    running: HashMap<Id, BTreeSet<TableId>>,
+    /// When the latest upload of a table failed.
+    failed: HashMap<TableId, Instant>,
+}
+
+impl Rounds {
+    fn start(&mut self, channels: &Channels, state: &Arc<ClusterState>) -> Vec<Id> {
+        self.failed.retain(|id, _| state.tables.contains_key(id));
+        self.uploader.forget_dropped(state);
+        let pausing = self.failed.iter().filter(|(_, at)| at.elapsed() < RETRY_PAUSE).map(|(id, _)| id);
+        let busy: BTreeSet<TableId> = self.running.values().flatten().chain(pausing).copied().collect();
+        let mut started = Vec::new();
+        for group in state.due_backups().into_iter().filter(|group| group.is_disjoint(&busy)) {
+            let upload = self.uploader.clone().group(channels.clone(), Arc::clone(state), group.clone(), now_ms());
+            let task = self.tasks.spawn(upload).id();
+            self.running.insert(task, group);
+            started.push(task);
+        }
+        started
+    }
+
+    /// Waits for the tasks of this round, and returns what they and those of earlier rounds have finished.
+    async fn collect(&mut self, mut awaited: Vec<Id>, deadline: Instant) -> Vec<NewBackup> {
+        let mut uploaded = Vec::new();
+        loop {
+            let ended = if awaited.is_empty() {
+                self.tasks.try_join_next_with_id()
+            } else {
+                timeout_at(deadline, self.tasks.join_next_with_id()).await.ok().flatten()
+            };
+            let (task, outcome) = match ended {
+                None => return uploaded,
+                Some(Ok((task, outcome))) => (task, outcome.map_err(|error| error.to_string())),
+                Some(Err(error)) => (error.id(), Err(error.to_string())),
+            };
+            awaited.retain(|other| *other != task);
+            let group = self.running.remove(&task).unwrap_or_default();
+            match outcome {
+                Ok(backups) => {
+                    self.failed.retain(|id, _| !group.contains(id));
+                    uploaded.extend(backups);
+                }
+                Err(error) => {
+                    if !group.iter().all(|id| self.failed.contains_key(id)) {
+                        tracing::warn!(%error, "a journal is falling behind; its upload is retried");
+                    }
+                    self.failed.extend(group.into_iter().map(|id| (id, Instant::now())));
+                }
+            }
+        }
+    }
+}
+
+/// Brings idle `object_store` tables to a new location, which otherwise only their next write would do.
+async fn complete_journals(node: &RaftNode, channels: &Channels) {
+    let writer = Writer::new(node.clone(), channels.clone());
+    loop {
+        sleep(COMPLETE_EVERY).await;
+        let Some(state) = led_state(node) else { continue };
+        for table in state.tables.values() {
+            if !table.is_hidden()
+                && let Err(error) = Box::pin(writer.begin_journals(&state, table)).await
+            {
+                tracing::warn!(table = %table.name, %error, "a journal is incomplete; its upload is retried");
+            }
+        }
+    }
+}
+
+/// Renews every checkpoint in the backup of a table, so that it names no file that compaction has replaced.
+///
+/// # Errors
+/// An owner or the store does not answer; `Conflict` if the leader recorded a backup meanwhile.
+pub(crate) async fn renew(publisher: &Publisher, table: TableId) -> Result<()> {
+    let state = publisher.node().linearizable().await?;
+    let group = state.backup_group(table);
+    let uploaded = Uploader::renewing(table).group(publisher.channels().clone(), state, group, now_ms()).await?;
+    // Under steady writes the leader records one every second, which a longer upload would never get ahead of.
+    let state = publisher.node().linearizable().await?;
+    let uploaded: Vec<NewBackup> = uploaded.into_iter().map(|new| state.rebase_backup(new)).collect();
+    Box::pin(record(publisher.node(), uploaded)).await
+}
