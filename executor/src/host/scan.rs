@@ -88,7 +88,17 @@ impl ScanHost for PartitionHost {
     }
 
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        self.snapshots.read_stored(request, self.partition_options(), context).await
+        self.snapshots.read_stored(request, Vec::new(), self.partition_options(), context).await
+    }
+
+    async fn read_journal(
+        &self,
+        request: StoredScan,
+        journal: ancho_proto::v1::PartitionSnapshot,
+        context: Arc<TaskContext>,
+    ) -> Result<SendableRecordBatchStream> {
+        let request = StoredScan { location: journal.location, folder: journal.folder, ..request };
+        self.snapshots.read_stored(request, journal.journal, self.partition_options(), context).await
     }
 
     fn small_tables(&self) -> Option<&SmallTableCache> {

@@ -41,12 +41,12 @@ use self::{source::StoredFiles, turns::Turns};
 use crate::{fetch::Throttle, options::RestoreLimits};
 
 /// Partitions that are uploaded at a time. Small ones mostly wait for the store's answers.
-const LARGE_UPLOADS: u32 = 2;
-const SMALL_UPLOADS: u32 = 16;
+const LARGE_UPLOADS: usize = 2;
+const SMALL_UPLOADS: usize = 16;
 /// Most bytes of a small one.
 const SMALL_BYTES: u64 = 4 << 20;
 
-/// Partitions of snapshots that are read at a time.
+/// Partitions of snapshots that are opened for reading at a time.
 const READS: usize = 4;
 
 /// What uploads and restores of an executor share.
@@ -54,7 +54,9 @@ const READS: usize = 4;
 pub(crate) struct Snapshots {
     /// Opened stores, by what was said of them.
     stores: Mutex<HashMap<String, SnapshotStore>>,
-    uploads: Semaphore,
+    /// Separate, so that a bulk load does not hold up the journals of other tables.
+    small_uploads: Semaphore,
+    large_uploads: Semaphore,
     turns: Turns,
     throttle: Arc<Throttle>,
     /// Keys of manifests that could not be restored.
@@ -75,7 +77,8 @@ impl Snapshots {
             reads: Arc::new(Semaphore::new(READS)),
             scratch,
             stores: Mutex::default(),
-            uploads: Semaphore::new(SMALL_UPLOADS as usize),
+            small_uploads: Semaphore::new(SMALL_UPLOADS),
+            large_uploads: Semaphore::new(LARGE_UPLOADS),
             turns: Turns::new(limits.partitions),
             throttle,
             damaged: Mutex::default(),
@@ -84,10 +87,10 @@ impl Snapshots {
         }
     }
 
-    /// Waits until a partition of this size may be uploaded.
+    /// Waits until so many bytes of a partition may be uploaded.
     pub(crate) async fn upload_turn(&self, bytes: u64) -> Result<SemaphorePermit<'_>> {
-        let permits = if bytes <= SMALL_BYTES { 1 } else { SMALL_UPLOADS / LARGE_UPLOADS };
-        self.uploads.acquire_many(permits).await.map_err(|e| Error::internal(e.to_string()))
+        let uploads = if bytes <= SMALL_BYTES { &self.small_uploads } else { &self.large_uploads };
+        uploads.acquire().await.map_err(|e| Error::internal(e.to_string()))
     }
 
     /// A query waits for these partitions.

@@ -12,6 +12,7 @@ use ancho_common::{
     error::{Error, Result},
     plan::host::StoredScan,
 };
+use ancho_proto::v1::JournalEntry;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use cayenne::{FileSource, InstallOptions, Partition, PartitionManifest, PartitionOptions, ScanRequest};
 use datafusion::{
@@ -20,20 +21,25 @@ use datafusion::{
     physical_plan::stream::RecordBatchStreamAdapter,
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
-use super::{Snapshots, source::from_store, stored::check_part};
+use super::{
+    Snapshots,
+    replay::replay,
+    source::{StoredFiles, from_store},
+    stored::check_part,
+};
 use crate::storage::{failure, from_storage};
 
 /// A larger partition passes through the disk in parts, since it may not fit.
 const PART_BYTES: u64 = 256 << 20;
 
 impl Snapshots {
-    /// See [`ScanHost::read_snapshot`].
+    /// See [`ScanHost::read_snapshot`]. `entries` of a journal lead from the manifest to the version that is read.
     pub(crate) async fn read_stored(
         &self,
         request: StoredScan,
+        entries: Vec<JournalEntry>,
         options: &PartitionOptions,
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
@@ -41,8 +47,16 @@ impl Snapshots {
         let source = self.files(&request.location, &request.folder)?;
         let bytes = source.store.read_checked(&request.part.manifest).await?;
         let manifest = PartitionManifest::decode(&bytes).map_err(|e| from_storage("reading a manifest", e))?;
-        check_part(&request, &manifest)?;
+        let parts = if entries.is_empty() {
+            check_part(&request, &manifest)?;
+            manifest.split(PART_BYTES)
+        } else {
+            // A write may delete from any file.
+            vec![manifest]
+        };
         let reader = Arc::new(PartReader {
+            request: request.clone(),
+            entries,
             scratch: self.scratch.clone(),
             source,
             options: options.clone(),
@@ -51,21 +65,25 @@ impl Snapshots {
             context,
             doing: format!("reading a snapshot of table {}", request.table),
         });
-        let mut parts = manifest.split(PART_BYTES).into_iter();
+        let mut parts = parts.into_iter();
         let first = parts.next().ok_or_else(|| Error::internal("a manifest has no parts"))?;
         let first = Arc::clone(&reader).open(first).await?;
+        // Not held while the rows are read: a query may read several snapshots in step, and each would wait for the others.
+        drop(permit);
         let schema = first.schema();
         let others = stream::iter(parts).then(move |part| Arc::clone(&reader).open(part));
         let others = others.map_err(DataFusionError::from).try_flatten();
         let rows = Box::pin(RecordBatchStreamAdapter::new(schema, first.chain(others)));
-        Ok(Box::pin(StoredRows { rows, expected: request.part.rows, seen: 0, request, _permit: permit }))
+        Ok(Box::pin(StoredRows { rows, expected: request.part.rows, seen: 0, request }))
     }
 }
 
 /// Installs and scans parts of one partition.
 struct PartReader {
     scratch: PathBuf,
-    source: Arc<dyn FileSource>,
+    request: StoredScan,
+    entries: Vec<JournalEntry>,
+    source: Arc<StoredFiles>,
     options: PartitionOptions,
     install: InstallOptions,
     scan: ScanRequest,
@@ -76,11 +94,15 @@ struct PartReader {
 impl PartReader {
     async fn open(self: Arc<Self>, part: PartitionManifest) -> Result<SendableRecordBatchStream> {
         let mut copy = Scratch { dir: self.scratch.join(Uuid::new_v4().to_string()), partition: None };
-        let source = Arc::clone(&self.source);
+        let source = Arc::clone(&self.source) as Arc<dyn FileSource>;
         let installed = Partition::install(&copy.dir, &part, source, self.options.clone(), &self.install).await;
         let partition = installed.map_err(|e| from_store(&self.doing, e))?;
         copy.partition = Some(partition.clone());
+        Box::pin(replay(&partition, &self.entries, &self.source, &self.install)).await?;
         let pin = partition.pin(None).map_err(|e| from_storage(&self.doing, e))?;
+        if !self.entries.is_empty() {
+            check_part(&self.request, &pin.export().await.map_err(|e| from_storage(&self.doing, e))?)?;
+        }
         let plan = cayenne::scan(&[pin], &self.scan).map_err(|e| from_storage(&self.doing, e))?;
         let rows = plan.execute(0, Arc::clone(&self.context))?;
         let schema = rows.schema();
@@ -119,7 +141,6 @@ struct StoredRows {
     expected: u64,
     seen: u64,
     request: StoredScan,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl Stream for StoredRows {

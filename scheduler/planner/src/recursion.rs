@@ -13,7 +13,7 @@ use datafusion::{
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
 };
 
-use crate::catalog::{federation::is_source_scan, files::is_file_scan, table::AnchoTable};
+use crate::catalog::{federation::is_source_scan, files::is_file_scan, published, table::AnchoTable};
 
 /// The scans of Ancho tables, files and sources inside recursive queries, each once. `plan` must be optimized.
 ///
@@ -25,7 +25,7 @@ pub fn find(plan: &LogicalPlan) -> Result<Vec<TableScan>> {
         if let LogicalPlan::RecursiveQuery(_) = node {
             node.apply_with_subqueries(|inner| {
                 if let LogicalPlan::TableScan(scan) = inner
-                    && (is_ancho(scan) || is_file_scan(scan) || is_source_scan(scan))
+                    && (is_ancho(scan) || is_file_scan(scan) || is_source_scan(scan) || published::is_scan(scan))
                     && !found.contains(scan)
                 {
                     found.push(scan.clone());

@@ -5,7 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     snapshot::{Head, HeadEntry},
 };
-use ancho_control::state::{ClusterState, PublishedSnapshot, Table, lookup::existing};
+use ancho_control::state::{ClusterState, PublishedSnapshot, Table, TableName, lookup::existing};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::table_name;
 use datafusion::common::TableReference;
@@ -16,7 +16,8 @@ use uuid::Uuid;
 use crate::{
     context::QueryEngine,
     datasets::pinning,
-    statements::snapshot_sql::{restore, snapshot_id},
+    snapshot::{filed, past::snapshot_id},
+    statements::undo::restore::{Source, restore},
 };
 
 /// What is asked for: the list, or one of the others.
@@ -60,7 +61,7 @@ pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
         Wanted { pin: Some(id), .. } => chosen(&pinning::choose(engine, &name, Some(snapshot_id(id)?)).await?),
         Wanted { unpin: true, .. } => chosen(&pinning::choose(engine, &name, None).await?),
         Wanted { restore: Some(id), .. } => {
-            let rows = restore(engine, &name, snapshot_id(id)?, &Caller::default()).await?;
+            let rows = restore(engine, &name, &Source::Snapshot(snapshot_id(id)?), None, &Caller::default()).await?;
             json!({ "snapshot_id": id, "rows": rows })
         }
         Wanted { verify: true, .. } => {
@@ -80,8 +81,18 @@ pub async fn snapshots(engine: &QueryEngine, body: &[u8]) -> Result<Value> {
 }
 
 /// What the head lists; what the schedulers remember where the store does not answer.
-async fn list(engine: &QueryEngine, name: &ancho_control::state::TableName) -> Result<Value> {
+async fn list(engine: &QueryEngine, name: &TableName) -> Result<Value> {
     let state = engine.node().linearizable().await?;
+    if !state.has_relation(name) {
+        let entries = entries_in(&filed::folders(&state, name)).await?;
+        let dropped = state.dropped_as(name).pop().map(|dropped| dropped.table.version);
+        if let Some(version) = dropped.or(entries.last().map(|entry| entry.table_version)) {
+            let snapshots: Value = entries.iter().map(|entry| listed(&state, None, None, entry)).collect();
+            return Ok(
+                json!({ "table": name.to_string(), "version": version, "current": null, "snapshots": snapshots }),
+            );
+        }
+    }
     let table = existing(&state, name)?;
     let known: Vec<&Arc<PublishedSnapshot>> = state.snapshots.published.get(&table.id).into_iter().flatten().collect();
     let mut answer = json!({ "table": name.to_string(), "version": table.version, "current": null });
@@ -97,8 +108,20 @@ async fn list(engine: &QueryEngine, name: &ancho_control::state::TableName) -> R
     };
     match head {
         Ok(head) => {
-            let entries = head.iter().flat_map(|head| &head.snapshots);
-            answer["snapshots"] = entries.map(|entry| listed(&state, &table, head.as_ref(), entry)).collect();
+            let mut others = filed::folders(&state, name);
+            // The first is the head's, and a mirror shows only that.
+            let own = if table.is_published_elsewhere() { others.len() } else { usize::from(head.is_some()) };
+            others.drain(..own.min(others.len()));
+            let mut entries = entries_in(&others).await.unwrap_or_else(|error| {
+                answer["store_error"] = json!(error.message);
+                Vec::new()
+            });
+            if let Some(head) = &head {
+                entries.retain(|entry| head.entry(entry.id).is_none());
+                entries.extend_from_slice(&head.snapshots);
+            }
+            answer["snapshots"] =
+                entries.iter().map(|entry| listed(&state, Some(&*table), head.as_ref(), entry)).collect();
             if let Some(head) = &head {
                 answer["current"] = json!(head.current);
                 match engine.publisher().incomplete(&state, &table, head).await {
@@ -118,12 +141,24 @@ async fn list(engine: &QueryEngine, name: &ancho_control::state::TableName) -> R
     Ok(answer)
 }
 
-fn listed(state: &ClusterState, table: &Table, head: Option<&Head>, entry: &HeadEntry) -> Value {
-    let published = state.snapshots.published.get(&table.id);
+/// Oldest first.
+async fn entries_in(folders: &[filed::Folder]) -> Result<Vec<HeadEntry>> {
+    let mut entries = Vec::new();
+    for folder in folders {
+        entries.extend(folder.entries().await?);
+    }
+    entries.sort_by_key(|entry| (entry.published_ms, entry.id));
+    entries.dedup_by_key(|entry| entry.id);
+    Ok(entries)
+}
+
+fn listed(state: &ClusterState, table: Option<&Table>, head: Option<&Head>, entry: &HeadEntry) -> Value {
+    let published = table.and_then(|table| state.snapshots.published.get(&table.id));
     let known = published.into_iter().flatten().find(|snapshot| snapshot.id == entry.id);
     let is = |chosen: Option<Uuid>| chosen == Some(entry.id);
     // Ids and versions of another cluster's tables say nothing of this one.
-    let foreign = head.is_some_and(|head| head.cluster_id != state.cluster_id) && !table.is_published_elsewhere();
+    let foreign = head.is_some_and(|head| head.cluster_id != state.cluster_id)
+        && !table.is_some_and(Table::is_published_elsewhere);
     json!({
         "snapshot_id": entry.id, "version": entry.table_version, "rows": entry.rows, "bytes": entry.bytes,
         "uploaded_bytes": known.map(|known| known.uploaded_bytes), "epoch": entry.epoch,
@@ -131,7 +166,7 @@ fn listed(state: &ClusterState, table: &Table, head: Option<&Head>, entry: &Head
         "location": known.map(|known| format!("{}/{}", known.location, known.folder)),
         "current": is(head.and_then(|head| head.current)), "pinned": is(head.and_then(|head| head.pinned)),
         // Of another table of this name.
-        "former": foreign || entry.table_id != table.id.0,
+        "former": foreign || table.is_none_or(|table| entry.table_id != table.id.0),
     })
 }
 

@@ -57,8 +57,7 @@ pub(super) fn needs(statement: &Statement, state: &ClusterState) -> Result<Vec<N
         Statement::Optimize { name } | Statement::Analyze { name: Some(name) } => vec![on(Privilege::Alter, name)?],
         Statement::DiscardPending(name) => vec![on(Privilege::Alter, name)?, on(Privilege::Delete, name)?],
         Statement::Analyze { name: None } => vec![Need::Role(Role::Write, "ANALYZE of all tables")],
-        // Snapshots are filed under a table's name, and include those of former tables of that name.
-        Statement::Snapshot(statement) => vec![Need::Role(Role::Write, statement.name())],
+        Statement::Snapshot(statement) => statement.needs(of_catalog)?,
         Statement::Catalog(statement) => of_catalog(statement)?,
         Statement::Grant(statement) => vec![Need::Role(Role::Admin, statement.name())],
         // `UserStatement::authorize` has their rules; here they stand only inside another statement.
@@ -83,7 +82,7 @@ pub(super) fn event(statement: &Statement) -> Option<&'static str> {
             Some(DDL)
         }
         Statement::DiscardPending(_) => Some(DDL),
-        Statement::Snapshot(_) => Some("snapshot"),
+        Statement::Snapshot(statement) => Some(if statement.is_ddl() { DDL } else { "snapshot" }),
         Statement::Grant(_) => Some("grant"),
         Statement::User(_) => Some("user"),
         Statement::Kill(_) => Some("kill"),

@@ -1,5 +1,7 @@
 //! What no journal names any more goes from the object store: former checkpoints and the writes before the newest one, uploads
 //! that were never committed, partitions of tables that were dropped. The leader sees to it, and to the snapshots of such tables.
+//!
+//! A journal with a history is cleaned as it would have been when the oldest version that is kept was current.
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     hash::{DefaultHasher, Hash, Hasher},
@@ -9,34 +11,45 @@ use std::{
 
 use ancho_common::{
     error::{Error, Result},
-    ids::PartitionId,
-    snapshot::{SnapshotLocation, SnapshotStore, StoredObject, head::GRACE, names, store::Listed},
+    ids::{PartitionId, TableId},
+    snapshot::{
+        SnapshotLocation, SnapshotStore, StoredObject,
+        head::{GRACE, before},
+        names,
+        store::Listed,
+    },
 };
 use ancho_control::{
     raft::{RaftNode, submit::propose},
-    state::{Checkpoint, ClusterState, Command, Journal, JournalEntry},
+    state::{Checkpoint, ClusterState, Command, Journal, JournalEntry, Table},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     cleanup::{purge, unnamed},
+    history::{self, Segment},
     inventory::{Inventory, files_of, unless_damaged},
 };
 
 /// Time between two clean-ups.
 const EVERY: Duration = Duration::from_secs(3600);
 /// Journals that are worked on at a time.
-const AT_ONCE: usize = 32;
+pub(super) const AT_ONCE: usize = 32;
 
-/// Cleans up for as long as it is polled.
+/// Keeps the history and cleans up for as long as it is polled.
 pub async fn run(node: RaftNode) {
+    futures::future::join(Box::pin(history::run(node.clone())), Box::pin(clean_hourly(node))).await;
+}
+
+async fn clean_hourly(node: RaftNode) {
     // A location stays known after the last table that named it is gone.
     let mut locations: Vec<(SnapshotLocation, Tidy)> = Vec::new();
     loop {
         tokio::time::sleep(EVERY).await;
         let state = node.state();
-        let own =
-            state.tables.values().filter_map(|table| ancho_control::state::locations::location_of(&state, table).ok());
+        let own = known_tables(&state)
+            .into_iter()
+            .filter_map(|table| ancho_control::state::locations::location_of(&state, table).ok());
         for location in own.chain(state.snapshots.location.clone()).collect::<Vec<_>>() {
             if !locations.iter().any(|(known, _)| *known == location) {
                 locations.push((location, Tidy::default()));
@@ -94,8 +107,66 @@ type Tidy = HashMap<PartitionId, u64>;
 struct Candidates {
     folder: String,
     keys: Vec<String>,
-    /// That of the folder's partition, if there is one, and its store.
-    journal: Option<(PartitionId, Arc<Journal>, Result<SnapshotStore>)>,
+    /// Those of the folder's partition, if there is one, each with its store.
+    journals: Option<(PartitionId, Vec<(Arc<Journal>, Result<SnapshotStore>)>)>,
+}
+
+/// What must stay in the folder of a partition.
+struct Kept {
+    table: TableId,
+    partition: PartitionId,
+    journals: Vec<Arc<Journal>>,
+    /// Younger objects may be named by its history.
+    after_ms: u64,
+}
+
+/// All that have journals: live tables, their backups, and dropped ones.
+fn known_tables(state: &ClusterState) -> Vec<&Arc<Table>> {
+    state.tables.values().chain(state.backups()).chain(state.dropped_tables().map(|dropped| &dropped.table)).collect()
+}
+
+/// By folder, at whatever location: two spellings may be one place.
+fn kept_now(state: &ClusterState) -> HashMap<String, Kept> {
+    let mut all = HashMap::new();
+    for table in known_tables(state) {
+        for partition in table.partitions.values() {
+            let new = Kept { table: table.id, partition: partition.id, journals: Vec::new(), after_ms: u64::MAX };
+            let kept = all.entry(names::journal(&state.cluster_id, partition.id)).or_insert(new);
+            let journal = partition.journal.clone().filter(|journal| !kept.journals.contains(journal));
+            kept.journals.extend(journal);
+        }
+    }
+    all
+}
+
+impl Kept {
+    /// Removes the segments that have expired, and keeps the oldest version of the others.
+    async fn add_history(
+        &mut self,
+        (store, state): (&SnapshotStore, &ClusterState),
+        segments: Vec<Segment>,
+        now_ms: u64,
+        grace: Duration,
+    ) -> Result<()> {
+        let Some(table) = state.live_or_dropped(self.table) else { return Ok(()) };
+        let horizon = before(now_ms, state.undo_retention(table));
+        let expired = segments.iter().take_while(|segment| segment.until.at_ms <= horizon).count();
+        let keys: Vec<String> = segments[..expired].iter().map(|segment| segment.key.clone()).collect();
+        remove_all(store, keys).await?;
+        let oldest = match segments.get(expired) {
+            Some(segment) => segment.read(store).await?.into_iter().next(),
+            None => state.queued_history(self.partition).first().cloned(),
+        };
+        if let Some((run, location)) = oldest.zip(state.history_location(self.table, self.partition)) {
+            self.journals.extend(run.journal(&location, None).map(Arc::new));
+            self.after_ms = before(run.until().at_ms, grace);
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn remove_all(store: &SnapshotStore, keys: Vec<String>) -> Result<()> {
+    stream::iter(keys).map(Ok).try_for_each_concurrent(AT_ONCE, |key| async move { store.remove(&key).await }).await
 }
 
 /// As [`clean`], without reading the manifests of journals that are as they were when they were found tidy.
@@ -105,13 +176,26 @@ async fn clean_changed(store: &SnapshotStore, state: &ClusterState, grace: Durat
     if found.0.is_empty() {
         return Ok(0);
     }
-    let old = unnamed(&found, &BTreeSet::new(), store.now_ms(&folder).await?, grace);
+    let now_ms = store.now_ms(&folder).await?;
+    let (mut kept, mut failures) = (kept_now(state), Vec::new());
+    let mut histories: HashMap<&str, Vec<Segment>> = HashMap::new();
+    for (folder, segment) in found.0.keys().filter_map(|key| Segment::parse(key)) {
+        histories.entry(folder).or_default().push(segment);
+    }
+    for (folder, kept) in &mut kept {
+        let segments = histories.remove(folder.as_str()).unwrap_or_default();
+        if let Err(error) = kept.add_history((store, state), segments, now_ms, grace).await {
+            kept.after_ms = 0;
+            failures.push(error);
+        }
+    }
+    let old = unnamed(&found, &BTreeSet::new(), now_ms, grace);
     let mut work = Vec::new();
-    for candidates in changed(state, &folder, &old, tidy) {
+    for candidates in changed(&kept, &folder, &old, tidy) {
         work.push(clean_folder(store, candidates));
     }
     let outcomes: Vec<_> = stream::iter(work).buffer_unordered(AT_ONCE).collect().await;
-    let (mut removed, mut failures) = (0, Vec::new());
+    let mut removed = 0;
     for outcome in outcomes {
         match outcome {
             Ok((objects, now_tidy)) => {
@@ -127,52 +211,53 @@ async fn clean_changed(store: &SnapshotStore, state: &ClusterState, grace: Durat
 }
 
 /// The folders that may have something to remove. Leaves in `tidy` those that are known not to.
-fn changed(state: &ClusterState, root: &str, old: &[&Listed], tidy: &mut Tidy) -> Vec<Candidates> {
-    // At whatever location: two spellings may be one place.
-    let mut journals = HashMap::new();
-    let mut named = HashSet::new();
-    for partition in state.tables.values().flat_map(|table| table.partitions.values()) {
-        let Some(journal) = &partition.journal else { continue };
-        journals.insert(names::journal(&state.cluster_id, partition.id), (partition.id, journal));
-        named.extend(all_manifests(journal).into_iter().map(|manifest| manifest.key.as_str()));
-    }
+fn changed(kept: &HashMap<String, Kept>, root: &str, old: &[&Listed], tidy: &mut Tidy) -> Vec<Candidates> {
+    let manifests = kept.values().flat_map(|kept| &kept.journals).flat_map(|journal| all_manifests(journal));
+    let named: HashSet<&str> = manifests.map(|manifest| manifest.key.as_str()).collect();
     let mut folders: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for key in old.iter().map(|object| object.key.as_str()).filter(|key| !named.contains(key)) {
+    for object in old.iter().filter(|object| !named.contains(object.key.as_str())) {
+        let key = object.key.as_str();
         let end = key.match_indices('/').map(|(at, _)| at).find(|at| *at > root.len());
-        folders.entry(&key[..end.unwrap_or(key.len())]).or_default().push(key.to_owned());
+        let folder = &key[..end.unwrap_or(key.len())];
+        if kept.get(folder).is_none_or(|kept| object.modified_ms < kept.after_ms && Segment::parse(key).is_none()) {
+            folders.entry(folder).or_default().push(key.to_owned());
+        }
     }
     let (former, mut stores, mut changed) = (std::mem::take(tidy), Stores::default(), Vec::new());
     for (folder, keys) in folders {
-        let journal = journals.get(folder).copied();
-        if let Some((id, journal)) = journal
-            && let Some(known) = former.get(&id).filter(|known| **known == fingerprint(journal, &keys))
+        let kept = kept.get(folder);
+        if let Some(kept) = kept
+            && let Some(known) =
+                former.get(&kept.partition).filter(|known| **known == fingerprint(&kept.journals, &keys))
         {
-            tidy.insert(id, *known);
+            tidy.insert(kept.partition, *known);
             continue;
         }
-        let journal = journal.map(|(id, journal)| (id, Arc::clone(journal), stores.open(&journal.location)));
-        changed.push(Candidates { folder: folder.to_owned(), keys, journal });
+        let open = |journal: &Arc<Journal>| (Arc::clone(journal), stores.open(&journal.location));
+        let journals = kept.map(|kept| (kept.partition, kept.journals.iter().map(open).collect()));
+        changed.push(Candidates { folder: folder.to_owned(), keys, journals });
     }
     changed
 }
 
-/// Removes the candidates that the journal does not name. Answers how many those were, and the entry for [`Tidy`].
+/// Removes the candidates that no journal names. Answers how many those were, and the entry for [`Tidy`].
 async fn clean_folder(store: &SnapshotStore, candidates: Candidates) -> Result<(usize, Option<(PartitionId, u64)>)> {
-    let Candidates { folder, keys, journal } = candidates;
-    let (mut named, mut owner) = (HashSet::new(), None);
-    if let Some((id, journal, own_store)) = journal {
-        named = named_files(&own_store?, &folder, &journal).await?;
-        owner = Some((id, journal));
+    let Candidates { folder, keys, journals } = candidates;
+    let (owner, journals) = journals.unzip();
+    let (mut named, mut read) = (HashSet::new(), Vec::new());
+    for (journal, own_store) in journals.unwrap_or_default() {
+        named.extend(named_files(&own_store?, &folder, &journal).await?);
+        read.push(journal);
     }
     let (kept, gone): (Vec<String>, Vec<String>) = keys.into_iter().partition(|key| named.contains(key));
     for key in &gone {
         store.remove(key).await?;
     }
-    Ok((gone.len(), owner.map(|(id, journal)| (id, fingerprint(&journal, &kept)))))
+    Ok((gone.len(), owner.map(|id| (id, fingerprint(&read, &kept)))))
 }
 
 /// The keys of the files that a journal names.
-async fn named_files(store: &SnapshotStore, folder: &str, journal: &Journal) -> Result<HashSet<String>> {
+pub(super) async fn named_files(store: &SnapshotStore, folder: &str, journal: &Journal) -> Result<HashSet<String>> {
     let needed = manifests(&journal.checkpoint, &journal.entries).len();
     let mut named = HashSet::new();
     for (position, manifest) in all_manifests(journal).into_iter().enumerate() {
@@ -186,19 +271,22 @@ async fn named_files(store: &SnapshotStore, folder: &str, journal: &Journal) -> 
 
 /// Changes when a journal may have ceased to name one of these keys: until its next checkpoint it only grows. A collision
 /// only delays a removal.
-fn fingerprint(journal: &Journal, keys: &[String]) -> u64 {
+fn fingerprint(journals: &[Arc<Journal>], keys: &[String]) -> u64 {
     let mut hasher = DefaultHasher::new();
-    let former = journal.former.as_ref().map(|former| &former.0.manifest.key);
-    (&journal.checkpoint.manifest.key, former, keys).hash(&mut hasher);
+    for journal in journals {
+        let former = journal.former.as_ref().map(|former| &former.0.manifest.key);
+        (&journal.checkpoint.manifest.key, former).hash(&mut hasher);
+    }
+    keys.hash(&mut hasher);
     hasher.finish()
 }
 
 /// One client for each location.
 #[derive(Default)]
-struct Stores(Vec<(SnapshotLocation, Result<SnapshotStore>)>);
+pub(super) struct Stores(Vec<(SnapshotLocation, Result<SnapshotStore>)>);
 
 impl Stores {
-    fn open(&mut self, location: &SnapshotLocation) -> Result<SnapshotStore> {
+    pub(super) fn open(&mut self, location: &SnapshotLocation) -> Result<SnapshotStore> {
         if let Some((_, store)) = self.0.iter().find(|(known, _)| known == location) {
             return store.clone();
         }
@@ -246,7 +334,7 @@ async fn first_missing(
 }
 
 /// Those that a restore needs, then those to fall back on.
-fn all_manifests(journal: &Journal) -> Vec<&StoredObject> {
+pub(super) fn all_manifests(journal: &Journal) -> Vec<&StoredObject> {
     let mut all = manifests(&journal.checkpoint, &journal.entries);
     all.extend(journal.former.iter().flat_map(|former| manifests(&former.0, &former.1)));
     all

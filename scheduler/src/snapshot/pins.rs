@@ -97,11 +97,7 @@ impl Publisher {
     /// # Errors
     /// As [`listed`](Self::listed); `NotFound` where it is not listed; as [`Contents::open`].
     pub async fn contents(&self, state: &ClusterState, table: &Table, id: Uuid) -> Result<Contents> {
-        let location = location_of(state, table)?;
-        let (store, folder) = (location.open()?, names::dataset_folder(&table.name.to_string()));
-        let head = head_of(&store, &folder).await?.unwrap_or_else(|| Head::new(&table.name.to_string(), ""));
-        let entry = head.entry(id).ok_or_else(|| head.unknown(id))?;
-        Contents::open(&location, &store, &folder, entry).await
+        super::filed::open(state, &table.name, id).await
     }
 
     async fn choose(&self, name: &TableName, pin: Option<Uuid>) -> Result<Head> {
@@ -121,6 +117,12 @@ impl Publisher {
         let head = head_of(&store, &folder).await?.unwrap_or_else(|| new.clone());
         head.check_cluster(&state.cluster_id).map_err(doing)?;
         if let Some(id) = pin {
+            let published = state.snapshots.published.get(&table.id);
+            if published.is_some_and(|all| all.iter().any(|snapshot| snapshot.id == id && snapshot.folder != folder)) {
+                return Err(doing(Error::unsupported(format!(
+                    "snapshot {id} was taken under another name, where mirrors of {name} do not look; it cannot be pinned"
+                ))));
+            }
             let entry = head.entry(id).ok_or_else(|| head.unknown(id))?;
             if let Some(key) = Inventory::of(&store, &folder).await?.lacks(&store, &folder, &entry.set).await? {
                 return Err(doing(Error::conflict(format!(

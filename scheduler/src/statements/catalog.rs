@@ -76,7 +76,7 @@ impl CatalogStatement {
             Sql::CreateSchema { .. } => {
                 return Err(Error::unsupported("CREATE SCHEMA supports only a name; use GRANT for privileges"));
             }
-            Sql::Drop { object_type, if_exists, names: written, cascade, restrict, .. } => {
+            Sql::Drop { object_type, if_exists, names: written, cascade, restrict, purge, .. } => {
                 let behavior = match (cascade, restrict) {
                     (true, _) => DropBehavior::Cascade,
                     (_, true) => DropBehavior::Restrict,
@@ -85,7 +85,7 @@ impl CatalogStatement {
                 let relations = || written.iter().map(|name| relation(name, names)).collect::<Result<Vec<_>>>();
                 let (if_exists, cascade) = (*if_exists, *cascade);
                 match object_type {
-                    ObjectType::Table if behavior != DropBehavior::Keep => {
+                    ObjectType::Table if behavior != DropBehavior::Keep || *purge => {
                         return Ok(Some(Self::DropTables { names: relations()?, if_exists, behavior }));
                     }
                     ObjectType::View => ObjectChange::DropViews { names: relations()?, if_exists, behavior },

@@ -26,6 +26,7 @@ pub mod snapshot_sql;
 pub mod statement;
 mod text_columns;
 mod through;
+pub(crate) mod undo;
 mod update;
 pub mod users;
 pub mod views;

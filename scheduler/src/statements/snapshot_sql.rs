@@ -1,33 +1,27 @@
-//! Statements about snapshots: `CREATE SNAPSHOT OF t`, `PIN SNAPSHOT 'id' OF t`, `UNPIN SNAPSHOT OF t`,
-//! `RESTORE TABLE t FROM SNAPSHOT 'id'`. The parser of the query engine knows none of them.
-use std::{collections::BTreeMap, sync::Arc};
-
+//! Statements about snapshots: `CREATE SNAPSHOT OF t`, `PIN SNAPSHOT 'id' OF t`, `UNPIN SNAPSHOT OF t`, and those of `undo`.
+//! The parser of the query engine knows none of them.
 use ancho_common::{
-    alter::{self, ColumnChange},
     error::{Error, Result},
+    identity::Role,
 };
-use ancho_control::state::{Table, TableName, lookup::existing, read_only};
 use ancho_frontend::caller::Caller;
-use ancho_planner::catalog::{federation::check_stores_rows, names::Names, object_name};
+use ancho_planner::catalog::{names::Names, object_name};
 use ancho_sql::parse::after_word;
-use datafusion::{
-    common::{Column, ScalarValue},
-    datasource::provider_as_source,
-    logical_expr::{
-        Expr, LogicalPlan, LogicalPlanBuilder, cast, lit,
-        sqlparser::{ast::ObjectName, dialect::GenericDialect, parser::Parser, tokenizer::Token},
-    },
-};
+use datafusion::logical_expr::sqlparser::{ast::ObjectName, dialect::GenericDialect, parser::Parser, tokenizer::Token};
 use uuid::Uuid;
 
-use crate::{context::QueryEngine, snapshot::contents::Contents, write::WriteKind};
+use super::{catalog::CatalogStatement, undo::UndoStatement};
+use crate::{context::QueryEngine, permit::Need, snapshot::past::snapshot_id};
 
-/// A statement about snapshots of a table.
+/// A statement about snapshots or the history of tables.
 #[derive(Debug, Clone)]
-pub struct SnapshotStatement {
-    /// Table, as written.
-    table: ObjectName,
-    ask: Ask,
+pub struct SnapshotStatement(Kind);
+
+#[derive(Debug, Clone)]
+enum Kind {
+    /// With the table as written.
+    Snapshot(Ask, ObjectName),
+    Undo(UndoStatement),
 }
 
 /// What is to be done.
@@ -39,8 +33,6 @@ enum Ask {
     Pin(Uuid),
     /// Give them the newest again.
     Unpin,
-    /// Put its rows in the place of those that the table has.
-    Restore(Uuid),
 }
 
 impl Ask {
@@ -49,7 +41,6 @@ impl Ask {
             Self::Create => "CREATE SNAPSHOT",
             Self::Pin(_) => "PIN SNAPSHOT",
             Self::Unpin => "UNPIN SNAPSHOT",
-            Self::Restore(_) => "RESTORE TABLE",
         }
     }
 
@@ -58,7 +49,6 @@ impl Ask {
             Self::Create => "CREATE SNAPSHOT OF table",
             Self::Pin(_) => "PIN SNAPSHOT 'id' OF table",
             Self::Unpin => "UNPIN SNAPSHOT OF table",
-            Self::Restore(_) => "RESTORE TABLE table FROM SNAPSHOT 'id'",
         }
     }
 }
@@ -75,14 +65,13 @@ impl SnapshotStatement {
         } else if let Some(rest) = first("UNPIN", "SNAPSHOT") {
             (Ask::Unpin, rest)
         } else {
-            (Ask::Restore(none), first("RESTORE", "TABLE")?)
+            return UndoStatement::parse(sql).map(|parsed| parsed.map(Kind::Undo).map(Self));
         };
         Some(Self::rest(ask, rest).map_err(|why| Error::invalid(format!("write {}: {why}", ask.form()))))
     }
 
     fn rest(ask: Ask, rest: &str) -> Result<Self, String> {
         let mut parser = Parser::new(&GenericDialect {}).try_with_sql(rest).map_err(|e| e.to_string())?;
-        let table = |parser: &mut Parser<'_>| parser.parse_object_name(false).map_err(|e| e.to_string());
         let (ask, table) = match ask {
             Ask::Create | Ask::Unpin => {
                 word(&mut parser, "OF")?;
@@ -93,30 +82,45 @@ impl SnapshotStatement {
                 word(&mut parser, "OF")?;
                 (Ask::Pin(id), table(&mut parser)?)
             }
-            Ask::Restore(_) => {
-                let table = table(&mut parser)?;
-                word(&mut parser, "FROM")?;
-                word(&mut parser, "SNAPSHOT")?;
-                (Ask::Restore(id(&mut parser)?), table)
-            }
         };
-        while parser.consume_token(&Token::SemiColon) {}
-        match parser.peek_token().token {
-            Token::EOF => Ok(Self { table, ask }),
-            other => Err(format!("{other} is too much")),
-        }
+        end(&mut parser).map(|()| Self(Kind::Snapshot(ask, table)))
+    }
+
+    /// A `DROP` with `PURGE`.
+    pub(super) fn drop_and_purge(drop: CatalogStatement) -> Self {
+        Self(Kind::Undo(UndoStatement::DropAndPurge(drop)))
     }
 
     /// The same, with the schema in the name of its table.
     pub(super) fn qualified(mut self, names: &Names<'_>) -> Result<Self> {
-        names.existing(&mut self.table)?;
+        match &mut self.0 {
+            Kind::Snapshot(_, table) => names.existing(table)?,
+            Kind::Undo(statement) => statement.qualify(names)?,
+        }
         Ok(self)
     }
 
     /// How it begins.
     #[must_use]
     pub fn name(&self) -> &'static str {
-        self.ask.name()
+        match &self.0 {
+            Kind::Snapshot(ask, _) => ask.name(),
+            Kind::Undo(statement) => statement.name(),
+        }
+    }
+
+    /// `of_drop` says what a `DROP` needs.
+    pub(crate) fn needs(&self, of_drop: fn(&CatalogStatement) -> Result<Vec<Need>>) -> Result<Vec<Need>> {
+        match &self.0 {
+            // Snapshots are filed under a table's name, and include those of former tables of that name.
+            Kind::Snapshot(ask, _) => Ok(vec![Need::Role(Role::Write, ask.name())]),
+            Kind::Undo(statement) => statement.needs(of_drop),
+        }
+    }
+
+    /// Whether the audit log has it as DDL.
+    pub(crate) fn is_ddl(&self) -> bool {
+        !matches!(self.0, Kind::Snapshot(..) | Kind::Undo(UndoStatement::Restore { .. }))
     }
 
     /// Does it, and answers how many rows the snapshot has that it is about.
@@ -124,9 +128,13 @@ impl SnapshotStatement {
     /// # Errors
     /// As the methods of [`Publisher`](crate::snapshot::Publisher), and those of a write.
     pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
-        let name = &object_name(&self.table)?;
+        let (ask, table) = match &self.0 {
+            Kind::Snapshot(ask, table) => (*ask, table),
+            Kind::Undo(statement) => return Box::pin(statement.run(engine, caller)).await,
+        };
+        let name = &object_name(table)?;
         let publisher = engine.publisher();
-        match self.ask {
+        match ask {
             Ask::Create => publisher.snapshot(name).await.map(|made| made.snapshot.rows),
             Ask::Pin(id) => crate::datasets::pinning::choose(engine, name, Some(id))
                 .await
@@ -134,12 +142,11 @@ impl SnapshotStatement {
             Ask::Unpin => crate::datasets::pinning::choose(engine, name, None)
                 .await
                 .map(|head| head.newest().map_or(0, |entry| entry.rows)),
-            Ask::Restore(id) => Box::pin(restore(engine, name, id, caller)).await,
         }
     }
 }
 
-fn word(parser: &mut Parser<'_>, wanted: &str) -> Result<(), String> {
+pub(super) fn word(parser: &mut Parser<'_>, wanted: &str) -> Result<(), String> {
     match parser.next_token().token {
         Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted) => Ok(()),
         Token::EOF => Err(format!("{wanted} is missing")),
@@ -147,105 +154,23 @@ fn word(parser: &mut Parser<'_>, wanted: &str) -> Result<(), String> {
     }
 }
 
-fn id(parser: &mut Parser<'_>) -> Result<Uuid, String> {
+pub(super) fn id(parser: &mut Parser<'_>) -> Result<Uuid, String> {
     match parser.next_token().token {
         Token::SingleQuotedString(text) => snapshot_id(&text).map_err(|error| error.message),
         other => Err(format!("the id of a snapshot in quotes is needed, not {other}")),
     }
 }
 
-/// The id of a snapshot.
-///
-/// # Errors
-/// `Invalid` for what is none.
-pub(crate) fn snapshot_id(text: &str) -> Result<Uuid> {
-    Uuid::parse_str(text)
-        .map_err(|_| Error::invalid(format!("{text:?} is no id of a snapshot; system.snapshots lists those that are")))
+pub(super) fn table(parser: &mut Parser<'_>) -> Result<ObjectName, String> {
+    parser.parse_object_name(false).map_err(|e| e.to_string())
 }
 
-/// Puts the rows of a listed snapshot in the place of those that a table has, by one commit. Answers how many they are.
-///
-/// # Errors
-/// `NotFound`; `Invalid` where the table has other columns; as [`Contents::open`], and those of a write.
-pub(crate) async fn restore(engine: &QueryEngine, name: &TableName, id: Uuid, caller: &Caller) -> Result<u64> {
-    let restored = engine.write_attempts(|state, attempt| async move {
-        let table = existing(&state, name)?;
-        check_stores_rows(&table)?;
-        if table.is_published_elsewhere() {
-            return Err(read_only(&table).into());
-        }
-        let contents = engine.publisher().contents(&state, &table, id).await?;
-        let plan = fitted(&contents, &table, &[])?;
-        engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
-    });
-    match restored.await {
-        Ok(rows) => Ok(rows),
-        Err(error) => Err(engine
-            .publisher()
-            .suspect(name, error)
-            .await
-            .context(&format!("restoring table {name} from snapshot {id}"))),
+pub(super) fn end(parser: &mut Parser<'_>) -> Result<(), String> {
+    while parser.consume_token(&Token::SemiColon) {}
+    match parser.peek_token().token {
+        Token::EOF => Ok(()),
+        other => Err(format!("{other} is too much")),
     }
-}
-
-/// The rows of a snapshot with the columns of a table. Columns that were added since are NULL; those that were dropped or
-/// renamed since would be lost without a word, so they are an error, unless that is among the `changes` to be followed.
-pub(crate) fn fitted(contents: &Contents, table: &Table, changes: &[&ColumnChange]) -> Result<LogicalPlan> {
-    let mut named: BTreeMap<&String, _> = contents.schema.fields().iter().map(|field| (field.name(), field)).collect();
-    for change in changes {
-        match change {
-            ColumnChange::Drop { name } => drop(named.remove(name)),
-            ColumnChange::Rename { name, to } => {
-                if let Some(field) = named.remove(name) {
-                    named.insert(to, field);
-                }
-            }
-            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
-        }
-    }
-    let columns = &table.schema.0;
-    let odd = |what: String| Error::invalid(format!("{what}; nothing was changed"));
-    if let Some((_, gone)) = named.iter().find(|(name, _)| columns.index_of(name).is_err()) {
-        return Err(odd(format!(
-            "the snapshot has a column {} that table {} does not have any more; give it that name again if it was \
-             renamed, or else add one of type {} first",
-            gone.name(),
-            table.name,
-            gone.data_type()
-        )));
-    }
-    let wanted = columns.fields().iter().map(|field| {
-        let value = match named.get(field.name()) {
-            Some(stored) if stored.data_type() == field.data_type() => column(stored.name()),
-            Some(stored) if alter::widens(stored.data_type(), field.data_type()) => {
-                cast(column(stored.name()), field.data_type().clone())
-            }
-            Some(stored) => {
-                return Err(odd(format!(
-                    "column {} is {} in the snapshot and {} in table {}",
-                    field.name(),
-                    stored.data_type(),
-                    field.data_type(),
-                    table.name
-                )));
-            }
-            None if field.is_nullable() => lit(ScalarValue::try_new_null(field.data_type())?),
-            None => {
-                return Err(odd(format!("the snapshot has no column {}, which takes no NULL", field.name())));
-            }
-        };
-        Ok(value.alias(field.name()))
-    });
-    let wanted = wanted.collect::<Result<Vec<_>>>()?;
-    let rows = provider_as_source(Arc::clone(&contents.rows) as _);
-    Ok(LogicalPlanBuilder::scan(SOURCE, rows, None)?.project(wanted)?.build()?)
-}
-
-/// What the snapshot is called in a plan.
-const SOURCE: &str = "snapshot";
-
-fn column(name: &str) -> Expr {
-    Expr::Column(Column::new(Some(SOURCE), name))
 }
 
 #[cfg(test)]
@@ -260,11 +185,13 @@ mod tests {
             ("create snapshot of t".to_owned(), Ask::Create, "t"),
             (format!("PIN  SNAPSHOT '{id}'\n OF \"A\".t ;"), Ask::Pin(uuid), "\"A\".t"),
             (" unpin snapshot of public.t".to_owned(), Ask::Unpin, "public.t"),
-            (format!("Restore Table t From Snapshot '{id}';"), Ask::Restore(uuid), "t"),
         ] {
             let parsed = SnapshotStatement::parse(&sql).unwrap().unwrap();
-            assert_eq!((parsed.ask, parsed.table.to_string().as_str()), (ask, table), "{sql}");
+            let Kind::Snapshot(asked, name) = parsed.0 else { panic!("{sql}") };
+            assert_eq!((asked, name.to_string().as_str()), (ask, table), "{sql}");
         }
+        let restore = SnapshotStatement::parse(&format!("Restore Table t From Snapshot '{id}';"));
+        assert_eq!(restore.unwrap().unwrap().name(), "RESTORE TABLE");
         for (sql, what) in [
             ("CREATE SNAPSHOT t", "OF is missing before t"),
             ("CREATE SNAPSHOT OF t, u", "is too much"),

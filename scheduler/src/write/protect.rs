@@ -88,6 +88,15 @@ impl Writer {
         Ok(finish_all(replicating).await?.into_iter().collect())
     }
 
+    /// The same, beginning every journal anew that it writes to.
+    pub(crate) fn renewing_checkpoints(&self) -> Self {
+        Self { renews_checkpoints: true, ..self.clone() }
+    }
+
+    pub(super) fn needs_checkpoint(&self, partition: &Partition, location: &SnapshotLocation) -> bool {
+        self.renews_checkpoints || partition.journal_at(location).is_none()
+    }
+
     async fn upload(
         &self,
         calls: &Calls,
@@ -104,7 +113,7 @@ impl Writer {
             epoch: partition.epoch,
             location: serde_json::to_string(location).map_err(|e| Error::internal(e.to_string()))?,
             folder: names::journal(&state.cluster_id, partition.id),
-            least_version: if partition.journal_at(location).is_some() { 0 } else { partition.version },
+            least_version: if self.needs_checkpoint(partition, location) { partition.version } else { 0 },
         };
         let mut client = self.client(&primary.url)?;
         let call =

@@ -12,6 +12,8 @@ mod reference;
 pub mod snapshots;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod undo;
 mod values;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -24,6 +26,7 @@ use self::{
         COMPACTION, CREATION, DEFAULT_RETENTION, MAX_SHRINK, MIN_KEEP, MODE, ON_FAILURE, OnFailure, RETENTION,
         SnapshotMode, THRESHOLD, TRIGGER, TriggerKind,
     },
+    undo::UNDO_RETENTION,
     values::{
         Checked, Choice, Columns, Custom,
         Number::{AtLeast, AtMost},
@@ -146,6 +149,10 @@ table_options! {
     /// where a write is before it is acknowledged
     durability: Option<Durability> = None, "[depends on the table](tables.md#replicas-and-durability)";
     DURABILITY, General, Allowed, Custom("`local`, `replicated`, `object_store`", Durability::parse);
+
+    /// how long a drop or a write can be [undone](undo.md#retention)
+    undo_retention: Option<Duration> = None, "the cluster's: `1d` with an object store, else 0";
+    UNDO_RETENTION, General, Allowed, Custom("a duration up to `90d`", undo::parse_retention);
 
     /// if a dataset's source repeats a primary key, the row with the latest time wins. SQL writes, such as `INSERT`, ignore it:
     /// the last row written wins, so it decides nothing in a table created by SQL

@@ -233,7 +233,16 @@ fn encode_snapshot(scan: &SnapshotScanExec) -> Result<Vec<u8>> {
         streams: scan.streams() as u64,
         parts: source.parts.iter().map(part).collect(),
     };
-    Ok(node.encode_to_vec())
+    let journals = source.parts.iter().filter_map(|part| scan.journal(part)).collect();
+    Ok([node.encode_to_vec(), ScanJournals { journals }.encode_to_vec()].concat())
+}
+
+/// A further field of [`v1::SnapshotScanNode`], whose released struct cannot grow.
+#[derive(Clone, PartialEq, prost::Message)]
+struct ScanJournals {
+    /// None, or one for each part.
+    #[prost(message, repeated, tag = "100")]
+    journals: Vec<v1::PartitionSnapshot>,
 }
 
 fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
@@ -261,7 +270,10 @@ fn decode_snapshot(bytes: &[u8]) -> Result<Arc<dyn ExecutionPlan>> {
         parts: Vec::new(),
     };
     let (projection, streams) = (to_usize(&node.projection)?, to_usize(&[node.streams])?[0]);
-    Ok(Arc::new(SnapshotScanExec::try_new(Arc::new(source), Some(projection), streams)?.variant_of(parts)))
+    let journals = ScanJournals::decode(bytes).map_err(malformed)?.journals;
+    let journals = Arc::new(parts.iter().map(|part| part.partition).zip(journals).collect());
+    let scan = SnapshotScanExec::try_new(Arc::new(source), Some(projection), streams)?;
+    Ok(Arc::new(scan.with_journals(journals).variant_of(parts)))
 }
 
 fn encode_write(write: &PartitionWriteExec) -> Vec<u8> {

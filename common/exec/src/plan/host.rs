@@ -134,6 +134,20 @@ pub trait ScanHost: Debug + Send + Sync {
     /// `Exhausted` where there is no room on the disk. They may come with the rows.
     async fn read_snapshot(&self, request: StoredScan, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream>;
 
+    /// The same for a partition at the end of a journal, which says where it is.
+    ///
+    /// # Errors
+    /// Those of [`read_snapshot`](Self::read_snapshot).
+    #[doc(hidden)]
+    async fn read_journal(
+        &self,
+        request: StoredScan,
+        _journal: ancho_proto::v1::PartitionSnapshot,
+        _context: Arc<TaskContext>,
+    ) -> Result<SendableRecordBatchStream> {
+        Err(Error::unsupported(format!("table {}: this host reads no journals", request.table)))
+    }
+
     /// Where it keeps the rows of small tables, if it does.
     fn small_tables(&self) -> Option<&SmallTableCache> {
         None

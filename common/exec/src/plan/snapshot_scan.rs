@@ -4,11 +4,13 @@
 //! task; only those travel. What is read of a partition is installed on the executor's disk first, so that nothing of it comes
 //! out before all of it was checked.
 use std::{
+    collections::BTreeMap,
     fmt::{self, Formatter},
     sync::Arc,
 };
 
 use ancho_core::{error::Error, ids::PartitionId, snapshot::StoredObject};
+use ancho_proto::v1::PartitionSnapshot;
 use arrow::{
     array::{RecordBatch, RecordBatchOptions},
     datatypes::SchemaRef,
@@ -58,10 +60,15 @@ pub struct SnapshotSource {
     pub parts: Vec<SnapshotPart>,
 }
 
+/// The journals that lead to the parts of a scan, if these are in no snapshot.
+#[doc(hidden)]
+pub type Journals = Arc<BTreeMap<PartitionId, PartitionSnapshot>>;
+
 /// See the module.
 #[derive(Debug, Clone)]
 pub struct SnapshotScanExec {
     source: Arc<SnapshotSource>,
+    journals: Journals,
     projection: Vec<usize>,
     streams: usize,
     /// It is what one task reads.
@@ -85,7 +92,19 @@ impl SnapshotScanExec {
             EmissionType::Incremental,
             Boundedness::Bounded,
         ));
-        Ok(Self { source, projection, streams, variant: false, properties, metrics: ExecutionPlanMetricsSet::new() })
+        let (journals, metrics) = (Journals::default(), ExecutionPlanMetricsSet::new());
+        Ok(Self { source, journals, projection, streams, variant: false, properties, metrics })
+    }
+
+    /// The same, reading the parts from their journals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_journals(self, journals: Journals) -> Self {
+        Self { journals, ..self }
+    }
+
+    pub(crate) fn journal(&self, part: &SnapshotPart) -> Option<PartitionSnapshot> {
+        self.journals.get(&part.partition).cloned()
     }
 
     /// What one task is to read; to be planned and sent as such.
@@ -191,13 +210,19 @@ impl ExecutionPlan for SnapshotScanExec {
                 self.source.table
             ))
         })?;
-        let mine = self.source.parts.iter().skip(stream).step_by(self.streams).map(|part| self.request(part));
+        let mine = self.source.parts.iter().skip(stream).step_by(self.streams);
+        let mine = mine.map(|part| (self.request(part), self.journal(part)));
         let baseline = BaselineMetrics::new(&self.metrics, stream);
         let schema = self.schema();
         let rows = futures::stream::iter(mine.collect::<Vec<_>>())
-            .then(move |request| {
+            .then(move |(request, journal)| {
                 let (host, context) = (Arc::clone(&host), Arc::clone(&context));
-                async move { Ok::<_, DataFusionError>(host.read_snapshot(request, context).await?) }
+                async move {
+                    Ok::<_, DataFusionError>(match journal {
+                        Some(journal) => host.read_journal(request, journal, context).await?,
+                        None => host.read_snapshot(request, context).await?,
+                    })
+                }
             })
             .try_flatten();
         let declared = Arc::clone(&schema);

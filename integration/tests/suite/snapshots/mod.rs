@@ -12,6 +12,7 @@ mod publishing;
 mod restoring;
 mod successor;
 mod taken_over;
+mod undo;
 
 use std::{collections::BTreeMap, fmt::Debug, fs, path::Path, process::Command, time::Duration};
 
@@ -129,7 +130,11 @@ fn files(dir: &Path) -> anyhow::Result<BTreeMap<String, u64>> {
                 open.push(entry.path());
             } else {
                 let name = entry.path().strip_prefix(dir)?.display().to_string();
-                found.insert(name, entry.metadata()?.len());
+                match entry.metadata() {
+                    // A running node has renamed or removed it since the listing.
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                    metadata => found.extend([(name, metadata?.len())]),
+                }
             }
         }
     }

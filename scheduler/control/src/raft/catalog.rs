@@ -94,15 +94,18 @@ impl Need {
             Command::CreateTable(_)
             | Command::ChangeObjects(_)
             | Command::DropTable { .. }
+            | Command::Undo(_)
             | Command::RenameTable { .. }
             | Command::AlterColumns { .. }
             | Command::AlterConstraints(_)
+            | Command::AlterGeneration(_)
             | Command::SetParams { .. }
             | Command::AwaitDataset { .. }
             | Command::Subscribe { .. }
             | Command::DiscardPending { .. }
             | Command::Users(_)
             | Command::Grants(_)
+            | Command::GrantReadFiles { .. }
             | Command::AcceptLoss { .. }
             | Command::TakeSnapshotLease { .. }
             | Command::RecordSnapshot { .. } => Self::BestEffort,

@@ -35,7 +35,8 @@ mod recovery;
 mod relevance;
 pub mod scale;
 mod session;
-mod stored;
+#[doc(hidden)]
+pub mod stored;
 pub mod wait;
 
 #[cfg(test)]

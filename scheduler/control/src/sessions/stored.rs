@@ -2,7 +2,7 @@
 use ancho_core::snapshot::{SnapshotLocation, StoredObject, names, policy::OnFailure};
 use ancho_proto::v1;
 
-use crate::state::{Checkpoint, ClusterState, JournalEntry, Partition, Table};
+use crate::state::{Checkpoint, ClusterState, Journal, JournalEntry, Partition, Table};
 
 /// The journal, or else the newest snapshot. Entries and fallbacks are told only to one who `replays`.
 ///
@@ -40,6 +40,13 @@ pub(super) fn stored(
         newest.fallbacks = snapshot.into_iter().chain(former).filter_map(led_on).collect();
     }
     Some(newest)
+}
+
+/// What an executor replays to read a partition at the end of a journal.
+#[must_use]
+pub fn replayed(journal: &Journal, folder: &str) -> v1::PartitionSnapshot {
+    let start = start(&journal.location, folder, journal.checkpoint.version, &journal.checkpoint.manifest);
+    v1::PartitionSnapshot { journaled: true, journal: journal.entries.iter().map(entry).collect(), ..start }
 }
 
 fn start(location: &SnapshotLocation, folder: &str, version: u64, manifest: &StoredObject) -> v1::PartitionSnapshot {

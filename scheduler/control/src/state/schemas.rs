@@ -238,7 +238,7 @@ impl ClusterState {
             self.remove_view(view);
         }
         for table in tables {
-            self.remove_table(table.id);
+            self.retire_table(table.id);
         }
         self.objects_mut().schemas.retain(|name, _| !names.contains(name));
         Ok(())

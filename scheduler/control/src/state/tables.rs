@@ -177,6 +177,7 @@ impl ClusterState {
     pub(super) fn existing_table(&self, id: TableId) -> Result<&Arc<Table>, Error> {
         self.tables
             .get(&id)
+            .filter(|table| !table.is_dropped())
             .ok_or_else(|| Error::not_found(format!("table with id {id} does not exist; it was dropped or replaced")))
     }
 
@@ -238,7 +239,7 @@ impl ClusterState {
             if new.loading {
                 replaces = Some(id);
             } else {
-                self.remove_table(id);
+                self.retire_table(id);
             }
         }
         if connects && !new.loading {
@@ -266,6 +267,7 @@ impl ClusterState {
             partitions: Partitions::new(),
             columns,
         };
+        self.begin_sequences(&table);
         for partition in new.partitions {
             self.add_partition(&mut table, partition);
         }
@@ -285,7 +287,7 @@ impl ClusterState {
         }
         match self.table(name).map(|t| t.id) {
             Some(id) => {
-                self.remove_table(id);
+                self.retire_table(id);
                 self.abandon_copies(id);
                 Ok(Outcome::Dropped { existed: true })
             }
@@ -463,7 +465,7 @@ impl ClusterState {
         // What a snapshot has of it is of another past than the new one's.
         self.snapshots.distrust(id);
         // Without its outbox, a dataset would keep rows that its source never gets.
-        self.positions.remove(&table.name.outbox_owner().unwrap_or(table.id));
+        self.forget_source_position(table.name.outbox_owner().unwrap_or(table.id));
         self.tables.insert(table.id, table);
         self.moves.remove(&id);
         self.forget_loaded(id);

@@ -8,7 +8,7 @@ use ancho_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{apply::Applied, cluster::ClusterState, command::Outcome};
+use super::{apply::Applied, cluster::ClusterState, command::Outcome, file_readers::FileReaders};
 
 /// Most users of a cluster.
 pub const MAX_USERS: usize = 10_000;
@@ -54,17 +54,20 @@ pub(crate) struct Accounts {
     users: Arc<BTreeMap<String, User>>,
     /// By the key's SHA-256 digest.
     keys: Arc<BTreeMap<String, ApiKey>>,
+    #[serde(default, skip_serializing_if = "FileReaders::is_default")]
+    pub(super) file_readers: FileReaders,
 }
 
 impl Accounts {
     /// Without keys, and without other users than this one.
     pub(super) fn only(&self, name: Option<&str>) -> Self {
         let user = name.and_then(|name| Some((name.to_owned(), self.users.get(name)?.clone())));
-        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default() }
+        let file_readers = self.file_readers.only(name);
+        Self { users: Arc::new(user.into_iter().collect()), keys: Arc::default(), file_readers }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.keys.is_empty()
+        self.users.is_empty() && self.keys.is_empty() && self.file_readers.is_default()
     }
 }
 
@@ -284,6 +287,8 @@ impl ClusterState {
         Arc::make_mut(&mut self.accounts.keys).retain(|_, key| key.user != name);
         Arc::make_mut(&mut self.tokens.revoked).remove(name);
         self.forget_grants(name);
+        self.accounts.file_readers.remove(name);
+        self.forget_user_in_dropped(name);
         Ok(Outcome::Dropped { existed: true })
     }
 

@@ -5,10 +5,7 @@ use ancho_common::{
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_sql::{
-    ast::file_calls::{self, FileCall, STAND_IN, stand_in},
-    passes,
-};
+use ancho_sql::ast::file_calls::{self, FileCall, STAND_IN, stand_in};
 use datafusion::{
     catalog::{TableFunctionArgs, TableFunctionImpl},
     common::TableReference,
@@ -24,7 +21,7 @@ use datafusion::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{columns, keys, time_zone, views};
+use super::{columns, keys, time_travel, time_zone, views};
 
 /// Opens the files of a call. The scheduler implements it, so that the planner knows no connector.
 pub trait FileOpener: std::fmt::Debug + Send + Sync {
@@ -65,7 +62,7 @@ impl FileTables {
     }
 }
 
-/// As [`passes::plan`], after opening the files and planning the views that the statement reads.
+/// As [`ancho_sql::passes::plan`], after opening the files and planning the views that the statement reads.
 ///
 /// # Errors
 /// The statement is wrong, or its files cannot be opened.
@@ -95,7 +92,7 @@ pub(super) async fn plan_tagged(session: &SessionState, mut statement: Statement
         true => None,
         false => Some(Box::pin(with_tables(session, calls, tag)).await?),
     };
-    passes::plan(with_files.as_deref().unwrap_or(session), statement).await
+    time_travel::plan(with_files.as_deref().unwrap_or(session), statement).await
 }
 
 /// The session with the stand-ins of the calls.

@@ -24,9 +24,10 @@ use futures::future::BoxFuture;
 use super::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, SYSTEM_SCHEMA, rows_schema, system};
 
 /// System tables that are computed from the part of the state that the user may see.
-const OF_STATE: [&str; 12] = [
+const OF_STATE: [&str; 13] = [
     "clustering_advice",
     "comments",
+    "dropped_tables",
     "executors",
     "grants",
     "leases",
@@ -107,6 +108,12 @@ impl Guard {
     /// For table functions, which reach tables without the catalog.
     pub(super) fn check_function(session: &dyn Session, name: &TableName) -> CommonResult<()> {
         session.config().get_extension::<Self>().map_or(Ok(()), |guard| guard.check_read(name))
+    }
+
+    /// Grants on a name do not reach a former table of that name, also not through a view.
+    pub(super) fn check_predecessor(session: &dyn Session, name: &TableName) -> CommonResult<()> {
+        let guard = session.config().get_extension::<Self>();
+        guard.map_or(Ok(()), |guard| guard.access.require_role(Role::Read, &format!("a former table called {name}")))
     }
 
     fn check_read(&self, name: &TableName) -> CommonResult<()> {

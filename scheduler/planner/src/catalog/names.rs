@@ -9,7 +9,7 @@ use ancho_common::{
     walk::Walk,
 };
 use ancho_control::state::{ClusterState, TEMPORARY_SCHEMA, TableName, View, is_temporary_schema};
-use ancho_sql::parse::as_of::{AT_TIME, AT_VERSION};
+use ancho_sql::parse::as_of;
 use datafusion::{
     common::TableReference,
     logical_expr::sqlparser::ast::{
@@ -288,7 +288,7 @@ impl Qualify<'_, '_> {
 
     /// The functions behind `AS OF` take the name of the table as a string.
     fn time_travel(&mut self, function: &ObjectName, arguments: &mut [FunctionArg]) -> Result<()> {
-        if unqualified(function).is_some_and(|name| name == AT_VERSION || name == AT_TIME)
+        if unqualified(function).is_some_and(|name| as_of::FUNCTIONS.contains(&name.as_str()))
             && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(value)))) = arguments.first_mut()
             && let Value::SingleQuotedString(text) = &mut value.value
         {

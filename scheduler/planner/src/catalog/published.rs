@@ -2,15 +2,15 @@
 use std::{future::ready, pin::Pin, sync::Arc};
 
 use ancho_common::plan::{
-    snapshot_scan::{SnapshotScanExec, SnapshotSource},
+    snapshot_scan::{Journals, SnapshotScanExec, SnapshotSource},
     stable_scan::StableScanExec,
 };
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     catalog::Session,
-    datasource::{TableProvider, TableType},
+    datasource::{TableProvider, TableType, source_as_provider},
     error::Result,
-    logical_expr::Expr,
+    logical_expr::{Expr, TableScan},
     physical_plan::ExecutionPlan,
 };
 
@@ -20,13 +20,26 @@ use crate::distribute::topology::Topology;
 #[derive(Debug)]
 pub struct PublishedTable {
     source: Arc<SnapshotSource>,
+    journals: Journals,
+}
+
+/// Whether a scan reads one.
+pub(crate) fn is_scan(scan: &TableScan) -> bool {
+    source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<PublishedTable>())
 }
 
 impl PublishedTable {
     /// Of what is to be read.
     #[must_use]
     pub fn new(source: SnapshotSource) -> Self {
-        Self { source: Arc::new(source) }
+        Self::of_journals(source, Journals::default())
+    }
+
+    /// Of parts that are read from their journals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_journals(source: SnapshotSource, journals: Journals) -> Self {
+        Self { source: Arc::new(source), journals }
     }
 
     /// One of its partitions alone.
@@ -34,7 +47,7 @@ impl PublishedTable {
     pub fn only(&self, partition: ancho_common::ids::PartitionId) -> Self {
         let mut source = SnapshotSource::clone(&self.source);
         source.parts.retain(|part| part.partition == partition);
-        Self::new(source)
+        Self::of_journals(source, Arc::clone(&self.journals))
     }
 
     fn plan_scan(&self, session: &dyn Session, projection: Option<&Vec<usize>>) -> Result<Arc<dyn ExecutionPlan>> {
@@ -43,10 +56,15 @@ impl PublishedTable {
             // Only executors can read a snapshot.
             let others = topology.of_other_releases();
             if !others.is_empty() && others.len() == topology.state.live_executors().count() {
+                if !self.journals.is_empty() {
+                    let text = "reading a journal needs an executor of this scheduler's release; finish the upgrade";
+                    return Err(ancho_common::error::Error::unsupported(text).into());
+                }
                 return Ok(Arc::new(StableScanExec::of_snapshot(&self.source, projection, &others, streams)?));
             }
         }
-        Ok(Arc::new(SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams)?))
+        let scan = SnapshotScanExec::try_new(Arc::clone(&self.source), projection.cloned(), streams)?;
+        Ok(Arc::new(scan.with_journals(Arc::clone(&self.journals))))
     }
 }
 

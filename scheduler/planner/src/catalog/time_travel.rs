@@ -1,23 +1,39 @@
-//! Tables as they were: the table functions behind `FOR VERSION AS OF` and `FOR TIMESTAMP AS OF`.
-use std::{sync::Arc, time::Duration};
+//! Tables as they were: the table functions behind `FOR VERSION`, `FOR TIMESTAMP` and `FOR SNAPSHOT AS OF`.
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use ancho_common::{
     clock::now_ms,
-    error::{Error, Result},
+    dialect::folded,
+    error::{Error, ErrorKind, Result},
     plan::host::VERSION_RETENTION,
+    walk::Walk,
 };
-use ancho_control::state::Partition;
-use ancho_sql::parse::as_of::{AT_TIME, AT_VERSION};
+use ancho_control::state::{ClusterState, Partition, Table, TableName, undo::Point};
+use ancho_sql::{
+    parse::as_of::{AT_SNAPSHOT, AT_TIME, AT_VERSION, FUNCTIONS},
+    passes,
+};
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
-    catalog::{TableFunctionArgs, TableFunctionImpl},
+    catalog::{Session, TableFunctionArgs, TableFunctionImpl},
     common::{ScalarValue, TableReference},
     datasource::TableProvider,
     error::Result as DfResult,
-    logical_expr::Expr,
+    execution::SessionState,
+    logical_expr::{
+        Expr, LogicalPlan,
+        sqlparser::ast::{ObjectNamePart, TableFactor, Visitor},
+    },
+    sql::parser::Statement,
 };
 
-use super::{guard::Guard, scope::Scope, table::AnchoTable, table_name, time_zone};
+use super::{
+    guard::Guard,
+    past::{Lookup, Past, PastTables},
+    scope::Scope,
+    table::AnchoTable,
+    table_name, time_zone,
+};
 use crate::distribute::topology::Topology;
 
 /// Owners may count the time since a version was superseded a little faster.
@@ -42,54 +58,184 @@ impl TimeTravel {
         }
     }
 
-    fn table(self, args: &TableFunctionArgs<'_, '_>) -> Result<Arc<dyn TableProvider>> {
-        let [Expr::Literal(name, _), wanted] = args.exprs() else {
-            return Err(Error::invalid(format!("{} takes the name of a table and what to go back to", self.name())));
-        };
-        let name = match name.try_as_str().flatten() {
-            Some(name) => table_name(&TableReference::from(name))?,
-            None => return Err(Error::invalid(format!("{} takes the name of a table as a text", self.name()))),
-        };
-        Guard::check_function(args.session(), &name)?;
-        let topology = args.session().config().get_extension::<Topology>();
-        let topology =
-            topology.ok_or_else(|| Error::internal(format!("{} is planned outside a query", self.name())))?;
-        let scope = args.session().config().get_extension::<Scope>().unwrap_or_default();
-        if scope.sees(&name.schema) && topology.state.view(&name).is_some() {
-            return Err(Error::unsupported(format!("{name} is a view, and views have no versions; query its tables")));
-        }
-        let table = topology.state.table(&name).filter(|_| scope.sees(&name.schema));
-        let table = table.ok_or_else(|| Error::not_found(format!("table {name} does not exist")))?;
-        if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {
-            return Err(Error::unsupported(format!(
-                "this transaction has changed table {name}, so its former versions can only be read in another one"
-            )));
-        }
-        let version = match self {
-            Self::Version => whole_number(wanted)?,
-            Self::Time => topology.state.table_version_at(table, millis(wanted, scope.time_zone.clone())?)?,
-        };
-        let former = topology.state.table_as_of(table, version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
-        let joined_at =
-            |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
-        if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {
-            return Err(Error::not_found(format!(
-                "version {version} of table {name} is not kept: partition {} has changed hands since; read a later one",
-                moved.id
-            )));
-        }
-        let former = Arc::new(AnchoTable::new(Arc::new(former)));
-        match &scope.time_zone {
-            Some(zone) => Ok(time_zone::localized(former, TableReference::bare(format!("{name}@{version}")), zone)?),
-            None => Ok(former),
-        }
+    /// The moment that a constant argument means in a session.
+    ///
+    /// # Errors
+    /// `Invalid` if it is no version, or no time.
+    #[doc(hidden)]
+    pub fn moment(self, session: &dyn Session, argument: &Expr) -> Result<Moment> {
+        Ok(Moment::Point(match self {
+            Self::Version => Point::Version(whole_number(argument)?),
+            Self::Time => Point::Time(millis(argument, scope_of(session).time_zone.clone())?),
+        }))
     }
 }
 
 impl TableFunctionImpl for TimeTravel {
     fn call_with_args(&self, args: TableFunctionArgs<'_, '_>) -> DfResult<Arc<dyn TableProvider>> {
-        Ok(self.table(&args)?)
+        Ok(call(self.name(), &args, &|argument| self.moment(args.session(), argument))?)
     }
+}
+
+/// The function that reads a snapshot.
+#[derive(Debug)]
+pub(crate) struct AtSnapshot;
+
+impl TableFunctionImpl for AtSnapshot {
+    fn call_with_args(&self, args: TableFunctionArgs<'_, '_>) -> DfResult<Arc<dyn TableProvider>> {
+        Ok(call(AT_SNAPSHOT, &args, &|id| Ok(Moment::Snapshot(literal(id, "the ID of a snapshot")?.to_string())))?)
+    }
+}
+
+/// What to go back to.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Moment {
+    /// A version or a time.
+    Point(Point),
+    /// A snapshot, by its ID.
+    Snapshot(String),
+}
+
+/// As [`passes::plan`], looking up in the object store what these functions need.
+pub(super) async fn plan(session: &SessionState, statement: Statement) -> Result<LogicalPlan> {
+    if !matches!(&statement, Statement::Statement(sql) if sql.walk(&mut FindCall).is_break()) {
+        return passes::plan(session, statement).await;
+    }
+    loop {
+        let planned = Box::pin(passes::plan(session, statement.clone())).await;
+        if !PastTables::fetch(session).await {
+            return planned;
+        }
+    }
+}
+
+/// A table at a moment, if the session's user may read it.
+///
+/// # Errors
+/// `NotFound` if it is not kept; `PermissionDenied`; those of the store.
+#[doc(hidden)]
+pub async fn open(session: &SessionState, name: &TableName, moment: &Moment) -> Result<Past> {
+    loop {
+        let found = find(session, name, moment);
+        if !PastTables::fetch(session).await {
+            return found;
+        }
+    }
+}
+
+struct FindCall;
+
+impl Visitor for FindCall {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { name, args: Some(_), .. } | TableFactor::Function { name, .. } = factor
+            && let [ObjectNamePart::Identifier(function)] = name.0.as_slice()
+            && FUNCTIONS.contains(&folded(function).as_str())
+        {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn scope_of(session: &dyn Session) -> Arc<Scope> {
+    session.config().get_extension::<Scope>().unwrap_or_default()
+}
+
+fn call(
+    function: &str,
+    args: &TableFunctionArgs<'_, '_>,
+    moment: &dyn Fn(&Expr) -> Result<Moment>,
+) -> Result<Arc<dyn TableProvider>> {
+    let [Expr::Literal(name, _), wanted] = args.exprs() else {
+        return Err(Error::invalid(format!("{function} takes the name of a table and what to go back to")));
+    };
+    let name = match name.try_as_str().flatten() {
+        Some(name) => table_name(&TableReference::from(name))?,
+        None => return Err(Error::invalid(format!("{function} takes the name of a table as a text"))),
+    };
+    let moment = moment(wanted)?;
+    let past = find(args.session(), &name, &moment)?;
+    let Some(zone) = scope_of(args.session()).time_zone.clone() else { return Ok(past.rows) };
+    let label = match moment {
+        Moment::Snapshot(id) => id,
+        Moment::Point(_) => format!("{}.{}", past.table.map_or(0, |table| table.id.0), past.version),
+    };
+    Ok(time_zone::localized(past.rows, TableReference::bare(format!("{name}@{label}")), &zone)?)
+}
+
+fn find(session: &dyn Session, name: &TableName, moment: &Moment) -> Result<Past> {
+    Guard::check_function(session, name)?;
+    let topology = session.config().get_extension::<Topology>();
+    let topology = topology.ok_or_else(|| Error::internal("AS OF is planned outside a query"))?;
+    let missing = || Error::not_found(format!("table {name} does not exist"));
+    if !scope_of(session).sees(&name.schema) {
+        return Err(missing());
+    }
+    let state: &ClusterState = &topology.state;
+    if state.view(name).is_some() {
+        return Err(Error::unsupported(format!("{name} is a view, and views have no versions; query its tables")));
+    }
+    let live = state.table(name);
+    let past = match moment {
+        Moment::Snapshot(id) => PastTables::get(session, Lookup::Snapshot(name.clone(), id.clone()))?,
+        Moment::Point(point) => {
+            let found = live.ok_or_else(missing).and_then(|table| at_point(session, &topology, table, *point));
+            match (found, predecessor(state, name, *point)) {
+                (Err(error), Some(table)) if error.kind == ErrorKind::NotFound => {
+                    at_point(session, &topology, table, *point)?
+                }
+                (found, _) => found?,
+            }
+        }
+    };
+    if live.zip(past.table.as_ref()).is_none_or(|(live, read)| live.id != read.id) {
+        Guard::check_predecessor(session, name)?;
+    }
+    Ok(past)
+}
+
+/// The dropped table that had the name at a time. Each table counts its own versions, so a version names none.
+fn predecessor<'a>(state: &'a ClusterState, name: &TableName, point: Point) -> Option<&'a Arc<Table>> {
+    let Point::Time(at_ms) = point else { return None };
+    let dropped = state.dropped_as(name).into_iter().find(|dropped| dropped.dropped_ms() > at_ms)?;
+    state.live_or_dropped(dropped.table.id)
+}
+
+fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, point: Point) -> Result<Past> {
+    if table.partitions.keys().any(|partition| topology.staged.contains_key(partition)) {
+        return Err(Error::unsupported(format!(
+            "this transaction has changed table {}, so its former versions can only be read in another one",
+            table.name
+        )));
+    }
+    if topology.state.tables.contains_key(&table.id) {
+        let held = on_executors(&topology.state, table, point);
+        let is_ahead = matches!(point, Point::Version(version) if version > table.version);
+        if held.is_ok() || is_ahead || !topology.state.keeps_history(table) {
+            return held;
+        }
+    }
+    PastTables::get(session, Lookup::History(table.id, point))
+}
+
+fn on_executors(state: &ClusterState, table: &Arc<Table>, point: Point) -> Result<Past> {
+    let version = match point {
+        Point::Version(version) => version,
+        Point::Time(at_ms) => state.table_version_at(table, at_ms)?,
+    };
+    let former = state.table_as_of(table, version, now_ms(), VERSION_RETENTION.saturating_sub(MARGIN))?;
+    let joined_at = |p: &Partition| p.owners.first().and_then(|primary| p.joined_at.get(primary)).copied().unwrap_or(0);
+    if let Some(moved) = former.partitions.values().find(|p| (1..joined_at(p)).contains(&p.version)) {
+        return Err(Error::not_found(format!(
+            "version {version} of table {} is not kept: partition {} has changed hands since; read a later one",
+            table.name, moved.id
+        )));
+    }
+    let rows = Arc::new(AnchoTable::for_clients(Arc::new(former)));
+    Ok(Past { rows, version, table: Some(Arc::clone(table)), snapshot: None })
 }
 
 fn literal(expr: &Expr, what: &str) -> Result<ScalarValue> {

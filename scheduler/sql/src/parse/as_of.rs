@@ -61,7 +61,9 @@ fn source_texts(sql: &str, tokens: &[TokenWithSpan]) -> Vec<String> {
 
 /// Whether both words are there.
 fn mentions(sql: &str) -> bool {
-    let has = |wanted: &str| sql.split_ascii_whitespace().any(|word| word.eq_ignore_ascii_case(wanted));
+    let has = |wanted: &str| {
+        sql.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(wanted))
+    };
     has("of") && has("as")
 }
 
@@ -80,6 +82,9 @@ impl Clause {
             let function = match keyword(token) {
                 Some("VERSION" | "SYSTEM_VERSION") => AT_VERSION,
                 Some("TIMESTAMP" | "SYSTEM_TIME") => AT_TIME,
+                Some("SNAPSHOT") if previous(tokens, at).is_some_and(|i| keyword(&tokens[i]) == Some("FOR")) => {
+                    AT_SNAPSHOT
+                }
                 _ => continue,
             };
             let after_as = next(tokens, at + 1).filter(|i| keyword(&tokens[*i]) == Some("AS"));
@@ -151,7 +156,7 @@ impl Clause {
 /// The word of an unquoted token, in capitals, where it is one that matters here.
 fn keyword(token: &Token) -> Option<&'static str> {
     let Token::Word(Word { value, quote_style: None, .. }) = token else { return None };
-    const WORDS: [&str; 7] = ["VERSION", "SYSTEM_VERSION", "TIMESTAMP", "SYSTEM_TIME", "FOR", "AS", "OF"];
+    const WORDS: [&str; 8] = ["SNAPSHOT", "VERSION", "SYSTEM_VERSION", "TIMESTAMP", "SYSTEM_TIME", "FOR", "AS", "OF"];
     WORDS.into_iter().find(|word| value.eq_ignore_ascii_case(word))
 }
 
@@ -168,6 +173,14 @@ pub const AT_VERSION: &str = "table_at_version";
 
 /// A table at a time: `table_at_time('name', TIMESTAMP '…')`.
 pub const AT_TIME: &str = "table_at_time";
+
+/// A snapshot of a table: `table_at_snapshot('name', 'id')`.
+#[doc(hidden)]
+pub const AT_SNAPSHOT: &str = "table_at_snapshot";
+
+/// All three.
+#[doc(hidden)]
+pub const FUNCTIONS: [&str; 3] = [AT_VERSION, AT_TIME, AT_SNAPSHOT];
 
 #[cfg(test)]
 mod tests {

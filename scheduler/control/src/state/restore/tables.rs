@@ -19,8 +19,8 @@ use crate::state::{
 
 /// A table without anything that writes change.
 #[derive(Debug, Serialize, Deserialize)]
-struct Definition {
-    table: Table,
+pub(super) struct Definition {
+    pub(super) table: Table,
     /// How many partitions it has on all executors.
     partitions: usize,
 }
@@ -56,9 +56,25 @@ impl ClusterState {
             return BTreeMap::new();
         }
         let owns = |table: &Table| table.partitions.count_owned_by(executor) > 0;
-        let owned = self.tables.values().filter(|table| table.load.is_none() && owns(table));
+        let owned = self.listed().filter(|table| table.load.is_none() && owns(table));
         owned.filter_map(|table| Some((table.id, serde_json::to_string(&Definition::of(table)).ok()?))).collect()
     }
+}
+
+/// A note for each table that an executor knows with other options or constraints, from a state that is lost.
+pub(super) fn outdated(state: &ClusterState, inventories: &[Inventory]) -> BTreeSet<String> {
+    let definitions = inventories.iter().flat_map(|disk| disk.definitions.values());
+    let tables = definitions.filter_map(|json| serde_json::from_str::<Definition>(json).ok()).map(|found| found.table);
+    let is_newer =
+        |table: &Table| {
+            state.tables.get(&table.id).filter(|own| own.name == table.name && own.params != table.params).is_some_and(
+                |own| own.params_version < table.params_version || own.schema_version < table.schema_version,
+            )
+        };
+    let note = |table: Table| {
+        format!("options or constraints of table {} were changed after the backup; repeat those changes", table.name)
+    };
+    tables.filter(is_newer).map(note).collect()
 }
 
 /// The tables that an executor knows with newer options, under which writes are acknowledged without a journal.

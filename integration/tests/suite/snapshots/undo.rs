@@ -1,0 +1,201 @@
+//! `UNDROP`, restores to a point in time, queries of snapshots, and purges.
+use ancho_common::error::ErrorKind::{self, AlreadyExists, Invalid, NotFound};
+use ancho_integration::{
+    Client,
+    client::sorted_rows,
+    cluster::in_process::{Cluster, ClusterBuilder},
+    run, turns, wait_until,
+};
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::{PATIENCE, contents, files, fill, wait_for_rows};
+
+async fn with_store(executors: usize) -> Result<(Cluster, Client)> {
+    let cluster = ClusterBuilder::default().executors(executors).partition_wait(PATIENCE).start().await?;
+    let client = cluster.client()?;
+    client.apply(&format!("runtime:\n  state:\n    location: file://{}/store/\n", cluster.dir().display())).await?;
+    Ok((cluster, client))
+}
+
+async fn script(client: &Client, statements: &str) -> Result<()> {
+    for sql in statements.split(';') {
+        client.update(sql).await.with_context(|| sql.to_owned())?;
+    }
+    Ok(())
+}
+
+async fn text(client: &Client, sql: &str) -> Result<String> {
+    let rows = sorted_rows(&client.query(sql).await.with_context(|| sql.to_owned())?)?;
+    Ok(rows.iter().map(|row| row.join(" ")).collect::<Vec<_>>().join(", "))
+}
+
+async fn refused(client: &Client, sql: &str, kind: ErrorKind) -> Result<()> {
+    let outcome = client.update(sql).await;
+    ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == kind), "{sql}: {outcome:?}");
+    Ok(())
+}
+
+async fn now(client: &Client) -> Result<String> {
+    text(client, "SELECT CAST(now() AS VARCHAR)").await
+}
+
+#[test]
+fn dropped_tables_and_former_versions_come_back_from_the_store_alone() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client) = with_store(2).await?;
+        let setup = "CREATE SCHEMA s;
+            CREATE TABLE s.t (k INT PRIMARY KEY, v INT DEFAULT 7 CHECK (v > 0)) PARTITION BY (bucket(2, k));
+            COMMENT ON TABLE s.t IS 'kept'; INSERT INTO s.t SELECT value, 1 FROM generate_series(1, 100);
+            DELETE FROM s.t WHERE k > 90";
+        script(&client, setup).await?;
+        let at = now(&client).await?;
+        // More commits than a partition remembers, and several checkpoints.
+        for v in 2..=70 {
+            client.update(&format!("INSERT INTO s.t VALUES (1, {v})")).await?;
+        }
+        script(&client, "OPTIMIZE TABLE s.t; ALTER TABLE s.t RENAME COLUMN v TO w; DELETE FROM s.t WHERE k > 1")
+            .await?;
+        let definition = text(&client, "SHOW CREATE TABLE s.t").await?;
+        fill(&client, "r", 50, " WITH (replicas = 2)").await?;
+        script(&client, "DROP TABLE r; DROP SCHEMA s CASCADE").await?;
+        wait_for_rows(&client, 2, "system.dropped_tables WHERE kept_in = 'object_store'").await?;
+        for _ in 0..2 {
+            cluster.stop_executor(0).await;
+            cluster.add_executor().await?;
+        }
+        cluster.restart_schedulers(2).await?;
+        let client = cluster.client()?;
+
+        assert_eq!(text(&client, "SELECT table_name, rows FROM system.dropped_tables").await?, "r 50, s.t 1");
+        assert_eq!(text(&client, &format!("SELECT sum(v) FROM s.t FOR TIMESTAMP AS OF '{at}'")).await?, "90");
+        script(&client, "UNDROP TABLE s.t; UNDROP TABLE r; DELETE FROM r WHERE k = 50").await?;
+        assert_eq!(text(&client, "SELECT sum(k) FROM r").await?, "1225");
+        assert_eq!(text(&client, "SHOW CREATE TABLE s.t").await?, definition);
+        assert_eq!(text(&client, "SELECT * FROM s.t").await?, "1 70");
+        let both =
+            "SELECT count(*), sum(b.v) FROM s.t FOR VERSION AS OF 1 a LEFT JOIN s.t FOR VERSION AS OF 41 b USING (k)";
+        assert_eq!(text(&client, both).await?, "100 129");
+
+        script(&client, &format!("RESTORE TABLE s.t TO VERSION 1 AS old; RESTORE TABLE s.t TO TIMESTAMP '{at}'"))
+            .await?;
+        client.update("INSERT INTO s.old VALUES (1, 2)").await?;
+        assert_eq!(text(&client, "SELECT count(*), sum(v) FROM s.old").await?, "100 101");
+        assert_eq!(text(&client, "SELECT count(*), sum(w) FROM s.t").await?, "90 90");
+        refused(&client, "RESTORE TABLE s.t TO TIMESTAMP now() - INTERVAL '1 hour'", NotFound).await?;
+        refused(&client, "RESTORE TABLE s.t TO VERSION 1 AS old", AlreadyExists).await?;
+        refused(&client, "RESTORE TABLE s.t TO VERSION 'one'", Invalid).await?;
+        client.update("PURGE HISTORY OF s.t").await?;
+        refused(&client, "RESTORE TABLE s.t TO VERSION 1", NotFound).await?;
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let (url, journals) =
+            (format!("file://{}", store.path().display()), store.path().join("snapshots/v1/journals"));
+        let bytes = || files(&journals).map(|files| files.values().sum::<u64>());
+        let start = || ClusterBuilder::default().executors(2).partition_wait(PATIENCE).start();
+        let cluster = start().await?;
+        let client = cluster.client()?;
+        client.apply(&format!("runtime:\n  state:\n    location: {url}\n")).await?;
+
+        // With a retention of 0, no history names the superseded files.
+        for retention in ["0", "1d"] {
+            fill(&client, "p", 10_000, &format!(" WITH (replicas = 2, undo_retention = '{retention}')")).await?;
+            wait_for_rows(&client, 0, "system.partitions WHERE NOT journaled").await?;
+            let full = bytes()?;
+            script(&client, "DELETE FROM p WHERE k > 10; OPTIMIZE TABLE p; PURGE HISTORY OF p").await?;
+            ensure!(bytes()? < full / 2, "{retention}: {:?} of {full} bytes", files(&journals)?);
+            client.update(if retention == "0" { "DROP TABLE p PURGE" } else { "DROP TABLE p" }).await?;
+        }
+
+        fill(&client, "t", 100, " WITH (replicas = 2)").await?;
+        wait_for_rows(&client, 0, "system.partitions WHERE NOT journaled").await?;
+        let (at, rows) = (now(&client).await?, contents(&client, "t").await?);
+        script(&client, "DELETE FROM t WHERE k > 1; DROP TABLE t").await?;
+        wait_until("the history of the delete", PATIENCE, || async {
+            let segment = format!("/history/{:020}_", 2);
+            let found = files(&journals)?.into_keys().filter(|key| key.contains(&segment) && key.ends_with(".json"));
+            Ok((found.count() == 4).then_some(()))
+        })
+        .await?;
+        cluster.stop().await?;
+
+        let cluster = start().await?;
+        let client = cluster.client()?;
+        client.action("ancho.restore_cluster", json!({ "from": url }).to_string()).await?;
+        script(&client, "UNDROP TABLE p; UNDROP TABLE t").await?;
+        assert_eq!(text(&client, "SELECT sum(k) FROM p UNION ALL SELECT sum(k) FROM t").await?, "1, 55");
+        refused(&client, "RESTORE TABLE p TO VERSION 1", NotFound).await?;
+        client.update(&format!("RESTORE TABLE t TO TIMESTAMP '{at}'")).await?;
+        assert_eq!(contents(&client, "t").await?, rows);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn snapshots_follow_their_table() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (cluster, client) = with_store(1).await?;
+        script(&client, "CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1), (2); CREATE SNAPSHOT OF t")
+            .await?;
+        let id = text(&client, "SELECT snapshot_id FROM system.snapshots").await?;
+        let changes = "DELETE FROM t; ALTER TABLE t RENAME TO u; ALTER TABLE u ADD COLUMN n INT NOT NULL DEFAULT 5";
+        script(&client, &format!("{changes}; CREATE SNAPSHOT OF u; RESTORE TABLE u FROM SNAPSHOT '{id}'")).await?;
+        assert_eq!(text(&client, "SELECT * FROM u").await?, "1 5, 2 5");
+
+        client.update("CREATE OR REPLACE TABLE u AS SELECT 'other' AS s").await?;
+        refused(&client, "UNDROP TABLE u", AlreadyExists).await?;
+        refused(&client, &format!("RESTORE TABLE u FROM SNAPSHOT '{id}'"), Invalid).await?;
+        let replaced = text(&client, "SELECT table_id FROM system.dropped_tables").await?;
+        for (step, name) in [("DROP TABLE u".to_owned(), "u"), (format!("UNDROP TABLE u ID {replaced} AS v"), "v")] {
+            client.update(&step).await?;
+            let listed = client.action("ancho.snapshots", json!({ "table": name }).to_string()).await?;
+            let listed: Value = serde_json::from_slice(&listed)?;
+            assert_eq!(
+                (&listed["snapshots"][0]["snapshot_id"], &listed["snapshots"][1]["rows"]),
+                (&json!(id), &json!(0))
+            );
+            assert_eq!(text(&client, &format!("SELECT * FROM {name} FOR SNAPSHOT AS OF '{id}'")).await?, "1, 2");
+            client.update(&format!("RESTORE TABLE {name} FROM SNAPSHOT '{id}' AS {name}2")).await?;
+            assert_eq!(text(&client, &format!("SELECT * FROM {name}2")).await?, "1, 2");
+        }
+        assert_eq!(text(&client, "SELECT * FROM v").await?, "1 5, 2 5");
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_purge_frees_the_store_and_leaves_what_is_in_use() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let (mut cluster, client) = with_store(1).await?;
+        let journals = cluster.dir().join("store/snapshots/v1/journals");
+        let bytes = || files(&journals).map(|files| files.values().sum::<u64>());
+        fill(&client, "t", 20_000, "").await?;
+        let full = bytes()?;
+        script(&client, "DELETE FROM t WHERE k > 10; OPTIMIZE TABLE t; PURGE HISTORY OF t").await?;
+        ensure!(bytes()? < full / 4, "{:?} of {full} bytes", files(&journals)?);
+
+        let rows = contents(&client, "t").await?;
+        client.update("DROP TABLE t").await?;
+        cluster.stop_executor(0).await;
+        cluster.add_executor().await?;
+        client.update("UNDROP TABLE t").await?;
+        assert_eq!(contents(&client, "t").await?, rows);
+
+        let purges = "DROP TABLE t; PURGE DROPPED TABLE t; CREATE TABLE t AS SELECT 1 AS k; DROP TABLE t PURGE;
+            CREATE SCHEMA s; CREATE TABLE s.t AS SELECT 1 AS k; DROP SCHEMA s CASCADE PURGE";
+        script(&client, purges).await?;
+        ensure!(files(&journals)?.keys().all(|key| key.contains("/history/")), "{:?}", files(&journals)?);
+        refused(&client, "UNDROP TABLE t", NotFound).await?;
+        cluster.stop().await
+    });
+}

@@ -1,0 +1,256 @@
+//! Dropped tables that can be brought back.
+//!
+//! A dropped table stays hidden among the tables, and so on its executors, until its journals have all its rows. From then on
+//! only its record here names them, and the executors free their disks.
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use ancho_core::{
+    error::{Error, Result},
+    identity::Role,
+    ids::TableId,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{
+    Access, ClusterState, Comments, Executor, GrantChange, Outcome, Privilege, PublishedSnapshot, Securable,
+    SnapshotLease, Table, TableName, apply::Applied, is_internal_schema, tables::check_name,
+};
+
+/// The schema of dropped tables that executors still hold.
+const SCHEMA: &str = "__ancho_dropped";
+/// Most partitions of all dropped tables together, unless there is only one.
+pub(super) const MAX_PARTITIONS: usize = 10_000;
+/// Commits that a partition keeps, for an owner that had not yet published them.
+const KEEP_COMMITS: usize = 8;
+
+/// A dropped table, and what went with it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct DroppedTable {
+    /// Under the name that it had.
+    pub table: Arc<Table>,
+    /// When, in milliseconds since the epoch. Set at the end of the command that dropped it.
+    at_ms: Option<u64>,
+    retention: Duration,
+    /// Oldest first.
+    pub snapshots: Vec<Arc<PublishedSnapshot>>,
+    comments: Option<Comments>,
+    /// The counters of its identity columns.
+    position: Option<String>,
+    /// By user.
+    grants: BTreeMap<String, BTreeSet<Privilege>>,
+    /// The users whose grants allowed them to drop it.
+    droppers: BTreeSet<String>,
+}
+
+impl DroppedTable {
+    /// When it was dropped, in milliseconds since the epoch.
+    #[must_use]
+    pub fn dropped_ms(&self) -> u64 {
+        self.at_ms.unwrap_or(0)
+    }
+
+    /// When the drop becomes final.
+    #[must_use]
+    pub fn expires_ms(&self) -> u64 {
+        self.dropped_ms().saturating_add(u64::try_from(self.retention.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether a user could have dropped it. Grants of today are on another table, even if the name is the same.
+    #[must_use]
+    pub fn is_managed_by(&self, access: &Access) -> bool {
+        access.has_role(Role::Write) || access.stored_user().is_some_and(|user| self.droppers.contains(user))
+    }
+}
+
+impl Table {
+    /// It was dropped, and executors still hold it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        self.name.schema == SCHEMA
+    }
+}
+
+impl ClusterState {
+    /// The tables that can be brought back.
+    #[doc(hidden)]
+    pub fn dropped_tables(&self) -> impl Iterator<Item = &DroppedTable> {
+        self.undo.dropped.values()
+    }
+
+    /// Those of a name, in the order in which they were dropped.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dropped_as(&self, name: &TableName) -> Vec<&DroppedTable> {
+        let mut found: Vec<_> = self.dropped_tables().filter(|dropped| dropped.table.name == *name).collect();
+        found.sort_by_key(|dropped| dropped.at_ms);
+        found
+    }
+
+    /// A table that exists or can be brought back.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn live_or_dropped(&self, id: TableId) -> Option<&Arc<Table>> {
+        self.tables.get(&id).or_else(|| self.undo.dropped.get(&id).map(|dropped| &dropped.table))
+    }
+
+    /// Drops a table for a user, who may want it back. A dataset comes back by its spec.
+    pub(in crate::state) fn retire_table(&mut self, id: TableId) {
+        let Some(table) = self.tables.get(&id).cloned() else { return };
+        let retention = self.undo_retention(&table);
+        if retention.is_zero() || table.dataset.is_some() || table.load.is_some() {
+            return self.remove_table(id);
+        }
+        let (own, schema) = (Securable::Table(table.name.clone()), Securable::Schema(table.name.schema.clone()));
+        let (mut grants, mut droppers) = (BTreeMap::<String, BTreeSet<Privilege>>::new(), BTreeSet::new());
+        for (user, object, privilege) in self.grants() {
+            if *object == own {
+                grants.entry(user.to_owned()).or_default().insert(privilege);
+            }
+            if matches!(privilege, Privilege::Drop | Privilege::Owner) && [&own, &schema].contains(&object) {
+                droppers.insert(user.to_owned());
+            }
+        }
+        let name = TableName { schema: SCHEMA.to_owned(), table: table.name.to_string() };
+        self.tables.insert(id, Arc::new(Table { name, ..Table::clone(&table) }));
+        let snapshots = self.snapshots.published.get(&id).cloned().unwrap_or_default();
+        let comments = self.objects.comments.get(&id).cloned();
+        let position = self.positions.get(&id).cloned();
+        let dropped = DroppedTable { table, at_ms: None, retention, snapshots, comments, position, grants, droppers };
+        self.undo.dropped.insert(id, dropped);
+    }
+
+    /// Dates the new drops, and takes those tables from their executors whose rows are all in the store.
+    pub(super) fn settle_dropped(&mut self, now_ms: u64) {
+        let held: Vec<Arc<Table>> = self.tables.values().filter(|table| table.is_dropped()).cloned().collect();
+        let mut has_grown = false;
+        for table in held {
+            let is_new = self.undo.dropped.get(&table.id).is_some_and(|dropped| dropped.at_ms.is_none());
+            let is_stored = table.is_journaled();
+            if (is_new || is_stored)
+                && let Some(dropped) = self.undo.dropped.get_mut(&table.id)
+            {
+                dropped.at_ms.get_or_insert(now_ms);
+                dropped.table = Arc::new(trimmed(&table, dropped.table.name.clone()));
+            }
+            if is_stored {
+                self.remove_table(table.id);
+            }
+            has_grown |= is_new;
+        }
+        while has_grown && let Some(id) = self.surplus() {
+            self.forget_table(id);
+        }
+    }
+
+    /// The table that goes early if there are too many: the oldest of the name that was dropped most often, so that
+    /// a job that keeps replacing one table pushes out no other.
+    fn surplus(&self) -> Option<TableId> {
+        let partitions: usize = self.dropped_tables().map(|dropped| dropped.table.partitions.len().max(1)).sum();
+        if partitions <= MAX_PARTITIONS || self.undo.dropped.len() == 1 {
+            return None;
+        }
+        let mut counts: BTreeMap<&TableName, usize> = BTreeMap::new();
+        for dropped in self.dropped_tables() {
+            *counts.entry(&dropped.table.name).or_default() += 1;
+        }
+        let first = self.dropped_tables().min_by_key(|dropped| (Reverse(counts[&dropped.table.name]), dropped.at_ms));
+        first.map(|dropped| dropped.table.id)
+    }
+
+    /// Makes a drop final.
+    pub(super) fn forget_table(&mut self, id: TableId) {
+        if self.undo.dropped.remove(&id).is_some() {
+            self.remove_table(id);
+        }
+    }
+
+    /// A new user of the same name inherits nothing.
+    pub(in crate::state) fn forget_user_in_dropped(&mut self, user: &str) {
+        for dropped in self.undo.dropped.values_mut() {
+            dropped.grants.remove(user);
+            dropped.droppers.remove(user);
+        }
+    }
+
+    pub(super) fn undrop(&mut self, id: TableId, name: TableName) -> Applied {
+        let Some(dropped) = self.undo.dropped.get(&id).cloned() else {
+            return Err(Error::not_found(format!("the dropped table with ID {id} was purged or brought back")));
+        };
+        self.check_undrop(&dropped.table.name, &name)?;
+        let held = self.tables.get(&id);
+        let (is_held, mut table) = (held.is_some(), Table::clone(held.unwrap_or(&dropped.table)));
+        // The indexes stay, but their successors keep the names.
+        let mut constraints = table.constraints()?;
+        constraints.indexes.retain(|index, _| self.table_of_index(&name.schema, index).is_none());
+        constraints.store(&mut table.params)?;
+
+        self.adopt_schema(&name);
+        table.name = name.clone();
+        if !is_held {
+            self.reinstate(&mut table, &dropped);
+        }
+        self.tables.insert(id, Arc::new(table));
+        self.keep_journals_as_backup(id);
+        self.undo.dropped.remove(&id);
+        for (user, privileges) in dropped.grants {
+            let objects = BTreeSet::from([Securable::Table(name.clone())]);
+            // At the limit of grants, the table matters more.
+            let _ = self.change_grants(&GrantChange { revoke: false, privileges, objects, users: [user].into() });
+        }
+        Ok(Outcome::Table { id, created: true })
+    }
+
+    fn check_undrop(&self, former: &TableName, name: &TableName) -> Result<()> {
+        check_name(name)?;
+        if name.is_temporary() || is_internal_schema(&name.schema) {
+            return Err(Error::invalid(format!("table {former} cannot be brought back as a temporary table")));
+        }
+        if self.has_relation(name) {
+            return Err(Error::already_exists(format!(
+                "{name} exists; rename it first, or write UNDROP TABLE {former} AS another_name"
+            )));
+        }
+        // Its own schema comes back with it.
+        if name.schema == former.schema && !self.has_schema(&name.schema) {
+            return Ok(());
+        }
+        self.check_table_name(name)
+    }
+
+    /// Reverses `remove_table`. An owner that has removed its copy restores it from the journal.
+    fn reinstate(&mut self, table: &mut Table, dropped: &DroppedTable) {
+        for partition in table.partitions.values_mut() {
+            partition.epoch += 1;
+            partition.owners.retain(|owner| self.executors.get(owner).is_some_and(Executor::may_take));
+            partition.joined_at = partition.owners.iter().map(|owner| (owner.clone(), partition.version)).collect();
+        }
+        self.dropped_cold_tiers.remove(&table.id);
+        self.positions.extend(dropped.position.clone().map(|position| (table.id, position)));
+        if let Some(comments) = dropped.comments.clone() {
+            self.objects_mut().comments.insert(table.id, comments);
+        }
+        if !dropped.snapshots.is_empty() {
+            self.snapshots.last_epoch += 1;
+            let lease = SnapshotLease { holder: None, epoch: self.snapshots.last_epoch, ends_ms: 0, renewed_ms: 0 };
+            self.snapshots.leases.insert(table.id, lease);
+            self.snapshots.published.insert(table.id, dropped.snapshots.clone());
+            self.snapshots.dropped.remove(&table.id);
+        }
+    }
+}
+
+/// Without what only a table in use needs.
+fn trimmed(table: &Table, name: TableName) -> Table {
+    let mut table = Table { name, ..table.clone() };
+    for partition in table.partitions.values_mut() {
+        partition.commits.drain(..partition.commits.len().saturating_sub(KEEP_COMMITS));
+        partition.eligible.clear();
+    }
+    table
+}

@@ -1,0 +1,142 @@
+//! What lets a mistake be undone: dropped tables, superseded versions of journals, and how long both are kept.
+mod dropped;
+mod history;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use ancho_core::{
+    durability::Durability,
+    ids::{PartitionId, TableId},
+    release::ClusterVersion,
+    table_options::undo::{UNDO_RETENTION, parse_retention},
+};
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    dropped::DroppedTable,
+    history::{Point, Queue, Run, Span, Stamp},
+};
+use super::{
+    apply::Applied,
+    cluster::{ClusterState, Table, TableName},
+    command::{Command, Outcome},
+    schemas::is_internal_schema,
+    shared_map::SharedMap,
+};
+
+const DEFAULT_RETENTION: Duration = Duration::from_secs(24 * 3600);
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Undo {
+    /// The cluster's setting.
+    pub(super) retention: Option<Duration>,
+    pub(super) dropped: SharedMap<TableId, DroppedTable>,
+    /// Superseded versions that are not in the object store yet.
+    pub(super) queues: SharedMap<PartitionId, Queue>,
+}
+
+impl Undo {
+    pub(super) fn is_empty(&self) -> bool {
+        self.retention.is_none() && self.dropped.is_empty() && self.queues.is_empty()
+    }
+
+    /// The part that is in the stored catalog. The queues reach the store on their own.
+    pub(super) fn stored(&self) -> Self {
+        Self { queues: SharedMap::new(), ..self.clone() }
+    }
+
+    pub(super) fn since(&self, former: &Self) -> Option<UndoDiff> {
+        let changes = self.dropped.changes_since(&former.dropped).into_iter();
+        let dropped: Vec<_> = changes.map(|(id, _, now)| (*id, now.cloned())).collect();
+        let differs = !dropped.is_empty() || self.retention != former.retention;
+        differs.then_some(UndoDiff { retention: self.retention, dropped })
+    }
+
+    pub(super) fn advance(&mut self, diff: UndoDiff) {
+        self.retention = diff.retention;
+        for (id, now) in diff.dropped {
+            match now {
+                Some(now) => self.dropped.insert(id, now),
+                None => self.dropped.remove(&id),
+            };
+        }
+    }
+}
+
+/// What leads from [`Undo`] in one stored catalog to that in a later one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct UndoDiff {
+    retention: Option<Duration>,
+    dropped: Vec<(TableId, Option<DroppedTable>)>,
+}
+
+/// A command about what can be undone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UndoChange {
+    /// Sets or resets the cluster's retention.
+    SetRetention { retention: Option<Duration> },
+    /// Brings a dropped table back under a name.
+    Undrop { table: TableId, name: TableName },
+    /// Makes the drop of these tables final.
+    Purge { tables: Vec<TableId> },
+    /// The same for those whose retention is over.
+    Expire,
+    /// The store has what was superseded in each of these partitions up to a version of its table.
+    Archived { through: Vec<(PartitionId, u64)> },
+}
+
+impl ClusterState {
+    /// How long the drop of a table, and a version in its journals, is kept.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn undo_retention(&self, table: &Table) -> Duration {
+        let is_internal = is_internal_schema(&table.name.schema) && !table.is_dropped();
+        if self.cluster_version() < ClusterVersion::V3 || table.name.is_temporary() || is_internal {
+            return Duration::ZERO;
+        }
+        let own = table.params.get(UNDO_RETENTION).and_then(|text| parse_retention(text).ok());
+        // Without journals a dropped table takes local disk, so that has to be asked for.
+        own.or(self.undo.retention).unwrap_or(if self.has_journals(table) { DEFAULT_RETENTION } else { Duration::ZERO })
+    }
+
+    fn has_journals(&self, table: &Table) -> bool {
+        table.durability() == Durability::ObjectStore || self.journals_async(table)
+    }
+
+    /// Executes a command, and keeps what it supersedes.
+    pub(super) fn execute_keeping(&mut self, command: Command, now_ms: u64) -> Applied {
+        if self.cluster_version() < ClusterVersion::V3 {
+            return self.execute(command, now_ms);
+        }
+        // What these put in place does not follow from what was there.
+        let is_break = matches!(command, Command::Restore(_) | Command::AcceptLoss { .. });
+        let before = if is_break { Vec::new() } else { self.stored_tables() };
+        let outcome = self.execute(command, now_ms)?;
+        for table in &before {
+            self.queue_superseded(table);
+        }
+        self.settle_dropped(now_ms);
+        Ok(outcome)
+    }
+
+    pub(super) fn change_undo(&mut self, change: UndoChange, now_ms: u64) -> Applied {
+        match change {
+            UndoChange::SetRetention { retention } => self.undo.retention = retention,
+            UndoChange::Undrop { table, name } => return self.undrop(table, name),
+            UndoChange::Purge { tables } => tables.into_iter().for_each(|id| self.forget_table(id)),
+            UndoChange::Expire => {
+                let expired = self.dropped_tables().filter(|dropped| dropped.expires_ms() <= now_ms);
+                let expired: Vec<TableId> = expired.map(|dropped| dropped.table.id).collect();
+                expired.into_iter().for_each(|id| self.forget_table(id));
+            }
+            UndoChange::Archived { through } => {
+                through.into_iter().for_each(|(partition, version)| self.dequeue(partition, version));
+            }
+        }
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,136 @@
+//! Drops, retention and the queue of superseded versions.
+use std::{collections::BTreeMap, time::Duration};
+
+use ancho_core::{
+    error::{Error, ErrorKind},
+    ids::{RequestId, TableId, WriteId},
+    release::ClusterVersion,
+    snapshot::{SnapshotLocation, StoredObject},
+};
+
+use super::{UndoChange, dropped::MAX_PARTITIONS, history::MAX_RUNS};
+use crate::state::{
+    Catalog, Command, NewTable, Request, TableName,
+    backups::BackupChange,
+    testing::{Cluster, new_table, write},
+};
+
+fn location() -> SnapshotLocation {
+    SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap()
+}
+
+fn manifest() -> StoredObject {
+    StoredObject::of("manifest".into(), b"{}")
+}
+
+fn cluster(version: ClusterVersion) -> Cluster {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    cluster.ok(Command::RaiseClusterVersion { to: version });
+    cluster.ok(Command::SetSnapshotLocation { location: location() });
+    cluster
+}
+
+fn with_durability(name: &str, durability: &str) -> NewTable {
+    NewTable { params: BTreeMap::from([("durability".into(), durability.into())]), ..new_table(name, 1, &["a"]) }
+}
+
+fn drop_table(name: &str) -> Command {
+    Command::DropTable { name: TableName::public(name), if_exists: false }
+}
+
+fn undrop(table: TableId, name: &str) -> Command {
+    Command::Undo(UndoChange::Undrop { table, name: TableName::public(name) })
+}
+
+#[test]
+fn executors_hold_a_dropped_table_until_its_journal_has_caught_up() {
+    let mut cluster = cluster(ClusterVersion::V3);
+    let table = cluster.create(new_table("t", 1, &["a"]));
+    let late = write(table, WriteId::new(), vec![cluster.part(table, 0, 7)]);
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
+    let mut stored = Catalog::of(&cluster.0);
+    cluster.ok(drop_table("t"));
+    assert_eq!((cluster.0.tables.len(), cluster.0.listed().count()), (1, 0));
+    assert_eq!(Error::from(cluster.refused(late.clone())).kind, ErrorKind::NotFound);
+
+    let uploaded = [(cluster.partition(table, 0).id, manifest())].into();
+    let backup = cluster.0.new_backup(&cluster.0.tables[&table], &location(), uploaded, 100);
+    cluster.ok(Command::Backups(Box::new(BackupChange::Record(vec![backup]))));
+    assert!(cluster.0.tables.is_empty());
+    let change = serde_json::to_string(&Catalog::of(&cluster.0).since(&stored)).unwrap();
+    stored.advance(serde_json::from_str(&change).unwrap());
+    assert_eq!(stored.undo.dropped, cluster.0.undo.dropped);
+
+    cluster.create(new_table("t", 1, &["a"]));
+    assert_eq!(Error::from(cluster.refused(undrop(table, "t"))).kind, ErrorKind::AlreadyExists);
+    cluster.ok(undrop(table, "u"));
+    assert_eq!(cluster.0.table(&TableName::public("u")).unwrap().rows(), 5);
+    assert_eq!(Error::from(cluster.refused(late)).kind, ErrorKind::StaleRoute);
+}
+
+#[test]
+fn the_checkpoints_of_a_purge_are_recorded_although_the_journal_has_advanced() {
+    let mut cluster = cluster(ClusterVersion::V3);
+    let table = cluster.create(new_table("t", 2, &["a"]));
+    let ids = [0, 1].map(|position| cluster.partition(table, position).id);
+    let [slow, later] = [(0..2, "renewed"), (0..1, "later")].map(|(written, key)| {
+        cluster.ok(write(table, WriteId::new(), written.map(|position| cluster.part(table, position, 5)).collect()));
+        let uploaded = ids.map(|id| (id, StoredObject::of(key.into(), b"{}"))).into();
+        cluster.0.new_backup(&cluster.0.tables[&table], &location(), uploaded, 100)
+    });
+    for new in [later, slow] {
+        cluster.ok(Command::Backups(Box::new(BackupChange::Record(vec![cluster.0.rebase_backup(new)]))));
+    }
+    let backup = cluster.0.backup(table).unwrap();
+    let journals = backup.partitions.values().filter_map(|partition| partition.journal.as_ref());
+    let keys: Vec<&str> = journals.map(|journal| journal.checkpoint.manifest.key.as_str()).collect();
+    assert_eq!((backup.version, backup.rows(), keys), (2, 15, vec!["later", "renewed"]));
+}
+
+#[test]
+fn a_drop_is_final_when_its_retention_is_over() {
+    const HOUR_MS: u64 = 3_600_000;
+    for (version, durability, setting, hours) in [
+        (ClusterVersion::V2, "object_store", None, 0),
+        (ClusterVersion::V3, "object_store", None, 24),
+        (ClusterVersion::V3, "object_store", Some(0), 0),
+        (ClusterVersion::V3, "local", None, 0),
+        (ClusterVersion::V3, "local", Some(2), 2),
+    ] {
+        let mut cluster = cluster(version);
+        cluster.0.undo.retention = setting.map(|hours| Duration::from_millis(hours * HOUR_MS));
+        let table = cluster.create(with_durability("t", durability));
+        cluster.ok(cluster.journaled(table, &location(), 0, &manifest()));
+        cluster.ok(drop_table("t"));
+        assert_eq!(cluster.0.undo.queues.is_empty(), hours != 24);
+        for (now_ms, is_kept) in [(hours * HOUR_MS, hours > 0), (hours * HOUR_MS + 100, false)] {
+            cluster.0.apply(Request { id: RequestId::new(), now_ms, command: Command::Undo(UndoChange::Expire) });
+            assert_eq!(cluster.0.live_or_dropped(table).is_some(), is_kept, "{durability} {setting:?}");
+        }
+    }
+}
+
+#[test]
+fn a_table_that_is_replaced_again_and_again_pushes_out_no_other() {
+    let mut cluster = cluster(ClusterVersion::V3);
+    let precious = cluster.create(new_table("precious", 1, &["a"]));
+    cluster.ok(drop_table("precious"));
+    let half = NewTable { or_replace: true, ..new_table("t", MAX_PARTITIONS as u32 / 2, &["a"]) };
+    let ids = [(); 3].map(|()| cluster.create(half.clone()));
+    assert_eq!(cluster.0.dropped_tables().map(|dropped| dropped.table.id).collect::<Vec<_>>(), [precious, ids[1]]);
+}
+
+#[test]
+fn a_queue_is_bounded_and_empties_as_it_is_archived() {
+    let mut cluster = cluster(ClusterVersion::V3);
+    let table = cluster.create(with_durability("t", "object_store"));
+    let (partition, commits) = (cluster.partition(table, 0).id, MAX_RUNS as u64 + 10);
+    for version in 0..commits {
+        cluster.ok(cluster.journaled(table, &location(), version, &manifest()));
+    }
+    for (through, runs) in [(0, MAX_RUNS), (commits - 2, 2), (commits, 0)] {
+        cluster.ok(Command::Undo(UndoChange::Archived { through: vec![(partition, through)] }));
+        assert_eq!(cluster.0.queued_history(partition).len(), runs);
+    }
+    assert!(cluster.0.undo.is_empty());
+}

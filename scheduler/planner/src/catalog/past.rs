@@ -1,0 +1,90 @@
+//! Former states of tables that only an object store has.
+//!
+//! A table function cannot wait for a store. It notes what it needs and fails; that is fetched, and planning starts again.
+use std::sync::Arc;
+
+use ancho_common::{
+    error::{Error, Result},
+    ids::TableId,
+    snapshot::SnapshotSet,
+};
+use ancho_control::state::{ClusterState, Table, TableName, undo::Point};
+use datafusion::{catalog::Session, datasource::TableProvider, execution::SessionState};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+
+/// Most look-ups of one statement, which is planned again for each.
+const MAX_LOOKUPS: usize = 64;
+
+/// A table as it was.
+#[derive(Debug, Clone)]
+pub struct Past {
+    /// Its rows.
+    pub rows: Arc<dyn TableProvider>,
+    /// Its version.
+    pub version: u64,
+    /// The same table now or when it was dropped, if the cluster still knows it.
+    pub table: Option<Arc<Table>>,
+    /// The snapshot, if it is one.
+    pub snapshot: Option<Arc<SnapshotSet>>,
+}
+
+/// What is looked up in a store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Lookup {
+    /// In the history of a table's journals.
+    History(TableId, Point),
+    /// Among the snapshots of a name, by ID.
+    Snapshot(TableName, String),
+}
+
+/// Reads from object stores. The scheduler implements it.
+pub trait PastOpener: std::fmt::Debug + Send + Sync {
+    /// # Errors
+    /// `NotFound` if it is not kept; those of the store.
+    fn open<'a>(&'a self, state: &'a ClusterState, lookup: &'a Lookup) -> BoxFuture<'a, Result<Past>>;
+}
+
+/// The look-ups of one attempt, as an extension of its session.
+#[derive(Debug)]
+pub struct PastTables {
+    opener: Box<dyn PastOpener>,
+    state: Arc<ClusterState>,
+    wanted: Mutex<Option<Lookup>>,
+    found: Mutex<Vec<(Lookup, Result<Past>)>>,
+}
+
+impl PastTables {
+    /// With nothing looked up yet.
+    #[must_use]
+    pub fn new(opener: Box<dyn PastOpener>, state: Arc<ClusterState>) -> Self {
+        Self { opener, state, wanted: Mutex::default(), found: Mutex::default() }
+    }
+
+    /// What was found. The first call fails, and has [`Self::fetch`] look it up.
+    pub(super) fn get(session: &dyn Session, lookup: Lookup) -> Result<Past> {
+        let unsupported = || Error::unsupported("reading a former state from the object store is not supported here");
+        let tables = session.config().get_extension::<Self>().ok_or_else(unsupported)?;
+        let found = tables.found.lock();
+        if let Some((_, past)) = found.iter().find(|(known, _)| *known == lookup) {
+            return past.clone();
+        }
+        if found.len() >= MAX_LOOKUPS {
+            return Err(Error::invalid(format!(
+                "a statement can read at most {MAX_LOOKUPS} snapshots and former versions from the object store"
+            )));
+        }
+        *tables.wanted.lock() = Some(lookup);
+        Err(unsupported())
+    }
+
+    /// Looks up what was last asked for. Returns whether there was anything.
+    pub(super) async fn fetch(session: &SessionState) -> bool {
+        let Some(tables) = session.config().get_extension::<Self>() else { return false };
+        let wanted = tables.wanted.lock().take();
+        let Some(lookup) = wanted else { return false };
+        let past = tables.opener.open(&tables.state, &lookup).await;
+        tables.found.lock().push((lookup, past));
+        true
+    }
+}

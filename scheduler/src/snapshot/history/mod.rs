@@ -1,0 +1,95 @@
+//! The history of journals: the versions that partitions had, kept in the object store for their table's undo retention.
+//!
+//! * `segment` – the stored form
+//! * `read` – a table at a point
+//! * `purge` – removal before the retention is over
+//!
+//! The leader moves the queues of the cluster state into segments, and makes drops final when their time is over.
+mod purge;
+mod read;
+mod segment;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use ancho_common::{
+    clock::now_ms,
+    error::Result,
+    ids::{PartitionId, TableId},
+    snapshot::{SnapshotStore, names},
+};
+use ancho_control::{
+    raft::{RaftNode, submit::propose},
+    state::{
+        ClusterState, Command,
+        undo::{Queue, UndoChange},
+    },
+};
+use futures::{StreamExt, stream};
+
+pub(crate) use self::purge::{purge_dropped, purge_history, stored_checkpoints};
+pub(super) use self::{read::table_at, segment::Segment};
+use super::journals::{AT_ONCE, Stores};
+
+/// Time between two segments of a partition that keeps changing.
+const ARCHIVE_EVERY: Duration = Duration::from_secs(10);
+
+/// Does the leader's part for as long as it is polled.
+pub(super) async fn run(node: RaftNode) {
+    loop {
+        tokio::time::sleep(ARCHIVE_EVERY).await;
+        if !node.leadership().borrow().is_leader {
+            continue;
+        }
+        let state = node.state();
+        let has_expired = state.dropped_tables().any(|dropped| dropped.expires_ms() <= now_ms());
+        if has_expired && let Err(error) = Box::pin(propose(&node, Command::Undo(UndoChange::Expire))).await {
+            tracing::warn!(%error, "expired dropped tables stay for now");
+        }
+        if let Err(error) = Box::pin(archive(&node, &state, None)).await {
+            tracing::warn!(%error, "the history of journals stays in the cluster state for now");
+        }
+    }
+}
+
+/// Moves the queues of one table, or of all, to the store.
+async fn archive(node: &RaftNode, state: &ClusterState, table: Option<TableId>) -> Result<()> {
+    if state.history_queues().next().is_none() {
+        return Ok(());
+    }
+    // A cluster that is restored from the store must find no history beyond its catalog.
+    node.save_catalog().await?;
+    let outcomes = write_segments(state, table).await;
+    let through: Vec<(PartitionId, u64)> = outcomes.iter().flatten().copied().collect();
+    if !through.is_empty() {
+        propose(node, Command::Undo(UndoChange::Archived { through })).await?;
+    }
+    outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))
+}
+
+/// Returns the version of its table that each queue ended at.
+async fn write_segments(state: &ClusterState, table: Option<TableId>) -> Vec<Result<(PartitionId, u64)>> {
+    let (mut stores, mut work) = (Stores::default(), Vec::new());
+    for (id, queue) in state.history_queues() {
+        if table.is_none_or(|table| table == queue.table) {
+            let store = state.history_location(queue.table, id).map(|location| stores.open(&location));
+            work.push(write_segment(store, names::journal(&state.cluster_id, id), id, queue.clone()));
+        }
+    }
+    stream::iter(work).buffer_unordered(AT_ONCE).collect().await
+}
+
+/// Without a store, the table is gone and its queue is discarded.
+async fn write_segment(
+    store: Option<Result<SnapshotStore>>,
+    folder: String,
+    id: PartitionId,
+    queue: Queue,
+) -> Result<(PartitionId, u64)> {
+    let segment = Segment::new(&folder, &queue.runs);
+    if let Some(store) = store.transpose()? {
+        segment.write(&store, queue.runs).await?;
+    }
+    Ok((id, segment.until.version))
+}

@@ -1,0 +1,94 @@
+//! Reading the history, and what the clean-up keeps of it.
+use std::{collections::BTreeMap, time::UNIX_EPOCH};
+
+use ancho_common::{
+    error::ErrorKind,
+    ids::RequestId,
+    release::ClusterVersion,
+    snapshot::{SnapshotLocation, StoredObject, head::GRACE},
+};
+use ancho_control::state::{
+    NewTable, Request, TableName,
+    testing::{Cluster, new_table},
+    undo::Point,
+};
+use uuid::Uuid;
+
+use super::*;
+use crate::snapshot::journals::{all_manifests, clean, named_files};
+
+const HOUR_MS: u64 = 3_600_000;
+
+#[test]
+fn a_stored_segment_opens_and_a_newer_one_is_refused() {
+    let runs = segment::decode("k", include_bytes!("segment-1.json")).unwrap();
+    assert_eq!((runs[1].entries.len(), runs[1].spans[0].rows), (1, 5));
+    assert_eq!(Segment::new("j", &runs).key, "j/history/00000000000000000002_2000.json");
+    assert_eq!(segment::decode("k", br#"{"format": 2}"#).unwrap_err().kind, ErrorKind::Unsupported);
+    assert_eq!(segment::decode("k", br#"{"format": 1}"#).unwrap_err().kind, ErrorKind::Corrupt);
+}
+
+/// A commit every hour for 150 hours, of which 72 are kept.
+#[tokio::test]
+async fn the_clean_up_leaves_every_version_of_the_retention_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let location = SnapshotLocation::parse(&format!("file://{}", dir.path().display()), &BTreeMap::new()).unwrap();
+    let store = location.open().unwrap();
+    let mut cluster = Cluster::with_executors(&["a"]);
+    cluster.ok(Command::InitCluster { cluster_id: "one".into() });
+    cluster.ok(Command::RaiseClusterVersion { to: ClusterVersion::V3 });
+    cluster.ok(Command::SetSnapshotLocation { location: location.clone() });
+    let params = [("durability".into(), "object_store".into()), ("undo_retention".into(), "3d".into())].into();
+    let id = cluster.create(NewTable { params, ..new_table("t", 1, &["a"]) });
+    let (folder, now) = (names::journal("one", cluster.partition(id, 0).id), now_ms());
+    let time_of = |version: u64| now - (150 - version) * HOUR_MS - HOUR_MS / 2;
+    let put = |key: &str, text: &str, version: u64| {
+        let path = dir.path().join(key);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, text).unwrap();
+        std::fs::File::open(path).unwrap().set_modified(UNIX_EPOCH + Duration::from_millis(time_of(version))).unwrap();
+    };
+    let file = |number: u64| Uuid::from_u128(number.into());
+    for version in 1..=150 {
+        // The first file is in use until version 100.
+        let files = [version, if version <= 100 { 1 } else { 101 }]
+            .map(|number| serde_json::json!({ "id": file(number), "bytes": 4, "sha256": "" }));
+        let json = serde_json::json!({ "files": files }).to_string();
+        let manifest = StoredObject::of(names::checkpoint(&folder, file(version)), json.as_bytes());
+        put(&manifest.key, &json, version);
+        put(&names::file(&folder, file(version)), "rows", version);
+        let command = cluster.journaled(id, &location, (version - 1) / 4 * 4, &manifest);
+        cluster.0.apply(Request { id: RequestId::new(), now_ms: time_of(version), command }).outcome.unwrap();
+        if version % 7 == 0 {
+            let through = write_segments(&cluster.0, None).await.into_iter().map(Result::unwrap).collect();
+            // A leader may fail between the two steps.
+            if version != 91 {
+                cluster.ok(Command::Undo(UndoChange::Archived { through }));
+            }
+        }
+    }
+    cluster.ok(Command::DropTable { name: TableName::public("t"), if_exists: false });
+    let (state, table) = (&cluster.0, cluster.0.live_or_dropped(id).unwrap());
+    clean(&store, state, GRACE).await.unwrap();
+    assert!(store.look(&names::file(&folder, file(50))).await.unwrap().is_none());
+
+    for version in 78..=150 {
+        let found = table_at(state, table, Point::Time(time_of(version) + 1), now).await.unwrap();
+        let journal = found.parts[0].journal.as_ref().unwrap();
+        assert_eq!((found.stamp.version, found.parts[0].span.rows, found.is_exact), (version, 5 * version, true));
+        assert_eq!(journal.checkpoint.version + journal.entries.len() as u64, version);
+        let files = named_files(&store, &folder, journal).await.unwrap();
+        for key in files.iter().chain(all_manifests(journal).into_iter().map(|manifest| &manifest.key)) {
+            assert!(dir.path().join(key).exists(), "{key} of version {version}");
+        }
+    }
+    // A gap is an error, never another version.
+    let segments = Segment::list(&store, &folder).await.unwrap();
+    assert_eq!(segments[0].until.version, 84);
+    store.remove(&segments[4].key).await.unwrap();
+    for version in [1, 77, segments[4].until.version - 1] {
+        for point in [Point::Version(version), Point::Time(time_of(version))] {
+            assert_eq!(table_at(state, table, point, now).await.unwrap_err().kind, ErrorKind::NotFound, "{version}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Statements that undo a mistake or give that up: `UNDROP`, `RESTORE`, `PURGE` and the cluster's retention.
+mod parse;
+pub(crate) mod restore;
+
+use std::{sync::Arc, time::Duration};
+
+use ancho_common::{
+    error::{Error, Result},
+    identity::Role,
+    ids::TableId,
+    release::ClusterVersion,
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, ObjectChange, Privilege, Table, TableName, lookup::existing, undo::UndoChange},
+};
+use ancho_frontend::caller::Caller;
+use ancho_planner::catalog::{names::Names, object_name};
+use datafusion::logical_expr::sqlparser::ast::ObjectName;
+use futures::FutureExt;
+
+use self::restore::Source;
+use super::catalog::CatalogStatement;
+use crate::{
+    context::QueryEngine,
+    permit::Need,
+    snapshot::{
+        backups,
+        history::{purge_dropped, purge_history, stored_checkpoints},
+    },
+};
+
+/// One of them, with names as written.
+#[derive(Debug, Clone)]
+pub(super) enum UndoStatement {
+    Undrop {
+        table: ObjectName,
+        id: Option<TableId>,
+        to: Option<ObjectName>,
+    },
+    Restore {
+        table: ObjectName,
+        source: Source,
+        to: Option<ObjectName>,
+    },
+    /// A `DROP` of tables or schemas, with `PURGE`.
+    DropAndPurge(CatalogStatement),
+    PurgeDropped {
+        table: ObjectName,
+        id: Option<TableId>,
+    },
+    PurgeAllDropped,
+    PurgeHistory {
+        table: ObjectName,
+    },
+    SetRetention(Option<Duration>),
+}
+
+impl UndoStatement {
+    pub(super) fn qualify(&mut self, names: &Names<'_>) -> Result<()> {
+        match self {
+            Self::Undrop { table, to, .. } | Self::Restore { table, to, .. } => {
+                names.existing(table)?;
+                to.as_mut().map_or(Ok(()), |to| names.renamed(table, to))
+            }
+            Self::PurgeDropped { table, .. } | Self::PurgeHistory { table } => names.existing(table),
+            Self::DropAndPurge(_) | Self::PurgeAllDropped | Self::SetRetention(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Self::Undrop { .. } => "UNDROP TABLE",
+            Self::Restore { .. } => "RESTORE TABLE",
+            Self::DropAndPurge(drop) => drop.name(),
+            Self::PurgeDropped { .. } => "PURGE DROPPED TABLE",
+            Self::PurgeAllDropped => "PURGE DROPPED TABLES",
+            Self::PurgeHistory { .. } => "PURGE HISTORY",
+            Self::SetRetention(_) => "ALTER SYSTEM",
+        }
+    }
+
+    /// What depends on the dropped table or snapshot is checked once that is found.
+    pub(super) fn needs(&self, of_drop: fn(&CatalogStatement) -> Result<Vec<Need>>) -> Result<Vec<Need>> {
+        let on = |privilege: Privilege, name: &ObjectName| object_name(name).map(|name| Need::Table(privilege, name));
+        match self {
+            Self::Undrop { table, to, .. } => Ok(vec![Need::Create(object_name(to.as_ref().unwrap_or(table))?)]),
+            Self::Restore { table, to: Some(to), .. } => {
+                Ok(vec![on(Privilege::Select, table)?, Need::Create(object_name(to)?)])
+            }
+            Self::Restore { source: Source::Snapshot(_), .. } | Self::PurgeDropped { .. } => {
+                Ok(vec![Need::Role(Role::Write, self.name())])
+            }
+            Self::Restore { table, .. } => {
+                [Privilege::Select, Privilege::Insert, Privilege::Delete].into_iter().map(|p| on(p, table)).collect()
+            }
+            Self::DropAndPurge(drop) => of_drop(drop),
+            Self::PurgeHistory { table } => Ok(vec![on(Privilege::Drop, table)?]),
+            Self::PurgeAllDropped | Self::SetRetention(_) => Ok(vec![Need::Role(Role::Admin, self.name())]),
+        }
+    }
+
+    pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+        let state = engine.node().linearizable().await?;
+        if !matches!(self, Self::Restore { .. } | Self::DropAndPurge(_)) {
+            state.require(ClusterVersion::V3, self.name())?;
+        }
+        match self {
+            Self::Restore { table, source, to } => {
+                let to = to.as_ref().map(object_name).transpose()?;
+                return restore::restore(engine, &object_name(table)?, source, to, caller).boxed().await;
+            }
+            Self::Undrop { table, id, to } => {
+                let (name, to) = (object_name(table)?, object_name(to.as_ref().unwrap_or(table))?);
+                let table = dropped(engine, &state, &name, *id)?[0].id;
+                if to.schema != name.schema {
+                    engine.access(&state)?.require_role(Role::Write, "UNDROP TABLE into another schema")?;
+                }
+                engine.define(Command::Undo(UndoChange::Undrop { table, name: to }), caller).boxed().await?;
+            }
+            Self::DropAndPurge(drop) => drop_and_purge(engine, &state, drop, caller).boxed().await?,
+            Self::PurgeDropped { table, id } => {
+                let tables = dropped(engine, &state, &object_name(table)?, *id)?;
+                purge_dropped(engine.node(), &state, &tables).boxed().await?;
+            }
+            Self::PurgeAllDropped => {
+                let tables: Vec<_> = state.dropped_tables().map(|dropped| Arc::clone(&dropped.table)).collect();
+                purge_dropped(engine.node(), &state, &tables).boxed().await?;
+            }
+            Self::PurgeHistory { table } => {
+                let table = existing(&state, &object_name(table)?)?;
+                let checkpoints = stored_checkpoints(&state, &table).boxed().await?;
+                renew_journals(engine, table.id).boxed().await?;
+                if !state.journals_async(&table) {
+                    // Such a journal keeps its former checkpoint to fall back on.
+                    renew_journals(engine, table.id).boxed().await?;
+                }
+                purge_history(engine.node(), &table, checkpoints).boxed().await?;
+            }
+            Self::SetRetention(retention) => {
+                let change = UndoChange::SetRetention { retention: *retention };
+                propose(engine.node(), Command::Undo(change)).boxed().await?;
+            }
+        }
+        Ok(0)
+    }
+}
+
+/// The dropped tables of a name that the user may bring back, the last first. There is at least one.
+fn dropped(
+    engine: &QueryEngine,
+    state: &ClusterState,
+    name: &TableName,
+    id: Option<TableId>,
+) -> Result<Vec<Arc<Table>>> {
+    let access = engine.access(state)?;
+    let mut found = state.dropped_as(name);
+    found.retain(|dropped| id.is_none_or(|id| id == dropped.table.id));
+    if found.is_empty() {
+        let id = id.map(|id| format!(" with ID {id}")).unwrap_or_default();
+        return Err(Error::not_found(format!(
+            "no dropped table {name}{id} is kept; system.dropped_tables lists those that are. A table is kept for its \
+             undo_retention, by default a day if it is in an object store and else not at all"
+        )));
+    }
+    found.retain(|dropped| dropped.is_managed_by(&access));
+    access.unless(!found.is_empty(), || format!("the role write, or to have had DROP on table {name}"))?;
+    Ok(found.into_iter().rev().map(|dropped| Arc::clone(&dropped.table)).collect())
+}
+
+async fn drop_and_purge(
+    engine: &QueryEngine,
+    state: &ClusterState,
+    drop: &CatalogStatement,
+    caller: &Caller,
+) -> Result<()> {
+    let tables: Vec<Arc<Table>> = state.listed().filter(|table| drops(drop, &table.name)).cloned().collect();
+    drop.run(engine, caller).await?;
+    if state.cluster_version() >= ClusterVersion::V3
+        && let Err(error) = purge_dropped(engine.node(), state, &tables).await
+    {
+        engine.request.notices.add(format!("dropped, but not purged: {}", error.message));
+    }
+    Ok(())
+}
+
+fn drops(statement: &CatalogStatement, table: &TableName) -> bool {
+    match statement {
+        CatalogStatement::DropTables { names, .. } => names.contains(table),
+        CatalogStatement::Change(change) => {
+            matches!(&**change, ObjectChange::DropSchemas { names, .. } if names.contains(&table.schema))
+        }
+        CatalogStatement::CreateView(_) => false,
+    }
+}
+
+/// Gives the journals of a table checkpoints that name only its present files.
+async fn renew_journals(engine: &QueryEngine, id: TableId) -> Result<()> {
+    let writer = &engine.writer().renewing_checkpoints();
+    let renewed = engine.write_attempts(|state, _| async move {
+        match state.tables.get(&id) {
+            Some(table) if state.journals_async(table) => backups::renew(engine.publisher(), id).await?,
+            Some(table) => writer.begin_journals(&state, table).await?,
+            None => {}
+        }
+        Ok(())
+    });
+    renewed.await
+}

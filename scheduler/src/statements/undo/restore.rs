@@ -1,0 +1,262 @@
+//! `RESTORE TABLE`: writes the rows of a snapshot or a former version into the table, or into a new one.
+use std::{collections::BTreeMap, sync::Arc};
+
+use ancho_common::{
+    alter::{self, ColumnChange},
+    durability::{DURABILITY, REPLICAS},
+    error::{Error, Result},
+    table_options::{
+        CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, cold::is_of_cold_tier, is_of_snapshots, undo::UNDO_RETENTION,
+    },
+};
+use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only};
+use ancho_frontend::caller::Caller;
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{
+        definition::new_table,
+        federation::check_stores_rows,
+        past::Past,
+        time_travel::{self, Moment, TimeTravel},
+    },
+    options::PlanOptions,
+};
+use arrow::datatypes::{Field, FieldRef};
+use datafusion::{
+    common::{Column, ScalarValue},
+    datasource::{TableProvider, provider_as_source},
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, lit},
+};
+use futures::FutureExt;
+use uuid::Uuid;
+
+use crate::{
+    context::QueryEngine,
+    statements::{constraints::defaults, statement::Statement},
+    write::{
+        WriteKind,
+        load::{Begun, given_up},
+    },
+};
+
+/// What the former rows are called in a plan.
+const SOURCE: &str = "snapshot";
+
+/// Where the rows come from.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    Snapshot(Uuid),
+    /// A version or time, as an SQL expression.
+    Point(TimeTravel, String),
+}
+
+/// Restores a table by one commit, in place or as the new table `to`. Returns the number of rows.
+pub(crate) async fn restore(
+    engine: &QueryEngine,
+    name: &TableName,
+    source: &Source,
+    to: Option<TableName>,
+    caller: &Caller,
+) -> Result<u64> {
+    // Once, so that `now()` is the same for all attempts.
+    let moment = &evaluate(engine, source).boxed().await?;
+    let restored = match to {
+        None => in_place(engine, name, moment, caller).boxed().await,
+        Some(to) => as_new(engine, name, moment, to, caller).boxed().await,
+    };
+    match (restored, source) {
+        (Err(error), Source::Snapshot(id)) => {
+            let error = engine.publisher().suspect(name, error).await;
+            Err(error.context(&format!("restoring table {name} from snapshot {id}")))
+        }
+        (restored, _) => restored,
+    }
+}
+
+async fn evaluate(engine: &QueryEngine, source: &Source) -> Result<Moment> {
+    let (kind, sql) = match source {
+        Source::Snapshot(id) => return Ok(Moment::Snapshot(id.to_string())),
+        Source::Point(kind, sql) => (kind, sql),
+    };
+    let unknown = || Error::invalid(format!("the version or time must be a constant; {sql} is not"));
+    let Statement::Query(query) = Statement::parse(&format!("SELECT {sql} AS moment"))? else { return Err(unknown()) };
+    let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
+    let plan = attempt.logical(query, None).await?;
+    let value = attempt.session().optimize(&plan)?.expressions().pop().ok_or_else(unknown)?;
+    kind.moment(attempt.session(), &value.unalias())
+}
+
+async fn in_place(engine: &QueryEngine, name: &TableName, moment: &Moment, caller: &Caller) -> Result<u64> {
+    let restored = engine.write_attempts(|state, attempt| async move {
+        let table = target(&state, name)?;
+        let plan = rows_for(&attempt, name, moment, &table).boxed().await?;
+        engine.writer().write(&attempt, &state, &table, plan, WriteKind::Overwrite, caller).await
+    });
+    restored.await
+}
+
+fn target(state: &ClusterState, name: &TableName) -> Result<Arc<Table>> {
+    if !state.has_relation(name) {
+        return Err(Error::not_found(format!(
+            "table {name} does not exist; if it was dropped, use UNDROP TABLE, or add AS {name} to create it"
+        )));
+    }
+    let table = existing(state, name)?;
+    check_stores_rows(&table)?;
+    if table.is_published_elsewhere() { Err(read_only(&table)) } else { Ok(table) }
+}
+
+async fn as_new(
+    engine: &QueryEngine,
+    name: &TableName,
+    moment: &Moment,
+    to: TableName,
+    caller: &Caller,
+) -> Result<u64> {
+    let state = engine.node().linearizable().await?;
+    if state.has_relation(&to) {
+        return Err(Error::already_exists(format!("{to} exists; choose another name")));
+    }
+    if to.is_temporary() {
+        return Err(Error::unsupported("RESTORE TABLE into a temporary table is not supported"));
+    }
+    let past = time_travel::open(engine.attempt(&state, PlanOptions::default())?.session(), name, moment).await?;
+    let Begun::Load(load) = engine.begin_table(definition(&past, to, engine.is_admin())?).await? else {
+        return Err(Error::internal("a table that was to be created was kept"));
+    };
+    let id = load.id();
+    let filled = engine.attempts(|state, attempt| async move {
+        let table = state.tables.get(&id).ok_or_else(|| given_up(id))?;
+        let plan = rows_for(&attempt, name, moment, table).boxed().await?;
+        engine.writer().write(&attempt, &state, table, plan, WriteKind::Fill, caller).await
+    });
+    load.run(Box::pin(filled)).await
+}
+
+async fn rows_for(attempt: &Attempt, name: &TableName, moment: &Moment, table: &Table) -> Result<LogicalPlan> {
+    let past = time_travel::open(attempt.session(), name, moment).await?;
+    let is_same = past.table.is_some_and(|read| read.id == table.id);
+    let mut changes = if is_same { changes_since(table, past.version) } else { Vec::new() };
+    // The drop of a column may be the mistake, so its values are not discarded silently.
+    changes.retain(|change| !matches!(change, ColumnChange::Drop { .. }));
+    fitted(attempt.session(), past.rows, table, &changes).await
+}
+
+/// The changes of a table's columns after a version, oldest first.
+pub(crate) fn changes_since(table: &Table, version: u64) -> Vec<&ColumnChange> {
+    table.alterations.iter().filter(|alteration| alteration.version > version).map(|a| &a.change).collect()
+}
+
+/// A table for the former rows. Options and constraints that name columns come along if the columns are unchanged.
+fn definition(past: &Past, name: TableName, is_admin: bool) -> Result<NewTable> {
+    let schema = past.rows.schema();
+    let (partitioning, key, mut params) = match (&past.table, &past.snapshot) {
+        (Some(table), _) if changes_since(table, past.version).is_empty() => {
+            let (mut params, mut constraints) = (table.params.clone(), table.constraints()?);
+            // The names of indexes are unique in a schema.
+            constraints.indexes.clear();
+            constraints.store(&mut params)?;
+            (&table.partition_spec, table.primary_key.clone(), params)
+        }
+        (_, Some(set)) => (&set.partition_spec, set.primary_key.clone(), set.params.clone()),
+        (Some(table), None) => {
+            let (mut key, mut params) = (table.primary_key.clone(), table.params.clone());
+            for change in changes_since(table, past.version).into_iter().rev() {
+                if let ColumnChange::Rename { name, to } = change {
+                    key.iter_mut().filter(|column| *column == to).for_each(|column| column.clone_from(name));
+                }
+            }
+            let kept = [[REPLICAS, DURABILITY, UNDO_RETENTION].as_slice(), CONFLICT_DETECTION.as_slice()].concat();
+            params.retain(|name, _| kept.contains(&name.as_str()) || is_of_snapshots(name) || is_of_cold_tier(name));
+            (&table.partition_spec, key, params)
+        }
+        (None, None) => return Err(Error::internal("former rows without a definition")),
+    };
+    params.retain(|name, _| ![IN_MEMORY, MEMORY_LIMIT].contains(&name.as_str()));
+    // Only admins name stores, and a dataset's triggers of snapshots do not fit a table.
+    if !is_admin || past.table.as_ref().is_none_or(|table| table.dataset.is_some()) {
+        params.retain(|name, _| !is_of_snapshots(name) && !is_of_cold_tier(name) && name != DURABILITY);
+    }
+    new_table(name, alter::visible(&schema), partitioning.expressions.clone(), key, params)
+}
+
+/// Former rows with the columns of a table, following `changes`. A column that was added since has the value that it was
+/// added with, or its default. Any other that the table lacks is an error.
+pub(crate) async fn fitted(
+    session: &SessionState,
+    rows: Arc<dyn TableProvider>,
+    table: &Table,
+    changes: &[&ColumnChange],
+) -> Result<LogicalPlan> {
+    let (values, given) = values(alter::visible(&rows.schema()).fields(), table, changes)?;
+    let plan = LogicalPlanBuilder::scan(SOURCE, provider_as_source(rows), None)?.project(values)?.build()?;
+    defaults::complete(session, table, plan, &given).await
+}
+
+/// Where the values of a column come from.
+enum Origin<'a> {
+    Stored(&'a Field),
+    Added(ScalarValue),
+}
+
+/// A value for each column of the table, and the names of those that need no default.
+fn values(stored: &[FieldRef], table: &Table, changes: &[&ColumnChange]) -> Result<(Vec<Expr>, Vec<String>)> {
+    let mut origins: BTreeMap<&str, Origin<'_>> =
+        stored.iter().map(|field| (field.name().as_str(), Origin::Stored(field))).collect();
+    for change in changes {
+        match change {
+            ColumnChange::Drop { name } => drop(origins.remove(name.as_str())),
+            ColumnChange::Rename { name, to } => {
+                if let Some(origin) = origins.remove(name.as_str()) {
+                    origins.insert(to.as_str(), origin);
+                }
+            }
+            ColumnChange::Add { .. } if !matches!(origins.get(change.name()), Some(Origin::Stored(_))) => {
+                origins.remove(change.name());
+                origins.extend(change.initial_value()?.map(|value| (change.name(), Origin::Added(value))));
+            }
+            ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
+        }
+    }
+    let misfit = |what: String| Error::invalid(format!("{what}, or restore AS a new table; nothing was changed"));
+    let (defaults, generation) = (table.constraints()?.defaults, table.generation()?);
+    let (mut values, mut given) = (Vec::new(), Vec::new());
+    for field in table.schema.0.fields() {
+        let (name, wanted) = (field.name(), field.data_type());
+        let origin = origins.remove(name.as_str());
+        given.extend(origin.is_some().then(|| name.clone()));
+        let value = match origin {
+            Some(Origin::Stored(old)) if old.data_type() == wanted => column(old),
+            Some(Origin::Stored(old)) if alter::widens(old.data_type(), wanted) => cast(column(old), wanted.clone()),
+            Some(Origin::Stored(old)) => {
+                let (old, table) = (old.data_type(), &table.name);
+                return Err(misfit(format!("column {name} was {old} and is {wanted} in table {table}; replace it")));
+            }
+            Some(Origin::Added(value)) => lit(value.cast_to(wanted)?),
+            None if field.is_nullable() || defaults.contains_key(name) || generation.has(name) => {
+                lit(ScalarValue::try_new_null(wanted)?)
+            }
+            None => {
+                return Err(misfit(format!(
+                    "the former rows have no column {name}, which takes no NULL; give it a default"
+                )));
+            }
+        };
+        values.push(value.alias(name));
+    }
+    for (name, origin) in origins {
+        if let Origin::Stored(old) = origin {
+            return Err(misfit(format!(
+                "the former rows have a column {name} that table {} does not have any more; add one of type {}",
+                table.name,
+                old.data_type()
+            )));
+        }
+    }
+    Ok((values, given))
+}
+
+fn column(field: &Field) -> Expr {
+    Expr::Column(Column::new(Some(SOURCE), field.name()))
+}
