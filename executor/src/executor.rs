@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::{
     copy::TransferService,
-    disk::{DiskSpace, serve_room, warn_of_disk},
+    disk::{measure_disk, serve_room, warn_of_disk},
     error::{Error, Result},
     host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
@@ -193,7 +193,13 @@ impl Executor {
             tokio::spawn(Arc::clone(&running.host).follow_primaries()),
             tokio::spawn(Arc::clone(&running.host).tier_tables()),
             tokio::spawn(Arc::clone(&running.host).follow_assignments(assignments)),
-            tokio::spawn(sweep_loop(Arc::clone(&running), data_dir, disk, Arc::clone(resources.pool()))),
+            tokio::spawn(sweep_loop(
+                Arc::clone(&running),
+                data_dir,
+                disk,
+                resources.disk_reserve(),
+                Arc::clone(resources.pool()),
+            )),
             tokio::spawn(measure::follow(
                 running.id.0.clone(),
                 running.host.loaded(),
@@ -222,6 +228,7 @@ fn routes(running: &Running, resources: &Resources, data_dir: &DataDir) -> Resul
     let (queries, calls) = (RunningQueries::default(), NodeCalls::default());
     queries.tasks().serve(&calls);
     running.scrubber.serve(&calls);
+    running.host.serve_holds(&calls);
     running.host.serve_aggregates(&calls, compute.clone());
     serve_room(&calls, data_dir.path().to_path_buf(), resources.disk_reserve());
     running.host.serve_cold_usage(&calls, running.task_calls.clone());
@@ -268,15 +275,24 @@ fn advertised(given: Option<&str>, address: SocketAddr) -> Result<String> {
     }
 }
 
-async fn sweep_loop(running: Arc<Running>, data_dir: Arc<DataDir>, disk: Arc<DiskGauge>, pool: Arc<dyn MemoryPool>) {
+async fn sweep_loop(
+    running: Arc<Running>,
+    data_dir: Arc<DataDir>,
+    disk: Arc<DiskGauge>,
+    reserve: u64,
+    pool: Arc<dyn MemoryPool>,
+) {
     let mut ticker = tokio::time::interval(SWEEP_EVERY);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut index_files = Default::default();
     for round in 0_usize.. {
         ticker.tick().await;
-        let dir = Arc::clone(&data_dir);
-        if let Ok(Ok(space)) = tokio::task::spawn_blocking(move || DiskSpace::of(dir.path())).await {
-            disk.set(running.host.used_bytes(), space.free);
+        if let Ok(space) = measure_disk(data_dir.path().to_path_buf(), reserve).await {
+            disk.set(running.host.used_bytes(), space.free_bytes);
+            space.record("executor");
+            if space.is_full() {
+                running.host.reclaim_space().await;
+            }
         }
         running.ingest.reap().await;
         running.transfer.reap();

@@ -33,7 +33,7 @@ use super::{
 };
 use crate::{
     audit::AuditLog,
-    files::{AnnouncedFiles, CallOpener, LocalFiles, Purpose},
+    files::{AnnouncedFiles, CallOpener, FileGuard, LocalFiles, Purpose},
     filter_counts::ClusterFilterCounts,
     peers::Peers,
     permit::Permit,
@@ -41,6 +41,7 @@ use crate::{
     queries::Queries,
     snapshot::Publisher,
     temporary::TemporarySchemas,
+    working_columns::WorkingColumns,
     write::{
         load::{Begun, TableLoad},
         serializable::Reads,
@@ -59,9 +60,11 @@ pub struct QueryEngine {
     /// The statements of all schedulers.
     pub(crate) registry: Queries,
     pub(crate) filter_counts: Arc<ClusterFilterCounts>,
+    pub(crate) working_columns: Arc<WorkingColumns>,
     pub(crate) recent: RecentPlans,
     pub(crate) queries: Arc<QueryCache>,
     pub(crate) temporary: Arc<TemporarySchemas>,
+    pub(crate) version_pins: Arc<crate::version_pins::VersionPins>,
     /// Wakes the task that applies retention policies.
     pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
@@ -116,6 +119,7 @@ impl QueryEngine {
         let registry = Queries::new(node.clone(), channels.clone());
         Self {
             registry,
+            working_columns: Arc::new(WorkingColumns::new(Peers::new(node.clone(), channels.clone()))),
             filter_counts: Arc::new(ClusterFilterCounts::new(Peers::new(node.clone(), channels.clone()))),
             node,
             sessions,
@@ -125,12 +129,13 @@ impl QueryEngine {
             recent,
             queries: Arc::default(),
             temporary: Arc::default(),
+            version_pins: Arc::default(),
             evictions: Arc::default(),
             patience,
             transactions,
             within: None,
             disabled_rules: DisabledRules::default(),
-            local_files: LocalFiles { directories: local_files, binds_admins: false },
+            local_files: LocalFiles { directories: local_files, ..LocalFiles::default() },
             kept_files: None,
             announced_files: Arc::default(),
             balance_tolerance,
@@ -217,8 +222,13 @@ impl QueryEngine {
     }
 
     fn new_file_tables(&self, purpose: Purpose) -> Arc<FileTables> {
-        let (local_files, announced) = (self.local_files.clone(), Arc::clone(&self.announced_files));
-        Arc::new(FileTables::new(Box::new(CallOpener { local_files, is_admin: self.is_admin(), announced, purpose })))
+        let (guard, announced) = (self.file_guard(), Arc::clone(&self.announced_files));
+        Arc::new(FileTables::new(Box::new(CallOpener { guard, announced, purpose })))
+    }
+
+    pub(crate) fn file_guard(&self) -> FileGuard {
+        let principal = self.request.principal.clone();
+        FileGuard { local_files: self.local_files.clone(), node: self.node.clone(), principal }
     }
 
     /// The dataset loads that this scheduler runs.
@@ -234,6 +244,11 @@ impl QueryEngine {
     /// Looks for slow and unreachable executors until it is dropped.
     pub(crate) async fn probe_executors(self: Arc<Self>) {
         self.suspects().probe(&scheduler_name(&self.node), &self.channels, self.node.watch()).await;
+    }
+
+    /// What the nodes say of their disks.
+    pub(crate) async fn disks(&self) -> Vec<ancho_planner::catalog::disks::DiskReport> {
+        crate::disks::gather(&self.node, &self.channels).await
     }
 
     /// What statements read, the newest state being this.
@@ -253,17 +268,21 @@ impl QueryEngine {
     fn attempt_with(&self, state: &Arc<ClusterState>, options: PlanOptions, files: Arc<FileTables>) -> Result<Attempt> {
         self.check_permit(state)?;
         if let Some(transaction) = &self.within {
+            transaction.check_resumed()?;
             transaction.check_partitions(&self.node.state())?;
         }
         let staged = self.within.as_ref().map(|transaction| transaction.staged()).unwrap_or_default();
         let (mut session, running) = self.sessions.open_within(state, options, staged)?;
         session.config_mut().set_extension(files);
+        session.config_mut().set_extension(crate::snapshot::past::tables(state, &self.request.notices));
         if let Some(transaction) = &self.within {
             session.config_mut().set_extension(Arc::clone(transaction.reads()));
         }
         session.config_mut().set_extension(Arc::new(self.registry.rows_for(&self.request.principal)));
         session.config_mut().set_extension(Arc::new(self.filter_counts.for_session()));
         session.config_mut().set_extension(Arc::new(crate::scrub::reports(&self.node, &self.channels)));
+        session.config_mut().set_extension(self.version_pins.follow(&running));
+        session.config_mut().set_extension(Arc::new(crate::disks::reports(&self.node, &self.channels)));
         self.registry.follow(&self.request, &running);
         let mut session = self.disabled_rules.apply(session)?;
         // This also fixes the level of a transaction, before the statement reads.

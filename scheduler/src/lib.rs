@@ -17,11 +17,13 @@
 //! * `retry`, `plan_cache` – planning again, and not planning again
 //! * `planning` – where and how long statements are planned
 //! * `temporary` – the lifetime of temporary schemas
+//! * `version_pins` – keeps the versions that long statements read
 //! * `queries`, `admission` – which statements run, and which may
 //! * `cold_tier` – deletes the objects of cold tiers that nobody uses
 //! * `scrub` – sources of repairs for the executors, and their findings
 //! * `health` – what probes and Prometheus see of the cluster
 //! * `filter_counts` – the filters that all schedulers have seen, for advice on clustering
+//! * `working_columns` – the new columns that statements are filling
 //! * `peers` – calls to the other schedulers
 //! * `permit`, `audit` – what a statement needs, and the record of what was done
 //!
@@ -35,6 +37,7 @@ mod cold_tier;
 mod compat;
 mod context;
 mod datasets;
+mod disks;
 mod files;
 mod filter_counts;
 mod health;
@@ -51,6 +54,8 @@ mod short;
 mod snapshot;
 mod statements;
 mod temporary;
+mod version_pins;
+mod working_columns;
 mod write;
 
 pub use ancho_control::{placement, raft, sessions, state};

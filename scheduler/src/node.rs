@@ -130,6 +130,8 @@ pub struct StartOptions {
     pub planning_timeout: Duration,
     /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
     pub join: Option<String>,
+    /// `replicas` of the tables that are created without that option while this scheduler leads.
+    pub default_replicas: usize,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
     /// How clients authenticate. Without it, every client is admin.
@@ -138,6 +140,8 @@ pub struct StartOptions {
     pub audit_log: Option<PathBuf>,
     /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
     pub restrict_local_files: bool,
+    /// Keys and other secrets that only admins may read, even inside [`SchedulerOptions::local_files`].
+    pub private_files: Vec<PathBuf>,
     /// Longest time for a statement whose session sets none; zero for no limit.
     pub statement_timeout: Duration,
     /// How many statements run and wait.
@@ -149,10 +153,12 @@ impl Default for StartOptions {
         Self {
             planning_timeout: DEFAULT_PLANNING_TIME,
             join: None,
+            default_replicas: 1,
             refresh_concurrency: 4,
             auth: None,
             audit_log: None,
             restrict_local_files: false,
+            private_files: Vec::new(),
             statement_timeout: Duration::ZERO,
             admission: AdmissionOptions::default(),
         }
@@ -209,11 +215,17 @@ impl Scheduler {
             admission,
             planning_timeout,
             join,
+            default_replicas,
             refresh_concurrency,
             auth,
             audit_log,
             restrict_local_files,
+            private_files,
         } = more;
+        let most = ancho_common::durability::MAX_REPLICAS;
+        if !(1..=most).contains(&default_replicas) {
+            return Err(Error::invalid(format!("--default-replicas must be from 1 to {most}, not {default_replicas}")));
+        }
         let audit = AuditLog::open(audit_log.as_deref())?;
         if options.metrics.is_some() {
             // Before any task starts: what is set without a recorder is lost.
@@ -223,7 +235,7 @@ impl Scheduler {
         let (listener, internal_addr) = listen(options.internal).await?;
         let internal_url = advertised(&options, internal_addr)?;
         let node = RaftNode::start_or_join(raft_options(&options, &internal_url), join).await?;
-        node.set_stamper(Arc::new(placement::stamp));
+        node.set_stamper(Arc::new(move |state, request| placement::stamp_with(state, request, default_replicas)));
         let stop = CancellationToken::new();
 
         let compute = Compute::start()?;
@@ -253,6 +265,7 @@ impl Scheduler {
         let service = SchedulerService::new(node.clone(), Arc::new(manager.clone())).into_server();
         let calls = NodeCalls::default();
         crate::scrub::serve(node.clone(), &calls);
+        crate::disks::serve(node.clone(), &calls);
         let server = rpc::server()
             // Schedulers keep HTTP/2's default frame size.
             .max_frame_size(None)
@@ -275,6 +288,10 @@ impl Scheduler {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
+        let measuring = stop.clone().run_until_cancelled_owned(crate::disks::run(node.clone(), channels.clone()));
+        tasks.push(tokio::spawn(async move {
+            measuring.await;
+        }));
         let cleaning = stop.clone().run_until_cancelled_owned(crate::cold_tier::run(node.clone(), channels.clone()));
         tasks.push(tokio::spawn(async move {
             cleaning.await;
@@ -283,15 +300,21 @@ impl Scheduler {
         let mut engine = QueryEngine::new(
             node.clone(),
             sessions,
-            channels,
+            channels.clone(),
             patience(&options),
             options.local_files.clone().into(),
             options.placement.tolerance,
         );
         (engine.audit, engine.local_files.binds_admins) = (audit, restrict_local_files);
+        engine.local_files.private = private_files.into_iter().chain(audit_log).collect();
         let engine = Arc::new(engine);
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
+        engine.working_columns.serve(&calls);
+        let sweeping = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).sweep_working_columns());
+        tasks.push(tokio::spawn(async move {
+            sweeping.await;
+        }));
         let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
         tasks.push(tokio::spawn(async move {
             probing.await;
@@ -301,11 +324,21 @@ impl Scheduler {
         tasks.push(tokio::spawn(async move {
             expiring.await;
         }));
+        let holding = stop.clone().run_until_cancelled_owned(futures::future::join(
+            Arc::clone(&engine.version_pins).run(node.clone(), channels),
+            crate::write::abandoned::run(engine.writer().clone(), calls.clone()),
+        ));
+        tasks.push(tokio::spawn(async move {
+            holding.await;
+        }));
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
         let absence = Absence::new(options.failover_after, options.restart_grace);
         let duties = futures::future::join5(
-            snapshot::automatic::run(node.clone(), publisher.clone()),
+            futures::future::join(
+                snapshot::automatic::run(node.clone(), publisher.clone()),
+                Box::pin(snapshot::backups::run(publisher.clone())),
+            ),
             snapshot::journals::run(node.clone()),
             mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
             reloading::run(Arc::clone(&engine), compute.clone(), absence),

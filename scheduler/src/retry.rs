@@ -4,7 +4,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use ancho_common::error::{Condition, Error, ErrorKind, Result};
 use ancho_control::{raft::RaftNode, state::ClusterState};
 use ancho_planner::{options::PlanOptions, refusal::PlanResult};
-use backon::{BackoffBuilder, ExponentialBuilder};
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::Instant;
 
 /// Pause before the next try, unless the state changes first.
@@ -53,8 +53,32 @@ const FIRST_PAUSE: Duration = Duration::from_millis(8);
 /// Longest pause after a conflict.
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Runs a statement from its start again while other writes come between, for at most `wait`: a conflict means that it
-/// changed nothing.
+/// The pauses between the runs of a statement that meets conflicts.
+pub(crate) struct Backoff {
+    wait: Duration,
+    first_conflict: Option<Instant>,
+    pauses: ExponentialBackoff,
+}
+
+impl Backoff {
+    pub(crate) fn new(wait: Duration) -> Self {
+        let pauses = ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE);
+        Self { wait, first_conflict: None, pauses: pauses.without_max_times().build() }
+    }
+
+    /// To be asked after each conflict. The time counts from the first: that run may have waited for another writer.
+    pub(crate) fn is_overdue(&mut self) -> bool {
+        self.first_conflict.get_or_insert_with(Instant::now).elapsed() >= self.wait
+    }
+
+    pub(crate) async fn pause(&mut self) {
+        // Full jitter: backon's own only lengthens a delay.
+        tokio::time::sleep(self.pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(random())).await;
+    }
+}
+
+/// Runs a statement from its start again while other writes come between, for at most `wait` after its first conflict: a
+/// conflict means that it changed nothing.
 ///
 /// # Errors
 /// What the last run raised.
@@ -63,19 +87,14 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T>>,
 {
-    let deadline = Instant::now() + wait;
-    let mut pauses =
-        ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).without_max_times().build();
+    let mut backoff = Backoff::new(wait);
     loop {
-        let outcome = statement().await;
-        match outcome {
-            Err(error) if error.kind == ErrorKind::Conflict && Instant::now() < deadline => {
-                tracing::debug!(%error, "running a statement again");
-                // Full jitter: backon's own only lengthens a delay.
-                tokio::time::sleep(pauses.next().unwrap_or(LONGEST_PAUSE).mul_f64(random())).await;
-            }
+        let error = match statement().await {
+            Err(error) if error.kind == ErrorKind::Conflict && !backoff.is_overdue() => error,
             other => return other,
-        }
+        };
+        tracing::debug!(%error, "running a statement again");
+        backoff.pause().await;
     }
 }
 

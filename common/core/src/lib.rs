@@ -9,18 +9,28 @@ pub mod compute;
 pub mod convert;
 pub mod csv;
 pub mod dialect;
+#[doc(hidden)]
+pub mod disk;
 pub mod duration;
 pub mod error;
 pub mod expressions;
 mod fields;
 pub mod fingerprint;
+#[doc(hidden)]
+pub mod holds;
 pub mod identity;
 pub mod ids;
+#[doc(hidden)]
+pub mod ignored;
 pub mod ipc;
 pub mod limits;
+#[doc(hidden)]
+pub mod literals;
 pub mod lookup;
 pub mod machine;
 pub mod node_calls;
+#[doc(hidden)]
+pub mod notice;
 pub mod object_stores;
 pub mod otlp;
 pub mod partition;

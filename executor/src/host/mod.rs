@@ -7,6 +7,7 @@
 //! * `cold` – old files go to the cold tier
 //! * `columns` – columns here and those of the table
 //! * `follow` – a follower stages the primary's writes and takes over its files
+//! * `holds` – versions that long statements pin, and writes that their scheduler abandoned
 //! * `damage` – what is found damaged is replaced
 //! * `slot` – one partition: on disk, assigned, committed
 //! * [`tenure`] – what the schedulers said of a partition, and what follows: the rules, without disk and clock
@@ -37,10 +38,12 @@ mod columns;
 mod damage;
 mod deferred_scan;
 mod follow;
+mod holds;
 mod index_metrics;
 mod mailbox;
 mod open;
 mod publish;
+mod reclaim;
 mod reconcile;
 mod rejoin;
 mod report;

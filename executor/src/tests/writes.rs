@@ -254,6 +254,27 @@ async fn overwriting_with_no_rows_empties() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_aborted_write_stays_until_all_earlier_commits_are_published() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path()).await;
+    node.assign(1, vec![assignment(1, 1, 0, &[])]).await;
+    let committed = WriteId::new();
+    for write in [committed, WriteId::new()] {
+        node.stage(write, "a", false, &[(1, 1, rows(0..10))]).await.unwrap();
+        node.seal(write, false, &[(1, 1, 10)]).await.unwrap();
+    }
+    let prepared = node.host.prepared_writes();
+    assert_eq!(node.host.discard_aborted(prepared[0], 1).await.unwrap_err().kind, ErrorKind::StaleRoute);
+    assert_eq!(node.partition(1).staged, 2, "either may be version 1");
+    node.publish(committed, &[(1, 1, 1)]).await.unwrap();
+    for part in prepared {
+        node.host.discard_aborted(part, 1).await.unwrap();
+    }
+    assert_eq!(node.partition(1).staged, 0);
+    assert_eq!(node.keys(&[(1, 1, 1, None)]).await.unwrap().len(), 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_discarded_write_is_gone_and_a_committed_one_stays() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path()).await;

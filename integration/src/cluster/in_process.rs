@@ -20,6 +20,7 @@ use crate::{client::Client, ports::free_port};
 pub struct ClusterBuilder {
     options: ClusterOptions,
     transaction_idle: Duration,
+    version_retention: Option<Duration>,
     memory_bytes: u64,
     disk_reserve_bytes: Option<u64>,
 }
@@ -30,6 +31,7 @@ impl Default for ClusterBuilder {
             // A debug build on a busy machine may pause for long.
             options: ClusterOptions { session_ttl: Duration::from_secs(30), ..ClusterOptions::default() },
             transaction_idle: Duration::from_secs(300),
+            version_retention: None,
             memory_bytes: 0,
             disk_reserve_bytes: None,
         }
@@ -86,6 +88,13 @@ impl ClusterBuilder {
         self
     }
 
+    /// How long executors keep a superseded version that nobody reads.
+    #[must_use]
+    pub fn version_retention(mut self, time: Duration) -> Self {
+        self.version_retention = Some(time);
+        self
+    }
+
     /// Starts it and waits until every scheduler sees every executor.
     ///
     /// # Errors
@@ -101,7 +110,9 @@ impl ClusterBuilder {
             disk_reserve_bytes: self.disk_reserve_bytes,
             ..ExecutorOptions::new(dir.path(), urls)
         };
-        let mut cluster = Cluster { options, schedulers, executors: Vec::new(), template, started: 0, dir };
+        let version_retention = self.version_retention;
+        let mut cluster =
+            Cluster { options, schedulers, executors: Vec::new(), template, version_retention, started: 0, dir };
         for _ in 0..self.options.executors {
             cluster.start_executor().await?;
         }
@@ -143,6 +154,7 @@ pub struct Cluster {
     schedulers: Vec<SchedulerHandle>,
     executors: Vec<ExecutorHandle>,
     template: ExecutorOptions,
+    version_retention: Option<Duration>,
     /// Executors that were ever started.
     started: usize,
     dir: TempDir,
@@ -211,7 +223,10 @@ impl Cluster {
     async fn start_executor(&mut self) -> anyhow::Result<()> {
         self.started += 1;
         let data_dir = self.dir.path().join(format!("executor-{}", self.started));
-        let started = Executor::start(ExecutorOptions { data_dir: data_dir.clone(), ..self.template.clone() }).await;
+        let mut host = ancho_executor::HostOptions::default();
+        host.partitions.retention.grace = self.version_retention.unwrap_or(host.partitions.retention.grace);
+        let options = ExecutorOptions { data_dir: data_dir.clone(), ..self.template.clone() };
+        let started = Executor::start_with(options, host).await;
         self.executors.push(started.with_context(|| format!("start the executor in {}", data_dir.display()))?);
         Ok(())
     }

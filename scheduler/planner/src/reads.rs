@@ -76,10 +76,26 @@ impl ReadSet {
         self.tables.lock().keys().map(|(table, _)| *table).collect()
     }
 
+    /// The tables that another run would read in a later state, where some may have been replaced.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn table_ids_in(&self, state: &ClusterState) -> BTreeSet<TableId> {
+        let current = |reads: &TableReads| state.table(&reads.table.name).map_or(reads.table.id, |now| now.id);
+        self.tables.lock().values().map(current).collect()
+    }
+
     /// The views that were used.
     #[must_use]
     pub fn views(&self) -> Vec<ViewRead> {
         self.views.lock().iter().cloned().collect()
+    }
+
+    /// Whether no table or view that was read has changed in a later state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_current_in(&self, state: &ClusterState) -> bool {
+        let is_current = |reads: &TableReads| reads.table_in(state).is_ok_and(|now| now.version == reads.table.version);
+        self.tables.lock().values().all(is_current) && self.views.lock().iter().all(|view| view.holds_in(state))
     }
 
     /// Forgets the tables and views that the transaction's own DDL has dropped or altered between two states.
@@ -171,6 +187,12 @@ impl TableReads {
             Some(now) if now.schema_version != self.table.schema_version => Err(self.conflict("it was altered")),
             Some(now) => Ok(now),
         }
+    }
+
+    /// Accepts the name that the table has in a later state.
+    #[doc(hidden)]
+    pub fn follow_rename(&mut self, now: &Table) {
+        Arc::make_mut(&mut self.table).name = now.name.clone();
     }
 
     /// Moves on to a later state of the table. The reads hold there if the rows of the returned partitions are the same.

@@ -1,67 +1,126 @@
-//! Runs a statement that writes outside a transaction as a serializable transaction of its own.
+//! Runs a statement that writes outside a transaction as a transaction of its own, until it commits.
+//!
+//! It is optimistic at first. Once conflicts have cost it enough, it reserves its tables before it runs again.
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use ancho_common::{
-    error::{ErrorKind, Result},
+    error::{Error, ErrorKind, Result},
+    ids::TableId,
     release::ClusterVersion,
 };
 use ancho_control::state::ClusterState;
-use ancho_frontend::session::Isolation;
+use ancho_frontend::{caller::Caller, session::Isolation};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use parking_lot::Mutex;
 
 use crate::{
     context::QueryEngine,
-    retry::until_alone,
-    write::serializable::{Reads, Reserved},
+    retry::Backoff,
+    write::serializable::{MAX_LOST_WORK, Reads, Reserved},
 };
 
-/// After so many runs whose reads were outdated, a statement reserves the tables that it reads.
+/// After so many runs whose reads were outdated, a statement reserves its tables if they are free.
 const RUNS_UNRESERVED: usize = 2;
-/// A statement that takes this long does so after one.
-const SLOW_RUN: Duration = Duration::from_secs(1);
-/// Bounds of the time after which a run is too slow to be repeated.
-const EARLIEST_WAIVER: Duration = Duration::from_secs(5);
-const LATEST_WAIVER: Duration = Duration::from_secs(30);
+/// A reserved run can still lose: to a commit that was under way, to compaction, to DDL or to a move.
+const RESERVED_RUNS: usize = 4;
 
-/// What the earlier runs of a statement leave to the next.
-#[derive(Default)]
-struct Runs {
+/// What a statement does after a lost run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Next {
+    Run,
+    ReserveIfFree,
+    Reserve,
+    Fail,
+}
+
+/// The runs that a statement has lost.
+#[derive(Debug, Default)]
+struct Losses {
+    /// Those whose reads were outdated.
     outdated: usize,
-    /// The reads of the last attempt, and how long that run took.
-    reads: Arc<Reads>,
-    took: Duration,
-    reserved: Option<Reserved>,
-    /// Runs under that reservation.
+    /// Their time, without waits for other writers.
+    work: Duration,
     reserved_runs: usize,
 }
 
+impl Losses {
+    /// However long its runs take, a statement that can reserve fails only after reserving has not helped.
+    fn decide(&mut self, can_reserve: bool, is_overdue: bool) -> Next {
+        if is_overdue && (!can_reserve || self.reserved_runs >= RESERVED_RUNS) {
+            Next::Fail
+        } else if can_reserve && (is_overdue || self.work >= MAX_LOST_WORK) {
+            self.reserved_runs += 1;
+            Next::Reserve
+        } else if can_reserve && self.outdated >= RUNS_UNRESERVED {
+            Next::ReserveIfFree
+        } else {
+            Next::Run
+        }
+    }
+}
+
 impl QueryEngine {
-    /// As [`write_attempts`](Self::write_attempts), at the session's isolation level.
-    pub(crate) async fn statement_attempts<T, F, Fut>(&self, work: F) -> Result<T>
+    /// As [`write_attempts`](Self::write_attempts), at the session's isolation level, and without starving.
+    pub(crate) async fn statement_attempts<T, F, Fut>(&self, caller: &Caller, work: F) -> Result<T>
     where
         F: Fn(Arc<ClusterState>, Attempt) -> Fut,
         Fut: Future<Output = PlanResult<T>>,
     {
         // A transaction validates its reads when it commits.
-        if self.transaction().is_some() || self.default_isolation() == Isolation::Snapshot {
-            return Box::pin(self.write_attempts(&work)).await;
+        if self.transaction().is_some() {
+            return Box::pin(self.attempts(&work)).await;
         }
-        self.require_serializable().await?;
-        let runs = Mutex::new(Runs::default());
-        let outcome = Box::pin(until_alone(self.partition_wait(), || self.run_once(&runs, &work))).await;
-        let is_outdated = runs.lock().reads.is_outdated();
-        outcome.map_err(|mut error| {
-            if is_outdated && error.kind == ErrorKind::Conflict {
-                error.message.push_str(
-                    "; if the statement need not be serializable, SET default_transaction_isolation = 'snapshot'",
-                );
+        let is_serializable = self.default_isolation() == Isolation::Serializable;
+        if is_serializable {
+            self.require_serializable().await?;
+        }
+        let (mut losses, mut backoff) = (Losses::default(), Backoff::new(self.partition_wait()));
+        let mut reserved: Option<Reserved> = None;
+        loop {
+            let (started, is_reserved) = (Instant::now(), reserved.is_some());
+            let last = Mutex::new(Arc::<Reads>::default());
+            let run = self.attempts(|state, attempt| {
+                let reads = Arc::new(Reads::new(Arc::default(), is_reserved));
+                *last.lock() = Arc::clone(&reads);
+                let attempt = if is_serializable { attempt.with_extension(Arc::clone(&reads.set)) } else { attempt };
+                work(state, attempt.with_extension(reads))
+            });
+            let error = match Box::pin(run).await {
+                Ok(value) => {
+                    self.warn_of_dropped(&last.lock());
+                    return Ok(value);
+                }
+                Err(error) => error,
+            };
+            let reads = Arc::clone(&*last.lock());
+            let is_unverified = error.kind == ErrorKind::Unavailable && reads.is_outdated();
+            if error.kind != ErrorKind::Conflict && !is_unverified {
+                return Err(error);
             }
-            error
-        })
+            tracing::debug!(%error, "a statement has lost a run");
+            let took = started.elapsed().saturating_sub(reads.waited());
+            losses.work += took;
+            losses.outdated += usize::from(reads.is_outdated());
+            let tables = self.contended(&reads);
+            // Keeping it leaves no gap in which another commit could get under way.
+            reserved = reserved.filter(|held| held.covers(&tables, took));
+            match losses.decide(!tables.is_empty(), backoff.is_overdue()) {
+                Next::Fail => return Err(with_advice(error, &reads)),
+                Next::Reserve if reserved.is_none() => {
+                    let waiting = async { Ok::<_, Error>(Reserved::acquire(self.node(), tables, took).await) };
+                    reserved = caller.unless_gone(Box::pin(waiting)).await?;
+                }
+                Next::ReserveIfFree if reserved.is_none() => {
+                    backoff.pause().await;
+                    reserved = Box::pin(Reserved::take(self.node(), tables, took)).await;
+                }
+                _ => backoff.pause().await,
+            }
+        }
     }
 
     /// Refuses serializable writes below cluster version 2.
@@ -72,48 +131,48 @@ impl QueryEngine {
         self.node().linearizable().await?.require(ClusterVersion::V2, "serializable isolation")
     }
 
-    /// When a run that begins now falls back to snapshot isolation, as before cluster version 2. Otherwise it would hold
-    /// writers up for long, or never commit beside them. A session that has chosen its level keeps it.
-    fn waiver(&self) -> Option<Instant> {
-        let after = (self.partition_wait() / 2).clamp(EARLIEST_WAIVER, LATEST_WAIVER);
-        self.request.settings.isolation.is_none().then(|| Instant::now() + after)
+    fn warn_of_dropped(&self, reads: &Reads) {
+        for table in reads.dropped() {
+            self.request.notices.add(format!(
+                "table {table} was dropped while the statement ran; its rows were used as they were at the start"
+            ));
+        }
     }
 
-    async fn run_once<T, F, Fut>(&self, runs: &Mutex<Runs>, work: &F) -> Result<T>
-    where
-        F: Fn(Arc<ClusterState>, Attempt) -> Fut,
-        Fut: Future<Output = PlanResult<T>>,
-    {
-        let wanted = {
-            let runs = runs.lock();
-            let unreserved = if runs.took >= SLOW_RUN { 1 } else { RUNS_UNRESERVED };
-            (runs.outdated >= unreserved && runs.reserved.is_none()).then(|| (runs.reads.set.table_ids(), runs.took))
-        };
-        if let Some((tables, took)) = wanted {
-            let reserved = Box::pin(Reserved::take(self.node(), tables, took)).await;
-            runs.lock().reserved = reserved;
-        }
-        let started = Instant::now();
-        let attempts = self.attempts(|state, attempt| {
-            let is_reserved = runs.lock().reserved.is_some();
-            let reads = Arc::new(Reads::new(Arc::default(), is_reserved).waived_from(self.waiver()));
-            runs.lock().reads = Arc::clone(&reads);
-            work(state, attempt.with_extension(Arc::clone(&reads.set)).with_extension(reads))
-        });
-        let outcome = attempts.await;
-        runs.lock().note_end(started.elapsed());
-        outcome
+    /// The tables to reserve for another run. None for a write-through, which would hold up the stream that it waits for.
+    fn contended(&self, reads: &Reads) -> BTreeSet<TableId> {
+        let state = self.node().state();
+        let target = reads.target().filter(|_| state.cluster_version() >= ClusterVersion::V2);
+        let Some(target) = target else { return BTreeSet::new() };
+        // The writers that waited for a table that is being replaced would find it gone.
+        let replaced = state.tables.get(&target).and_then(|table| table.load?.replaces);
+        reads.set.table_ids_in(&state).into_iter().chain([target]).filter(|table| Some(*table) != replaced).collect()
     }
 }
 
-impl Runs {
-    fn note_end(&mut self, took: Duration) {
-        self.took = took;
-        self.outdated += usize::from(self.reads.is_outdated());
-        self.reserved_runs += usize::from(self.reserved.is_some());
-        // It lasts for three runs. Then the writers that waited get their turn.
-        if self.reserved_runs >= 3 {
-            (self.reserved, self.reserved_runs, self.outdated) = (None, 0, 0);
+fn with_advice(mut error: Error, reads: &Reads) -> Error {
+    if reads.is_outdated() {
+        let advice = "; if the statement need not be serializable, SET default_transaction_isolation = 'snapshot'";
+        error.message.push_str(advice);
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_statement_reserves_before_it_fails() {
+        assert_eq!(Losses::default().decide(true, false), Next::Run);
+        assert_eq!(Losses { outdated: 2, ..Losses::default() }.decide(true, false), Next::ReserveIfFree);
+        assert_eq!(Losses::default().decide(true, true), Next::Reserve);
+
+        let mut slow = Losses { work: Duration::from_secs(3600), ..Losses::default() };
+        assert_eq!((slow.decide(false, false), slow.decide(false, true)), (Next::Run, Next::Fail));
+        for _ in 0..RESERVED_RUNS {
+            assert_eq!(slow.decide(true, true), Next::Reserve);
         }
+        assert_eq!((slow.decide(true, false), slow.decide(true, true)), (Next::Reserve, Next::Fail));
     }
 }

@@ -70,6 +70,7 @@ impl QueryEngine {
                 let create = async |engine: Self| engine.keeping_files().create(&create, parameters, caller).await;
                 self.at_once("CREATE TABLE", create).await
             }
+            Statement::Change(change) if change.restarts_identity() => Box::pin(self.restart(&change, caller)).await,
             Statement::Change(change) => self.change(&change, parameters, caller).await,
             Statement::Copy(copy) => self.copy(&copy, parameters, caller).await,
             Statement::Setting(statement) => self.change_settings(statement).await,
@@ -134,7 +135,7 @@ impl QueryEngine {
     }
 
     async fn insert(&self, statement: &DfStatement, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
-        self.statement_attempts(|state, attempt| async move {
+        self.statement_attempts(caller, |state, attempt| async move {
             let write = Box::pin(dml::insert::plan(&attempt, &state, statement, parameters, true)).await?;
             self.run_write(&attempt, &state, write, parameters, caller).await
         })
@@ -148,7 +149,7 @@ impl QueryEngine {
         caller: &Caller,
     ) -> Result<u64> {
         Box::pin(self.catch_up_with_source(&change.table()?, caller)).await?;
-        self.statement_attempts(|state, attempt| async move {
+        self.statement_attempts(caller, |state, attempt| async move {
             let table = writable(&state, &change.table()?)?;
             let planned = match change.plan(&table)? {
                 // Others may add rows meanwhile, and those stay.
@@ -158,7 +159,10 @@ impl QueryEngine {
                 planned => planned,
             };
             match planned {
-                dml::Planned::Clear => Ok(self.writer().clear(&state, &table, caller).await?),
+                dml::Planned::Clear => {
+                    let writer = self.writer().with_reads(attempt.session().config().get_extension::<Reads>());
+                    Ok(writer.clear(&state, &table, caller).await?)
+                }
                 dml::Planned::Changes(form, query) => {
                     let plan = attempt.logical(of_query(query)?, parameters).await?;
                     let rows = result_types::resolve(plan, attempt.session())?;
@@ -170,6 +174,26 @@ impl QueryEngine {
             }
         })
         .await
+    }
+
+    /// `TRUNCATE … RESTART IDENTITY`.
+    async fn restart(&self, truncate: &Change, caller: &Caller) -> Result<u64> {
+        let (name, state) = (&truncate.table()?, self.state().await?);
+        let has_identity = !writable(&state, name)?.generation()?.identities.is_empty();
+        if has_identity && self.transaction().is_some() {
+            return Err(Error::unsupported("TRUNCATE … RESTART IDENTITY is not supported inside a transaction"));
+        }
+        let rows = Box::pin(self.change(truncate, None, caller)).await?;
+        if has_identity {
+            let restarted = self.write_attempts(|state, _| async move {
+                let command = super::constraints::alter::restart_command(&state, &*writable(&state, name)?)?;
+                Ok(self.define(command, &caller.unnamed()).await?)
+            });
+            restarted
+                .await
+                .map_err(|error| error.context("the table was emptied, but its identity was not restarted"))?;
+        }
+        Ok(rows)
     }
 
     async fn create(
@@ -185,6 +209,27 @@ impl QueryEngine {
         if request.table.params.contains_key(CONSTRAINTS) {
             state.require(ClusterVersion::V2, "a DEFAULT, or a CHECK or UNIQUE constraint")?;
         }
+        let name = request.table.name.clone();
+        let kept = state.table(&name).filter(|_| request.table.if_not_exists);
+        if request.table.params.contains_key(ancho_control::state::GENERATION)
+            && let Err(error) = state.require(ClusterVersion::V3, "an identity or generated column")
+        {
+            return self.writer().nothing(kept.ok_or(error)?, caller).await;
+        }
+        let rows = Box::pin(self.create_planned(create, request, parameters, caller)).await?;
+        if kept.is_none() {
+            Box::pin(self.comment_columns(&name, &create.columns)).await?;
+        }
+        Ok(rows)
+    }
+
+    async fn create_planned(
+        &self,
+        create: &datafusion::logical_expr::sqlparser::ast::CreateTable,
+        request: ddl::CreateRequest,
+        parameters: Option<&RecordBatch>,
+        caller: &Caller,
+    ) -> Result<u64> {
         Box::pin(self.provide_schema(&request.table.name)).await?;
         if request.query.is_none() {
             return self.define(Command::CreateTable(Box::new(request.table)), caller).await;
@@ -211,12 +256,15 @@ impl QueryEngine {
             });
             return load.run(Box::pin(filled)).await;
         };
-        let filled = self.statement_attempts(|state, attempt| async move {
+        let filled = self.statement_attempts(caller, |state, attempt| async move {
             let outcome = Box::pin(self.fill(&attempt, &state, (id, create), parameters, caller)).await;
             // A table that is made from itself is not reserved: the writers that waited would find it gone.
             let reads = attempt.session().config().get_extension::<Reads>();
-            let runs_again =
-                reads.is_some_and(|reads| reads.is_outdated() && !reads.set.table_ids().contains(&replaced));
+            let version = |state: &ClusterState| state.tables.get(&replaced).map(|table| table.version);
+            let is_unchanged = version(&state) == version(&self.node().state());
+            let runs_again = reads.is_some_and(|reads| {
+                reads.is_outdated() && (is_unchanged || !reads.set.table_ids().contains(&replaced))
+            });
             match outcome {
                 Err(failure) if failure.error.kind == ErrorKind::Conflict && !runs_again => Ok(Err(failure.error)),
                 other => other.map(Ok),

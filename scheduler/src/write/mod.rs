@@ -4,12 +4,14 @@
 //! ```text
 //!   target ─► rows to the primaries ─► seal ─► protect: followers, object store ─► commit ─► publish
 //! ```
+pub(crate) mod abandoned;
 pub mod assigner;
 mod calls;
 mod commit;
 mod constraints;
 pub(crate) mod expressions;
 pub(crate) mod fitting;
+pub(crate) mod generated;
 pub(crate) mod keys;
 mod literal;
 pub mod load;
@@ -154,7 +156,10 @@ pub struct Writer {
     positions: Vec<PositionUpdate>,
     /// What the rows were made from, if the write is serializable.
     reads: Option<Arc<Reads>>,
+    /// Each write gives its journals a checkpoint of the committed version.
+    renews_checkpoints: bool,
     commit_queue: Arc<CommitQueue>,
+    in_progress: Arc<abandoned::InProgress>,
     streams: Arc<StreamProgress>,
     /// For the expressions and queries that enforce constraints.
     sessions: Option<Arc<Sessions>>,
@@ -174,7 +179,9 @@ impl Writer {
             channels,
             positions: Vec::new(),
             reads: None,
+            renews_checkpoints: false,
             commit_queue: Arc::default(),
+            in_progress: Arc::default(),
             streams: Arc::default(),
             sessions: None,
             partitioners: Partitioners::default(),
@@ -502,7 +509,7 @@ impl Writer {
     pub async fn begin_journals(&self, state: &ClusterState, table: &Table) -> Result<()> {
         let Some(location) = state.journal_location(&table.params)? else { return Ok(()) };
         let lacks = |id: &PartitionId| {
-            table.partitions.get(id).is_some_and(|p| p.version > 0 && p.journal_at(&location).is_none())
+            table.partitions.get(id).is_some_and(|p| p.version > 0 && self.needs_checkpoint(p, &location))
         };
         if !table.partitions.keys().any(lacks) {
             return Ok(());
@@ -510,12 +517,11 @@ impl Writer {
         let (kind, caller) = (WriteKind::Append, Caller::default());
         check_followers(state, table)?;
         // It changes no row, so tables that are read-only take it, too.
-        let target = target_with(table, kind, routes(state, table)?);
+        let target = Arc::new(target_with(table, kind, routes(state, table)?));
         let routes = target.routes.iter().filter(|route| lacks(&route.partition));
         let rows = routes.map(|route| (route.partition, SentRows::none(route.clone()))).collect();
         let staged = Staged::new(self, &target);
-        let sent =
-            Sent { staged, target: Arc::new(target), rows, unsent: UnsentRows::new(), keys: None, entries: None };
+        let sent = Sent { staged, target, rows, unsent: UnsentRows::new(), keys: None, entries: None };
         let commit = |rows| Commit::new(kind, asked_by(&caller, rows));
         self.end(table, sent, commit, &caller).await.map(drop)
     }
@@ -535,7 +541,7 @@ impl Writer {
         if !caller.may_repeat() && self.positions.is_empty() {
             return Ok(0);
         }
-        let mut nothing = Staged::new(self, target);
+        let mut nothing = Staged::new(self, &Arc::new(target.clone()));
         nothing.settle();
         self.commit(target, &BTreeMap::new(), Vec::new(), (commit, None), &mut nothing, caller).await
     }

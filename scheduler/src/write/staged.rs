@@ -1,5 +1,5 @@
 //! A write that ends before its commit leaves nothing behind.
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     ids::{TableId, WriteId},
@@ -23,7 +23,10 @@ pub(super) struct Staged {
 }
 
 impl Staged {
-    pub(super) fn new(writer: &Writer, target: &WriteTarget) -> Self {
+    /// The write counts as in progress for as long as `target` lives, which in a transaction is longer than this.
+    pub(super) fn new(writer: &Writer, target: &Arc<WriteTarget>) -> Self {
+        writer.in_progress.add(target);
+        writer.note_target(target.table_id);
         Self {
             writer: writer.clone(),
             write_id: target.write_id,

@@ -66,9 +66,9 @@ fn barrier_below(node: &Arc<dyn ExecutionPlan>, input: &Arc<dyn ExecutionPlan>) 
             let of_sets = input.downcast_ref::<AggregateExec>().is_some_and(|input| !input.group_expr().is_single());
             return Ok(of_sets.then_some(Hides::OrderAndPartitioning));
         }
-        let uses_order = !aggregate.group_expr().is_empty()
-            || aggregate.aggr_expr().iter().any(|function| !function.order_bys().is_empty());
-        uses_order && may_claim_order(input)?
+        // Its sort would be pushed below a join, and dropped if the key is constant there but not known to be so above.
+        let sorts = aggregate.aggr_expr().iter().any(|function| !function.order_bys().is_empty());
+        sorts || (!aggregate.group_expr().is_empty() && may_claim_order(input)?)
     } else if let Some(functions) = window_functions(node) {
         has_keys(functions) && !shares_sort(functions, input)
     } else {

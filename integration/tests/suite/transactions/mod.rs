@@ -1,4 +1,5 @@
 //! Several statements that read one state, see their own changes, and are applied together or not at all.
+mod abandoned;
 mod isolation;
 mod meaning;
 mod outside;

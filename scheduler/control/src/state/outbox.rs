@@ -155,6 +155,7 @@ impl ClusterState {
             let gone = || Error::conflict("the write-back of a dataset ended meanwhile; nothing was written");
             let outbox = self.tables.get(&part.table).ok_or_else(gone)?;
             self.check_takes_entries(outbox.name.outbox_owner().ok_or_else(gone)?)?;
+            self.aborted.check(part.write_id)?;
             self.check_part(outbox, &part.staged)?;
             if self.is_closing(part.staged.partition) {
                 return Ok(Outcome::Closing { partitions: vec![part.staged.partition] });
@@ -185,6 +186,7 @@ impl ClusterState {
     /// `Unavailable`.
     pub fn check_takes_entries(&self, id: TableId) -> Result<()> {
         let table = self.existing_table(id)?;
+        self.check_owns_source(&table.name.table)?;
         let is_copied = self.tables.values().any(|other| other.load.is_some_and(|load| load.replaces == Some(id)));
         if is_copied || self.position(id).is_none() {
             return Err(Error::unavailable(format!(

@@ -103,7 +103,7 @@ impl ClusterState {
     }
 
     fn is_current(&self, read: &ReadVersions) -> bool {
-        let table = self.tables.get(&read.table).filter(|table| table.schema_version == read.schema_version);
+        let table = self.existing_table(read.table).ok().filter(|table| table.schema_version == read.schema_version);
         let Some(table) = table else { return false };
         if table.version == read.version {
             return true;

@@ -72,6 +72,7 @@ impl ClusterState {
                     table.name
                 )));
             }
+            self.aborted.check(*write_id)?;
             self.check_part(table, staged)?;
             if !seen.insert(staged.partition) {
                 return Err(Error::invalid(format!(

@@ -54,6 +54,7 @@ impl ClusterState {
         if let Some(parts) = self.committed_before(table, write_id, &parts) {
             return Ok(Outcome::Committed { parts });
         }
+        self.aborted.check(write_id)?;
         let mut seen = BTreeSet::new();
         for part in &parts {
             self.check_part(table, part)?;
@@ -98,7 +99,7 @@ impl ClusterState {
         let ends_dataset = table.is_hidden() && table.dataset.is_none() && name.schema == "public";
         if let Some(replaced) = self.replaced_by(table)? {
             self.inherit_comments(replaced, id);
-            self.remove_table(replaced);
+            self.retire_table(replaced);
         }
         if ends_dataset {
             self.refreshes.forget(&name.table);
@@ -107,7 +108,7 @@ impl ClusterState {
             self.note_bootstrap(&name);
         }
         if overwrite {
-            self.positions.remove(&id);
+            self.forget_source_position(id);
         }
         let Some(table) = self.tables.get_mut(&id).map(Arc::make_mut) else {
             return Err(Error::internal(format!("table with id {id} vanished during its commit")));
@@ -165,7 +166,7 @@ impl ClusterState {
 
     /// Rows made from a table must not replace what was written to it since.
     fn check_unchanged(&self, source: TableId, version: u64) -> Result<(), Error> {
-        match self.tables.get(&source) {
+        match self.existing_table(source).ok() {
             Some(table) if table.version == version => Ok(()),
             Some(table) => Err(Error::conflict(format!(
                 "table {} was written to after its rows were read to replace it; nothing was changed, try again",

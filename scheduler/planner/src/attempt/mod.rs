@@ -2,6 +2,8 @@
 mod datasets;
 mod shared_rows;
 pub(crate) mod sharing;
+#[doc(hidden)]
+pub mod used_tables;
 
 use std::{
     collections::HashMap,
@@ -213,6 +215,9 @@ impl Attempt {
     async fn planned_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<Planned> {
         let _span = Span::child("plan");
         gather::check(&plan, &self.session)?;
+        if let Some(used) = self.session.config().get_extension::<used_tables::UsedTables>() {
+            used.add(&plan)?;
+        }
         let datasets = datasets::find(&plan)?;
         let reads_datasets = !datasets.is_empty();
         let plan = if reads_datasets { self.route_datasets(plan, datasets).await? } else { plan };

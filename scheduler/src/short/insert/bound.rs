@@ -143,7 +143,7 @@ impl QueryEngine {
         let engine: &Self = &engine;
         let Ok(Statement::Insert(insert)) = engine.parsed(sql).await else { return Ok(Tried::Declined) };
         let insert = &insert;
-        let written = engine.statement_attempts(|state, attempt| async move {
+        let written = engine.statement_attempts(caller, |state, attempt| async move {
             engine.write_together(&attempt, &state, (insert, list), bound, caller).await
         });
         let error = match written.await {

@@ -13,13 +13,15 @@ mod validation;
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
-    time::Instant,
+    time::Duration,
 };
 
+use ancho_common::ids::TableId;
 use ancho_planner::reads::ReadSet;
+use parking_lot::Mutex;
 
 use super::Writer;
 
@@ -29,32 +31,42 @@ pub(super) use self::{
     validation::{Unit, Validation, behind},
 };
 
-/// The reads that a commit depends on.
+/// A writer that has lost this much work to conflicts reserves its tables.
+pub(crate) const MAX_LOST_WORK: Duration = Duration::from_secs(1);
+
+/// The reads that a commit depends on, and what its statement needs to know to run again.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     pub(crate) set: Arc<ReadSet>,
     /// The statement has reserved its tables, so it waits for no reservation.
     is_reserved: bool,
     is_outdated: AtomicBool,
-    /// A commit that begins later is not validated.
-    waived_from: Option<Instant>,
+    target: OnceLock<TableId>,
+    waited: Mutex<Duration>,
+    dropped: Mutex<Vec<String>>,
 }
 
 impl Reads {
     pub(crate) fn new(set: Arc<ReadSet>, is_reserved: bool) -> Self {
-        Self { set, is_reserved, is_outdated: AtomicBool::new(false), waived_from: None }
+        Self { set, is_reserved, ..Self::default() }
     }
 
-    /// The same, under snapshot isolation if the commit begins after `from`.
-    pub(crate) fn waived_from(self, from: Option<Instant>) -> Self {
-        Self { waived_from: from, ..self }
+    /// The table whose stored rows the statement began to write.
+    pub(crate) fn target(&self) -> Option<TableId> {
+        self.target.get().copied()
     }
 
-    fn is_waived(&self) -> bool {
-        self.waived_from.is_some_and(|from| Instant::now() >= from)
+    /// The tables that were dropped before their rows could be validated.
+    pub(crate) fn dropped(&self) -> Vec<String> {
+        self.dropped.lock().clone()
     }
 
-    /// Whether the commit failed only because of them.
+    /// How long the commit waited for other writers.
+    pub(crate) fn waited(&self) -> Duration {
+        *self.waited.lock()
+    }
+
+    /// Whether the commit failed only because they had changed, or could not be validated.
     pub(crate) fn is_outdated(&self) -> bool {
         self.is_outdated.load(Ordering::Relaxed)
     }
@@ -64,5 +76,11 @@ impl Writer {
     /// The same, for one write or transaction. With `reads` it is serializable.
     pub(crate) fn with_reads(&self, reads: Option<Arc<Reads>>) -> Self {
         Self { reads, ..self.clone() }
+    }
+
+    pub(super) fn note_target(&self, table: TableId) {
+        if let Some(reads) = &self.reads {
+            reads.target.get_or_init(|| table);
+        }
     }
 }

@@ -9,11 +9,12 @@ use ancho_common::{
     error::{Error, ErrorKind, Result},
     ids::{ExecutorId, PartitionId, TableId},
     plan::{session::plan_key, write::WriteTarget},
+    release::ClusterVersion,
     trace,
 };
 use ancho_control::{
     sessions::unserved,
-    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table, ViewRead},
+    state::{ClusterState, Command, CommittedPart, Executor, StagedPart, Table, TableName, ViewRead},
 };
 use ancho_planner::reads::{Changed, TableReads};
 use ancho_proto::v1::{ValidatePartition, ValidateRequest, reads_client::ReadsClient};
@@ -41,6 +42,7 @@ pub(crate) struct Validation<'a> {
     tables: Vec<TableReads>,
     views: Vec<ViewRead>,
     written: BTreeSet<TableId>,
+    unit: Unit,
     rounds: usize,
     /// How long the last round took.
     took: Duration,
@@ -61,12 +63,13 @@ impl<'a> Validation<'a> {
     pub(crate) async fn begin(writer: &'a Writer, parts: &[(TableId, &StagedPart)], unit: Unit) -> Self {
         // Without parts it changes nothing, and is serialized at its snapshot.
         let has_effect = !parts.is_empty() || unit == Unit::Load;
-        let reads = writer.reads.as_ref().filter(|reads| has_effect && !reads.is_waived());
+        let reads = writer.reads.as_ref().filter(|_| has_effect);
         let views = reads.map(|reads| reads.set.views()).unwrap_or_default();
         let tables = reads.map(|reads| reads.set.tables()).unwrap_or_default();
         let written: BTreeSet<TableId> = parts.iter().map(|(table, _)| *table).collect();
+        let started = Instant::now();
         if writer.reads.as_ref().is_none_or(|reads| !reads.is_reserved) {
-            wait_for_others(&writer.node, &written).await;
+            wait_for_others(&writer.node, &with_replaced(writer, &written)).await;
         }
         let mut queued: BTreeSet<PartitionId> = BTreeSet::new();
         for (_, part) in parts {
@@ -77,7 +80,10 @@ impl<'a> Validation<'a> {
         }
         let read: Vec<PartitionId> = tables.iter().flat_map(TableReads::partitions).collect();
         let turn = writer.commit_queue.turn(&queued, &read).await;
-        Self { writer, tables, views, written, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
+        if let Some(reads) = &writer.reads {
+            *reads.waited.lock() += started.elapsed();
+        }
+        Self { writer, tables, views, written, unit, rounds: 0, took: Duration::ZERO, _turn: turn, reserved: None }
     }
 
     /// Whether the commit has reads.
@@ -93,8 +99,7 @@ impl<'a> Validation<'a> {
             return Ok(node.state());
         }
         let is_reserved = self.writer.reads.as_ref().is_some_and(|reads| reads.is_reserved);
-        // A change stream deletes from an outbox that every write appends to.
-        let may_reserve = !is_reserved && (self.is_needed() || !self.writer.positions.is_empty());
+        let may_reserve = !is_reserved && node.state().cluster_version() >= ClusterVersion::V2;
         if self.rounds > ROUNDS_UNRESERVED && may_reserve && self.reserved.is_none() {
             let mut tables = self.written.clone();
             tables.extend(self.tables.iter().map(|reads| reads.table().id));
@@ -112,15 +117,17 @@ impl<'a> Validation<'a> {
         let (rebased, validated) = join(rebasing, self.validate(state)).await;
         self.took = started.elapsed();
         rebased?;
-        let conflict = match validated {
-            Err(error) if error.kind == ErrorKind::Conflict => error,
-            other => return other,
-        };
-        metrics::counter!("ancho_serialization_failures_total").increment(1);
+        let Err(error) = validated else { return Ok(()) };
+        match error.kind {
+            ErrorKind::Conflict => metrics::counter!("ancho_serialization_failures_total").increment(1),
+            // The version that was read may have gone with its owner.
+            ErrorKind::StaleRoute | ErrorKind::Unavailable => {}
+            _ => return Err(error),
+        }
         if let Some(reads) = &self.writer.reads {
             reads.is_outdated.store(true, Ordering::Relaxed);
         }
-        Err(conflict)
+        Err(error)
     }
 
     /// The commit, applied only if the validated versions are current.
@@ -132,8 +139,33 @@ impl<'a> Validation<'a> {
         Command::WithReads { command: Box::new(commit), reads, views: self.views.clone() }
     }
 
+    /// Orders a statement before the drop or rename of its sources, as if that had waited for it. It could not run again,
+    /// unless something else has taken the name.
+    fn precede_drops_and_renames(&mut self, state: &ClusterState) {
+        let is_free = |name: &TableName| state.table(name).is_none() && state.view(name).is_none();
+        let (writer, written) = (self.writer, &self.written);
+        self.views.retain(|view| !is_free(&view.name));
+        self.tables.retain_mut(|reads| {
+            let table = Arc::clone(reads.table());
+            if !is_free(&table.name) || with_replaced(writer, written).contains(&table.id) {
+                return true;
+            }
+            if let Some(now) = state.tables.get(&table.id).filter(|now| !now.is_dropped()) {
+                reads.follow_rename(now);
+                return true;
+            }
+            if let Some(all) = &writer.reads {
+                all.dropped.lock().push(table.name.to_string());
+            }
+            false
+        });
+    }
+
     /// Fails with `Conflict` if rows or definitions have changed.
     async fn validate(&mut self, state: &ClusterState) -> Result<()> {
+        if self.unit != Unit::Transaction {
+            self.precede_drops_and_renames(state);
+        }
         if let Some(view) = self.views.iter().find(|view| !view.holds_in(state)) {
             return Err(Error::conflict(format!(
                 "could not serialize access to view {}: it was replaced, renamed or dropped after it was read; nothing \
@@ -182,6 +214,13 @@ impl<'a> Validation<'a> {
         }
         Ok(calls)
     }
+}
+
+/// These tables, and those that their loads replace.
+fn with_replaced(writer: &Writer, written: &BTreeSet<TableId>) -> BTreeSet<TableId> {
+    let state = writer.node.state();
+    let replaced = written.iter().filter_map(|table| state.tables.get(table)?.load?.replaces);
+    replaced.chain(written.iter().copied()).collect()
 }
 
 /// The call's table, if its rows have changed.

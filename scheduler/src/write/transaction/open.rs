@@ -16,8 +16,15 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 use uuid::Uuid;
 
-use super::own::{OwnWrite, OwnWrites};
-use crate::write::{Writer, asked_by, serializable::Reads};
+use super::{
+    applied::{Applied, Summary},
+    own::{OwnWrite, OwnWrites},
+    retries::Retries,
+};
+use crate::write::{
+    Writer, asked_by,
+    serializable::{MAX_LOST_WORK, Reads, Reserved},
+};
 
 /// Transactions that may be open at a time.
 const MAX_OPEN: usize = 10_000;
@@ -30,6 +37,8 @@ const LEAST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Transactions whose end is remembered.
 const REMEMBERED: usize = 1000;
+/// Drivers begin transactions implicitly, so their users may not know that they have one.
+const DRIVER_ADVICE: &str = "with a driver, call rollback(), or connect with autocommit on";
 
 /// One transaction.
 #[derive(Debug)]
@@ -57,6 +66,17 @@ struct Inner {
     chosen: Option<Isolation>,
     /// The session's level when it first read or wrote.
     inherited: Isolation,
+    /// It had only read when its time ran out, and has let go of its snapshot.
+    is_suspended: bool,
+    /// What it had read changed before it got a new snapshot.
+    is_outdated: bool,
+    /// What a retry of it is recognized by.
+    retry_key: Option<u64>,
+    /// The time of its updates.
+    work: Duration,
+    /// The same for its earlier tries.
+    lost: Duration,
+    reserved: Option<Reserved>,
 }
 
 impl Transaction {
@@ -69,6 +89,12 @@ impl Transaction {
             failed: None,
             chosen: None,
             inherited: Isolation::Snapshot,
+            is_suspended: false,
+            is_outdated: false,
+            retry_key: None,
+            work: Duration::ZERO,
+            lost: Duration::ZERO,
+            reserved: None,
         };
         let id = Uuid::now_v7().to_string();
         Self {
@@ -117,8 +143,19 @@ impl Transaction {
     #[must_use]
     pub fn sees(&self, newest: &Arc<ClusterState>) -> Arc<ClusterState> {
         let mut inner = self.inner.lock();
+        if std::mem::take(&mut inner.is_suspended) {
+            inner.is_outdated |= !self.reads.is_current_in(newest);
+        }
         let (snapshot, _) = inner.snapshot.get_or_insert_with(|| (Arc::clone(newest), Instant::now()));
         if Arc::ptr_eq(snapshot, newest) { Arc::clone(newest) } else { Arc::new(newest.as_of(snapshot)) }
+    }
+
+    /// A suspended transaction goes on only if its new snapshot would have given all its earlier answers.
+    pub(crate) fn check_resumed(&self) -> Result<()> {
+        if self.inner.lock().is_outdated {
+            return Err(over("was idle or open for too long, and a table that it read has changed"));
+        }
+        Ok(())
     }
 
     /// Refuses to go on once a partition with staged rows was removed: statements would not see them, and the commit fails.
@@ -169,6 +206,10 @@ impl Transaction {
         let turn = self.turn.lock().await;
         let mut inner = self.inner.lock();
         inner.touched = Instant::now();
+        // Statements without a pause between them leave `suspend` no turn.
+        if inner.own.is_empty() && inner.snapshot.take_if(|(_, since)| since.elapsed() >= MAX_AGE).is_some() {
+            inner.is_suspended = true;
+        }
         inner.failed.as_ref().map_or(Ok(turn), |failed| Err(after_failure(failed)))
     }
 
@@ -189,13 +230,26 @@ impl Transaction {
 
     /// A statement failed: nothing of the transaction will be applied.
     pub(crate) fn fail(&self, error: &Error) {
-        self.inner.lock().failed.get_or_insert_with(|| error.clone());
+        let mut inner = self.inner.lock();
+        inner.failed.get_or_insert_with(|| error.clone());
+        inner.reserved = None;
     }
 
     /// Whether it has run a statement and can still be committed. Every end sets `failed`.
     fn is_in_use(&self) -> bool {
         let inner = self.inner.lock();
         inner.snapshot.is_some() && inner.failed.is_none()
+    }
+
+    /// Lets go of the snapshot of one that has only read, unless a statement runs. Returns whether it stays open.
+    fn suspend(&self) -> bool {
+        let turn = self.turn.try_lock();
+        let mut inner = self.inner.lock();
+        let stays = inner.snapshot.is_some() && inner.own.is_empty() && inner.failed.is_none();
+        if stays && turn.is_ok() {
+            (inner.snapshot, inner.is_suspended) = (None, true);
+        }
+        stays
     }
 
     /// Why it is to be ended, or else after what time to ask again.
@@ -228,6 +282,7 @@ pub struct Transactions {
     writer: Writer,
     idle: Duration,
     known: Arc<Mutex<Known>>,
+    retries: Arc<Retries>,
 }
 
 #[derive(Debug, Default)]
@@ -236,6 +291,8 @@ struct Known {
     /// How those ended that are not open any more.
     ended: HashMap<String, Ended>,
     order: VecDeque<String>,
+    /// The owner and the DDL of those that ran some. A client may roll back long after a timeout has done so.
+    applied: HashMap<String, (String, Applied)>,
 }
 
 /// How a transaction ended.
@@ -264,9 +321,21 @@ impl Known {
         self.open.get(id).cloned().ok_or_else(|| self.ended.get(id))
     }
 
+    /// Ends the transaction that has been suspended longest. Its client may be gone.
+    fn evict_suspended(&mut self) {
+        let suspended = self.open.values().filter(|open| open.inner.lock().is_suspended);
+        let Some(oldest) = suspended.min_by_key(|open| open.inner.lock().touched).cloned() else { return };
+        let ended = Ended::RolledBack("was idle and was rolled back to make room for another");
+        oldest.fail(&ended.error());
+        self.end(&oldest.id, ended);
+    }
+
     fn end(&mut self, id: &str, how: Ended) {
         if self.open.remove(id).is_none() {
             return;
+        }
+        if matches!(how, Ended::Committed) {
+            self.applied.remove(id);
         }
         self.ended.insert(id.to_owned(), how);
         self.order.push_back(id.to_owned());
@@ -274,6 +343,7 @@ impl Known {
             && let Some(oldest) = self.order.pop_front()
         {
             self.ended.remove(&oldest);
+            self.applied.remove(&oldest);
         }
     }
 }
@@ -282,7 +352,7 @@ impl Transactions {
     /// None yet. One that nobody goes on with for `idle` is rolled back.
     #[must_use]
     pub fn new(writer: Writer, idle: Duration) -> Self {
-        Self { writer, idle, known: Arc::default() }
+        Self { writer, idle, known: Arc::default(), retries: Arc::default() }
     }
 
     /// Begins one for a `Principal::owner`; its id. It reads the state at its first statement.
@@ -294,6 +364,9 @@ impl Transactions {
         let id = transaction.id.clone();
         let mut known = self.known.lock();
         if known.open.len() >= MAX_OPEN {
+            known.evict_suspended();
+        }
+        if known.open.len() >= MAX_OPEN {
             let text =
                 format!("{MAX_OPEN} transactions are open at this scheduler; end some of them, or try again later");
             return Err(Error::new(ErrorKind::Exhausted, text));
@@ -302,6 +375,37 @@ impl Transactions {
         drop(known);
         tokio::spawn(watch(self.clone(), Arc::downgrade(&transaction)));
         Ok(id)
+    }
+
+    /// Reserves the tables of a transaction that `sql` shows to be a retry. To be called in the statement's turn.
+    pub(crate) async fn reserve_for_retry(&self, transaction: &Transaction, sql: &str) {
+        let is_first = transaction.reads.is_empty() && transaction.inner.lock().own.is_empty();
+        if !is_first || self.writer.node.state().cluster_version() < ClusterVersion::V2 {
+            return;
+        }
+        let key = self.retries.key(&transaction.owner, sql);
+        transaction.inner.lock().retry_key = Some(key);
+        let Some(loss) = self.retries.take(key) else { return };
+        transaction.inner.lock().lost = loss.total;
+        if loss.total < MAX_LOST_WORK {
+            return;
+        }
+        let reserved = Box::pin(Reserved::take(&self.writer.node, loss.tables, loss.work)).await;
+        transaction.inner.lock().reserved = reserved;
+        // Preparing the statement may have taken a snapshot.
+        transaction.renew();
+    }
+
+    /// Notes how an update or the commit ended.
+    pub(crate) fn note_outcome(&self, transaction: &Transaction, took: Duration, error: Option<&Error>) {
+        let mut inner = transaction.inner.lock();
+        inner.work += took;
+        if error.is_some_and(|error| error.kind == ErrorKind::Conflict)
+            && let Some(key) = inner.retry_key.take()
+        {
+            let tables = transaction.reads.table_ids_in(&self.writer.node.state());
+            self.retries.add(key, tables, inner.work, inner.lost);
+        }
     }
 
     /// An open transaction.
@@ -334,6 +438,7 @@ impl Transactions {
             };
         }
         let outcome = self.apply(&transaction, caller).await;
+        self.note_outcome(&transaction, Duration::ZERO, outcome.as_ref().err());
         let ended = match &outcome {
             Ok(()) => Ended::Committed,
             Err(error) if error.kind == ErrorKind::Unknown => Ended::Unknown(error.clone()),
@@ -364,7 +469,9 @@ impl Transactions {
             self.writer.discard_transaction(&mut own).await;
             return Err(error);
         }
-        let reads = is_serializable.then(|| Arc::new(Reads::new(Arc::clone(&transaction.reads), false)));
+        let validated = if is_serializable { Arc::clone(&transaction.reads) } else { Arc::default() };
+        let is_reserved = transaction.inner.lock().reserved.is_some();
+        let reads = Some(Arc::new(Reads::new(validated, is_reserved)));
         self.writer.with_reads(reads).commit_transaction(&mut own, Some(asked_by(caller, rows))).await
     }
 
@@ -374,6 +481,18 @@ impl Transactions {
         while open.iter().any(|transaction| transaction.is_in_use()) {
             tokio::time::sleep(LEAST_PAUSE).await;
         }
+    }
+
+    /// Records a statement that takes effect immediately, during its turn.
+    pub(crate) fn record_applied(&self, transaction: &Transaction, sql: &str, failure: Option<ErrorKind>) {
+        let Some(summary) = Summary::of(sql, failure) else { return };
+        let new = || (transaction.owner.clone(), Applied::default());
+        self.known.lock().applied.entry(transaction.id.clone()).or_insert_with(new).1.push(summary);
+    }
+
+    /// Tells its owner what stays of a transaction that is not committed.
+    pub(crate) fn not_rolled_back(&self, id: &str, owner: &str) -> Option<String> {
+        self.known.lock().applied.get(id).filter(|(user, _)| user == owner).map(|(_, applied)| applied.notice())
     }
 
     /// Ends a transaction without effect. Fine if it is not open any more.
@@ -397,14 +516,16 @@ impl Transactions {
 }
 
 fn over(how: &str) -> Error {
-    Error::conflict(format!("the transaction {how}; nothing more of it can be applied, begin a new one"))
+    Error::conflict(format!(
+        "the transaction {how}; nothing more of it can be applied, begin a new one ({DRIVER_ADVICE})"
+    ))
 }
 
 fn unknown_here() -> Error {
-    Error::conflict(
+    Error::conflict(format!(
         "the transaction is not open at this scheduler: it was begun at another one, or this one was started anew; begin a new \
-         one (if its COMMIT was sent before, system.writes tells whether it was applied)",
-    )
+         one (if its COMMIT was sent before, system.writes tells whether it was applied); {DRIVER_ADVICE}"
+    ))
 }
 
 /// Rolls a transaction back when nobody goes on with it, or when it lasts too long.
@@ -414,6 +535,7 @@ async fn watch(transactions: Transactions, transaction: Weak<Transaction>) {
             return;
         }
         match open.expiry(transactions.idle) {
+            Ok(_) if open.suspend() => tokio::time::sleep(LEAST_PAUSE).await,
             Ok(how) => return transactions.end(&open.id, how).await,
             Err(pause) => {
                 drop(open);

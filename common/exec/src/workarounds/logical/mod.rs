@@ -6,6 +6,7 @@ mod dependencies;
 mod filters;
 mod join_nulls;
 mod limits;
+mod marks;
 mod projections;
 mod shield;
 mod simplify;
@@ -34,7 +35,7 @@ const FENCES: [(&str, Fence); 11] = [
     ("optimize_unions", unions::optimize_unions),
     ("simplify_expressions", simplify::simplify_expressions),
     ("replace_distinct_aggregate", dependencies::replace_distinct),
-    ("eliminate_join", dependencies::eliminate_join),
+    ("eliminate_join", marks::eliminate_join),
     ("extract_equijoin_predicate", join_nulls::extract_equijoin),
     ("eliminate_duplicated_expr", dependencies::eliminate_duplicated_expr),
     ("eliminate_cross_join", join_nulls::eliminate_cross_join),
