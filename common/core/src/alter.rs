@@ -2,6 +2,8 @@
 //!
 //! Which types widen to which is a rule of `ancho-types`, which Cayenne follows too. A test of the executor checks that an owner
 //! can apply every change that is accepted here.
+mod added;
+
 use std::sync::Arc;
 
 use ancho_types::{Widening, widening};
@@ -14,11 +16,14 @@ use crate::{
     storable,
 };
 
+#[doc(hidden)]
+pub use added::{is_working_name, visible, without_initial_value, working_name};
+
 /// One change of one column.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ColumnChange {
-    /// A new column behind the others. Rows that exist have NULL in it.
+    /// A new column behind the others. Rows that exist have NULL in it, or the change's initial value.
     Add {
         /// The column.
         #[serde(with = "as_text")]
@@ -93,7 +98,7 @@ impl ColumnChange {
                         column.name()
                     )));
                 }
-                fields.push(Arc::new(column.clone()));
+                fields.push(Arc::new(without_initial_value(column)));
             }
             Self::Drop { name } => {
                 fields.remove(find(schema, name)?);

@@ -26,7 +26,7 @@ impl QueryEngine {
                 schema: t.name.schema.clone(),
                 name: t.name.table.clone(),
                 table_type: TableType::Table,
-                columns: with_remarks(&t.schema.0, state.comments(t)),
+                columns: with_remarks(&ancho_common::alter::visible(&t.schema.0), state.comments(t)),
                 primary_key: t.primary_key.clone(),
             })
             .collect();

@@ -1,5 +1,5 @@
 //! `ALTER TABLE`, `CREATE INDEX` and `DROP INDEX`. Each is one entry of the log and rewrites no row, except for a new
-//! constraint, a new column with a default, and `CLUSTER BY`.
+//! constraint, a new column whose values differ by row, and `CLUSTER BY`.
 use std::sync::Arc;
 
 use ancho_common::{
@@ -11,10 +11,10 @@ use ancho_common::{
 };
 use ancho_control::state::{ClusterState, Command, Table, TableName, alter::adjusted};
 use ancho_frontend::caller::Caller;
-use ancho_planner::{
-    catalog::{aggregates::check_filters, definition::stored_type, federation::check_stores_rows, object_name},
-    options::PlanOptions,
+use ancho_planner::catalog::{
+    aggregates::check_filters, definition::stored_type, federation::check_stores_rows, object_name,
 };
+use ancho_sql::parse::identity::ALTERATION;
 use datafusion::{
     execution::SessionState,
     logical_expr::{
@@ -31,11 +31,11 @@ use super::{
     cluster_by::cluster_by,
     constraints::{
         alter::{Edit, column_command},
-        declare::{Declarations, Declared, Rule, default_sql, plain_columns},
-        text,
+        declare::{Declared, Rule, plain_columns},
+        identity::{self, Alteration},
+        options,
     },
     ddl,
-    show_create::identifier,
 };
 use crate::{context::QueryEngine, write::routes};
 
@@ -96,12 +96,22 @@ impl AlterTable {
             AlterTableOperation::AddConstraint { constraint, not_valid: false } => {
                 Declared::of(&constraint)?.map(Operation::AddConstraint)
             }
+            AlterTableOperation::AlterColumn { column_name, op } => match generation_change(&op)? {
+                Some(alteration) => {
+                    Some(Operation::Edit(Edit::Generation { column: folded(&column_name), alteration }))
+                }
+                None => Operation::of(AlterTableOperation::AlterColumn { column_name, op }),
+            },
             other => Operation::of(other),
         };
+        if let Some(Operation::AddColumn { column, .. }) = &operation {
+            options::check(std::slice::from_ref(column))?;
+        }
         let operation = operation.ok_or_else(|| {
             Error::unsupported(
                 "of ALTER TABLE these forms are offered: RENAME TO …, ADD COLUMN …, DROP COLUMN …, RENAME COLUMN … TO …, \
                  ALTER COLUMN … TYPE …, ALTER COLUMN … SET or DROP DEFAULT, ADD CHECK or UNIQUE, DROP CONSTRAINT …, \
+                 ALTER COLUMN … ADD, SET, RESTART or DROP of an identity, ALTER COLUMN … DROP EXPRESSION, \
                  CLUSTER BY (…), SET (option = value)",
             )
         })?;
@@ -173,14 +183,18 @@ impl AlterTable {
         }
     }
 
-    /// Whether it adds a `CHECK` or `UNIQUE` constraint, whose validation reveals stored values.
+    /// Whether it adds a `CHECK` or `UNIQUE` constraint or a generated column, whose errors reveal stored values.
     pub(crate) fn adds_constraint(&self) -> bool {
         match &self.operation {
             Operation::AddConstraint(_) | Operation::AddUniqueIndex { .. } => true,
-            Operation::AddColumn { column, .. } => column
-                .options
-                .iter()
-                .any(|option| matches!(option.option, ColumnOption::Check(_) | ColumnOption::Unique(_))),
+            Operation::AddColumn { column, .. } => column.options.iter().any(|option| {
+                matches!(
+                    option.option,
+                    ColumnOption::Check(_)
+                        | ColumnOption::Unique(_)
+                        | ColumnOption::Generated { generation_expr: Some(_), .. }
+                )
+            }),
             _ => false,
         }
     }
@@ -233,8 +247,8 @@ impl AlterTable {
                 }
             }
             Operation::AddColumn { column, if_not_exists } => {
-                if table.schema.0.column_with_name(&folded(&column.name)).is_none() || !if_not_exists {
-                    Box::pin(add_column(engine, &state, table, column.clone(), caller)).await?;
+                if Box::pin(engine.add_column((table.id, &table.name), column, *if_not_exists, caller)).await? {
+                    return Ok(0);
                 }
             }
             Operation::ClusterBy(columns) => Box::pin(cluster_by(engine, &table.name, columns, caller)).await?,
@@ -260,14 +274,7 @@ impl AlterTable {
             Operation::Edit(edit) => return Box::pin(edit.command(session, state, table)).await,
             Operation::SetOptions(options) => return set_options(session, table, options),
             Operation::AddIndex(columns) => return add_index(table, columns),
-            Operation::AddColumn { column, if_not_exists } => {
-                check_options(column)?;
-                let column = planned(session, column).await?;
-                if *if_not_exists && exists(column.name()) {
-                    return Ok(None);
-                }
-                ColumnChange::Add { column }
-            }
+            Operation::AddColumn { .. } => return Err(Error::internal("a new column may take several steps")),
             Operation::DropColumn { name, if_exists } => {
                 if *if_exists && !exists(name) {
                     return Ok(None);
@@ -287,13 +294,10 @@ impl AlterTable {
 
 impl Operation {
     fn has_steps(&self) -> bool {
-        match self {
-            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } | Self::ClusterBy(_) => true,
-            Self::AddColumn { column, .. } => column.options.iter().any(|option| {
-                matches!(option.option, ColumnOption::Default(_) | ColumnOption::Check(_) | ColumnOption::Unique(_))
-            }),
-            _ => false,
-        }
+        matches!(
+            self,
+            Self::AddConstraint(_) | Self::AddUniqueIndex { .. } | Self::ClusterBy(_) | Self::AddColumn { .. }
+        )
     }
 
     fn of(operation: AlterTableOperation) -> Option<Self> {
@@ -330,49 +334,21 @@ impl Operation {
     }
 }
 
-/// Adds a column that has a default or constraints.
-async fn add_column(
-    engine: &QueryEngine,
-    state: &Arc<ClusterState>,
-    table: &Table,
-    mut column: ColumnDef,
-    caller: &Caller,
-) -> Result<()> {
-    let mut declared = Declarations::default();
-    declared.take_from(&mut column)?;
-    let (name, default) = (folded(&column.name), declared.defaults.pop());
-    // Files that exist lack the column, so it must allow NULL; a constraint keeps NULL out instead.
-    if default.is_some()
-        && let Some(at) = column.options.iter().position(|option| option.option == ColumnOption::NotNull)
-    {
-        column.options.remove(at);
-        let condition = text::parse(&format!("{} IS NOT NULL", identifier(&name)))?;
-        declared.constraints.push(Declared { name: None, rule: Rule::Check(Box::new(condition)) });
-    }
-    check_options(&column)?;
-    let attempt = Box::new(engine.attempt(state, PlanOptions::default())?);
-    let field = Arc::new(planned(attempt.session(), &column).await?);
-    check_change(state, table, &ColumnChange::Add { column: field.as_ref().clone() })?;
-    let default = match &default {
-        Some((_, value)) => Some(default_sql(attempt.session(), &field, value).await?),
-        None => None,
-    };
-    engine.add_column(table.id, (&field, default.as_deref()), &declared.constraints, caller).await
-}
-
-fn check_options(column: &ColumnDef) -> Result<()> {
-    match column.options.iter().find(|option| !matches!(option.option, ColumnOption::Null)) {
-        None => Ok(()),
-        Some(option) => Err(Error::unsupported(format!(
-            "column {}: {} is not offered for a column that is added; rows that exist have NULL in it",
-            folded(&column.name),
-            option.option
-        ))),
+/// What an `ALTER COLUMN` does to an identity or generated column, if it is of that kind.
+fn generation_change(operation: &AlterColumnOperation) -> Result<Option<Alteration>> {
+    match operation {
+        AlterColumnOperation::AddGenerated { generated_as: Some(kind), sequence_options } => {
+            Ok(Some(Alteration::Add(identity::declared(kind, sequence_options.as_deref())?)))
+        }
+        AlterColumnOperation::SetDefault { value: ast::Expr::Identifier(marked) } => {
+            marked.value.strip_prefix(ALTERATION).map(Alteration::parse).transpose()
+        }
+        _ => Ok(None),
     }
 }
 
 /// A column as it would be in a table that is created with it.
-async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
+pub(super) async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::datatypes::Field> {
     let mut column = column.clone();
     let text_type = super::text_columns::take(&mut column);
     let table = CreateTableBuilder::new(ObjectName::from(vec![Ident::new("t")])).columns(vec![column.clone()]).build();
@@ -389,7 +365,7 @@ async fn planned(session: &SessionState, column: &ColumnDef) -> Result<arrow::da
 }
 
 /// The checks that the state does not make itself.
-fn check_change(state: &ClusterState, table: &Table, change: &ColumnChange) -> Result<()> {
+pub(super) fn check_change(state: &ClusterState, table: &Table, change: &ColumnChange) -> Result<()> {
     table.altered(change)?;
     let partitioner = Partitioner::try_new(Arc::clone(&table.schema.0), &table.partition_spec)?;
     if partitioner.source_columns().iter().any(|column| column == change.name()) {

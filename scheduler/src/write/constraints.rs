@@ -23,6 +23,8 @@ use datafusion::{
 use super::{
     WriteKind, Writer,
     expressions::{Evaluator, INPUT, of_one_row},
+    fitting::Fitting,
+    generated::Generator,
     keys::SeenKeys,
     outbox::Entries,
     unique::{WrittenKeys, enforced},
@@ -74,6 +76,8 @@ impl Checks {
 #[derive(Debug)]
 pub(super) struct Guard {
     table: String,
+    /// With the check of the values that it computes.
+    pub(super) generator: Option<(Box<Generator>, Fitting)>,
     checks: Option<Checks>,
     /// Of a write that replaces all rows: these only have to differ from each other.
     seen: Vec<(String, Vec<String>, SeenKeys)>,
@@ -88,9 +92,15 @@ impl Writer {
     pub(super) async fn guard(&self, table: &Table, kind: WriteKind<'_>) -> Result<Option<Guard>> {
         let constraints: Vec<(String, Constraint)> = table.constraints()?.named.into_iter().collect();
         let entries = Entries::of(table, kind)?;
-        let mut guard = Guard { table: table.name.to_string(), checks: None, seen: Vec::new(), keys: None, entries };
+        let (name, columns) = (table.name.to_string(), &table.schema.0);
+        let generator = match Box::pin(self.generator(table, kind)).await? {
+            Some(generator) => Some((generator, Fitting::new(&name, columns, columns)?)),
+            None => None,
+        };
+        let needs_rows = generator.is_some() || entries.is_some();
+        let mut guard = Guard { table: name, generator, checks: None, seen: Vec::new(), keys: None, entries };
         if constraints.is_empty() {
-            return Ok(guard.entries.is_some().then_some(guard));
+            return Ok(needs_rows.then_some(guard));
         }
         // Not the statement's session, whose settings must not change what a constraint means.
         let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
@@ -106,7 +116,7 @@ impl Writer {
             guard.keys = Some(WrittenKeys::new(unique));
         }
         let enforces = guard.checks.is_some() || !guard.seen.is_empty() || guard.keys.is_some();
-        Ok((enforces || guard.entries.is_some()).then_some(guard))
+        Ok((enforces || needs_rows).then_some(guard))
     }
 
     /// Fails if the rows of `table` with those that are `staged` violate a constraint. Only rows that pass `filter` are read.

@@ -31,6 +31,9 @@ use datafusion::{
 /// The relation that such SQL reads, and the name of its scan in the plan.
 pub(crate) const INPUT: &str = "__ancho_input()";
 
+/// Functions whose value is the time of the statement.
+pub(crate) const CLOCKS: [&str; 3] = ["now", "current_date", "current_time"];
+
 /// Most rows whose values are listed in a filter.
 pub(crate) const MAX_LISTED_ROWS: usize = 1000;
 

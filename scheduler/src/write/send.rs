@@ -24,6 +24,7 @@ use super::{
     assigner::LocalAssigner,
     constraints::Guard,
     fitting::Fitting,
+    generated::input_schema,
     literal,
     outbox::{Entries, deleted_rows},
     scheduler_name,
@@ -92,7 +93,7 @@ impl Writer {
                 None => None,
             };
             let outcome: PlanResult<Routed> = if let Some(rows) = rows {
-                let fitting = Fitting::new(&target.table, &target.schema, &target.schema)?;
+                let fitting = Fitting::new(&target.table, &target.schema, &input_schema(table)?)?;
                 let router = self.router(table, &target, delivery)?;
                 let routing = self.route(rows, (&fitting, &target), router, guard.as_mut(), delivery, caller);
                 Box::pin(routing).await.map_err(Into::into)
@@ -138,7 +139,7 @@ impl Writer {
         delivery: Delivery,
         caller: &Caller,
     ) -> Result<Sent> {
-        let fitting = Fitting::new(&target.table, &rows.schema(), &target.schema)?;
+        let fitting = Fitting::new(&target.table, &rows.schema(), &input_schema(table)?)?;
         let mut guard = Box::pin(self.guard(table, kind)).await?;
         let router = self.router(table, &target, delivery)?;
         let (staged, newest) = (Staged::new(self, &target), self.newest_partition(table.id));
@@ -216,8 +217,12 @@ impl Writer {
             while let Some(batch) = rows.try_next().await? {
                 let changes = target.form.split(&batch)?;
                 if let Some(added) = changes.added {
-                    let added = fitting.fit(&added)?;
+                    let mut added = fitting.fit(&added)?;
                     if let Some(guard) = guard.as_mut() {
+                        if let Some((generator, computed)) = &guard.generator {
+                            let completed = generator.complete(&added).await?;
+                            added = computed.fit(&completed)?;
+                        }
                         guard.admit(&added)?;
                         guard.entries.iter_mut().try_for_each(|entries| entries.add(&added, false))?;
                     }

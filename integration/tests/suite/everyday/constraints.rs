@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 /// The rows of a statement, sorted, or its count; for a failure its SQLSTATE and message.
-async fn outcome(client: &Client, sql: &str) -> Result<String> {
+pub(super) async fn outcome(client: &Client, sql: &str) -> Result<String> {
     let answer = match client.query(sql).await {
         Ok(answer) => answer,
         Err(failure) => return Ok(format!("!{} {}", failure.error.sqlstate(), failure.error.message)),
@@ -23,7 +23,7 @@ async fn outcome(client: &Client, sql: &str) -> Result<String> {
 }
 
 /// Runs statements, each with its outcome. An error is written `!SQLSTATE` and a part of its message.
-async fn check(client: &Client, steps: &[(&str, &str)]) -> Result<()> {
+pub(super) async fn check(client: &Client, steps: &[(&str, &str)]) -> Result<()> {
     let mut failures = Vec::new();
     for (sql, expected) in steps {
         let found = outcome(client, sql).await?;

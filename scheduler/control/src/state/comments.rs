@@ -17,7 +17,7 @@ use super::{
     views::View,
 };
 
-const MAX_COMMENT_BYTES: usize = 8 << 10;
+pub const MAX_COMMENT_BYTES: usize = 8 << 10;
 
 /// The comments of a table or view.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! How far each table has read its change stream, and what Ancho holds open at sources.
 //!
 //! A position describes the table's rows. Whatever replaces or loses rows without giving a new position removes it, so
-//! that the stream starts over with a full copy.
+//! that the stream starts over with a full copy. The position of a table with identity columns is their counters.
 use std::collections::BTreeMap;
 
 use ancho_core::{

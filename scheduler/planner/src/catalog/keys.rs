@@ -20,7 +20,11 @@ pub(super) fn extend_groups(session: &SessionState, statement: &mut Statement) {
             && TableOptions::parse(&table.params).detects_conflicts;
         is_unique.then(|| KeyedTable {
             key: table.primary_key.clone(),
-            columns: table.schema.0.fields().iter().map(|field| field.name().clone()).collect(),
+            columns: ancho_common::alter::visible(&table.schema.0)
+                .fields()
+                .iter()
+                .map(|field| field.name().clone())
+                .collect(),
         })
     };
     key_groups::extend(statement, &table, &|name| session.aggregate_functions().contains_key(name));

@@ -37,6 +37,8 @@ pub struct AnchoTable {
     table: Arc<Table>,
     /// The table's columns, or these and the names of its rows.
     schema: SchemaRef,
+    /// The start of `schema` that statements see.
+    shown: SchemaRef,
     constraints: Constraints,
 }
 
@@ -46,13 +48,19 @@ impl AnchoTable {
     pub fn new(table: Arc<Table>) -> Self {
         // With conflict detection off keys repeat, so the optimizer must not build on a declared key.
         let constraints = Constraints::default();
-        Self { schema: Arc::clone(&table.schema.0), table, constraints }
+        Self { schema: Arc::clone(&table.schema.0), shown: Arc::clone(&table.schema.0), table, constraints }
+    }
+
+    /// The same without a column that is still being filled.
+    pub(crate) fn for_clients(table: Arc<Table>) -> Self {
+        Self { shown: ancho_common::alter::visible(&table.schema.0), ..Self::new(table) }
     }
 
     /// The same, its rows named in columns behind those of the table.
     #[must_use]
     pub fn with_row_ids(table: Arc<Table>) -> Self {
-        Self { schema: row_ids::with_row_ids(&table.schema.0), ..Self::new(table) }
+        let schema = row_ids::with_row_ids(&table.schema.0);
+        Self { shown: Arc::clone(&schema), schema, ..Self::new(table) }
     }
 
     /// Estimates, hidden columns included.
@@ -187,7 +195,7 @@ fn column_statistics(summary: Option<&ColumnSummary>, data_type: &DataType) -> C
 #[async_trait]
 impl TableProvider for AnchoTable {
     fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
+        Arc::clone(&self.shown)
     }
 
     fn constraints(&self) -> Option<&Constraints> {
@@ -199,7 +207,9 @@ impl TableProvider for AnchoTable {
     }
 
     fn statistics(&self) -> Option<Statistics> {
-        Some(self.estimates(self.table.rows()))
+        let mut statistics = self.estimates(self.table.rows());
+        statistics.column_statistics.truncate(self.shown.fields().len());
+        Some(statistics)
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
@@ -241,6 +251,9 @@ impl AnchoTable {
         if self.table.load.is_some() {
             return Err(still_loading(&self.table).into());
         }
+        let shown = self.shown.fields().len();
+        let shown = (shown < self.schema.fields().len()).then(|| Vec::from_iter(0..shown));
+        let projection = projection.or(shown.as_ref());
         let mut source = self.source((state, topology.as_ref()), projection, filters)?;
         // A limit counts rows after the filter, which only holds for a scan without one.
         let limit = limit.filter(|_| filters.is_empty());

@@ -8,11 +8,14 @@ use ancho_common::{
     release::ClusterVersion,
     table_options::{INDEXES, TableOptions, check_table_option, index_list},
 };
-use ancho_control::state::{ClusterState, Command, ConstraintChange, Table, check_layout, lookup::still_loading};
+use ancho_control::state::{
+    ClusterState, Command, ConstraintChange, Generation, GenerationChange, Table, check_layout, lookup::still_loading,
+};
 use datafusion::{execution::SessionState, logical_expr::sqlparser::ast::Expr as SqlExpr};
 
 use super::{
     declare::{Shape, check_name, default_sql},
+    identity::Alteration,
     text,
 };
 
@@ -34,6 +37,10 @@ pub(crate) enum Edit {
         if_not_exists: bool,
     },
     DropIndex(String),
+    Generation {
+        column: String,
+        alteration: Alteration,
+    },
 }
 
 impl Edit {
@@ -47,6 +54,17 @@ impl Edit {
         let mut change = unchanged(state, table)?;
         let before = change.constraints.clone();
         match self {
+            Self::Generation { column, alteration } => {
+                let mut change = editable(state, table)?;
+                alteration.apply(table, column, &mut change)?;
+                return command_of(state, table, change).map(Some);
+            }
+            Self::Default { column, .. } if table.generation()?.has(column) => {
+                return Err(Error::invalid(format!(
+                    "column {column} of table {} is an identity or generated column; use DROP IDENTITY or DROP EXPRESSION",
+                    table.name
+                )));
+            }
             Self::Default { column, value } => {
                 let field = Shape::of(table).column(column)?;
                 match value {
@@ -93,6 +111,64 @@ pub(super) fn unchanged(state: &ClusterState, table: &Table) -> Result<Constrain
         indexes: None,
         column: None,
     })
+}
+
+/// As [`unchanged`], with the identity and generated columns.
+pub(super) fn editable(state: &ClusterState, table: &Table) -> Result<GenerationChange> {
+    let (base, generation) = (unchanged(state, table)?, table.generation()?);
+    Ok(GenerationChange { base, generation, restarts: BTreeMap::new(), unverified: Vec::new() })
+}
+
+/// The command of the oldest cluster version that can make the change.
+pub(super) fn command_of(state: &ClusterState, table: &Table, change: GenerationChange) -> Result<Command> {
+    let has_value = change.base.column.as_ref().is_some_and(|(column, _)| column.has_initial_value());
+    if !has_value && !table.generates() && change.generation.is_empty() {
+        return Ok(Command::AlterConstraints(Box::new(change.base)));
+    }
+    state.require(ClusterVersion::V3, "an identity or generated column")?;
+    Ok(Command::AlterGeneration(Box::new(change)))
+}
+
+/// Restarts the sequences of a table that was emptied. They pass the rows that were added since.
+pub(crate) fn restart_command(state: &ClusterState, table: &Table) -> Result<Command> {
+    let mut change = editable(state, table)?;
+    for column in table.generation()?.identities.into_keys() {
+        change.restarts.insert(column.clone(), table.sequence(&column)?.start);
+        change.unverified.push(column);
+    }
+    command_of(state, table, change)
+}
+
+/// The identity and generated columns after a change of a column.
+fn generation_after(table: &Table, change: &ColumnChange) -> Result<Generation> {
+    let (mut all, name) = (table.generation()?, change.name().to_owned());
+    let reader = all.expressions.iter().find(|(_, generated)| generated.columns.contains(&name));
+    if let (ColumnChange::Drop { .. } | ColumnChange::Widen { .. }, Some((reader, _))) = (change, reader) {
+        return Err(Error::invalid(format!(
+            "column {name} of table {} is used by the generated column {reader}; drop that or its expression first",
+            table.name
+        )));
+    }
+    match change {
+        ColumnChange::Add { .. } => {}
+        ColumnChange::Widen { column } => {
+            all.identities.get(&name).map(|identity| identity.sequence(column)).transpose()?;
+        }
+        ColumnChange::Drop { .. } => {
+            all.identities.remove(&name);
+            all.expressions.remove(&name);
+        }
+        ColumnChange::Rename { to, .. } => {
+            let (identity, expression) = (all.identities.remove(&name), all.expressions.remove(&name));
+            all.identities.extend(identity.map(|identity| (to.clone(), identity)));
+            all.expressions.extend(expression.map(|expression| (to.clone(), expression)));
+            for generated in all.expressions.values_mut().filter(|generated| generated.columns.contains(&name)) {
+                generated.sql = text::renamed(&generated.sql, &name, to)?;
+                generated.columns.iter_mut().filter(|column| **column == name).for_each(|column| column.clone_from(to));
+            }
+        }
+    }
+    Ok(all)
 }
 
 /// Names the index over these columns, which is created unless it exists.
@@ -160,8 +236,8 @@ pub(crate) fn column_command(state: &ClusterState, table: &Table, column: Column
         }
         ColumnChange::Add { .. } | ColumnChange::Widen { .. } => {}
     }
-    let write_id = WriteId::new();
-    if constraints == before {
+    let (write_id, generation) = (WriteId::new(), generation_after(table, &column)?);
+    if constraints == before && generation == table.generation()? {
         return Ok(Command::AlterColumns {
             table: table.id,
             schema_version: table.schema_version,
@@ -169,6 +245,7 @@ pub(crate) fn column_command(state: &ClusterState, table: &Table, column: Column
             write_id,
         });
     }
-    let change = ConstraintChange { constraints, column: Some((column, write_id)), ..unchanged(state, table)? };
-    Ok(Command::AlterConstraints(Box::new(change)))
+    let mut change = GenerationChange { generation, ..editable(state, table)? };
+    (change.base.constraints, change.base.column) = (constraints, Some((column, write_id)));
+    command_of(state, table, change)
 }

@@ -8,28 +8,34 @@ use ancho_common::{
     storable::is_key_type,
     walk::{walk_expressions, walk_expressions_mut},
 };
-use ancho_control::state::{Constraint, Constraints, MAX_NAME_BYTES, NewTable, Table, TableName};
+use ancho_control::state::{
+    Constraint, Constraints, GeneratedColumn, Generation, Identity, MAX_NAME_BYTES, NewTable, Table, TableName,
+};
 use ancho_planner::catalog::session_functions;
 use arrow::{
     array::RecordBatch,
-    datatypes::{DataType, FieldRef, SchemaRef},
+    datatypes::{DataType, Field, FieldRef, Schema, SchemaRef},
 };
 use datafusion::{
+    common::tree_node::TreeNode,
     execution::SessionState,
     logical_expr::{
-        Expr, LogicalPlan,
+        Expr, LogicalPlan, Projection,
         sqlparser::ast::{
-            CheckConstraint, ColumnDef, ColumnOption, CreateTable, Expr as SqlExpr, Ident, IndexColumn,
-            NullsDistinctOption, OrderByOptions, TableConstraint, UniqueConstraint, Value,
+            CheckConstraint, CreateTable, Expr as SqlExpr, Ident, IndexColumn, NullsDistinctOption, OrderByOptions,
+            TableConstraint, UniqueConstraint, Value,
         },
     },
 };
 
 use super::{
-    defaults,
+    defaults, identity,
     text::{each_column, to_sql},
 };
-use crate::write::expressions::{Evaluator, nullable, of_one_row};
+use crate::write::{
+    expressions::{CLOCKS, Evaluator, nullable, of_one_row},
+    generated,
+};
 
 /// Most `CHECK` and `UNIQUE` constraints of a table.
 const MAX_CONSTRAINTS: usize = 200;
@@ -45,6 +51,10 @@ pub(crate) struct Shape<'a> {
 impl<'a> Shape<'a> {
     pub(crate) fn of(table: &'a Table) -> Self {
         Self { name: &table.name, schema: &table.schema.0, partition_spec: &table.partition_spec }
+    }
+
+    pub(super) fn with_columns(self, schema: &'a SchemaRef) -> Self {
+        Self { schema, ..self }
     }
 
     pub(crate) fn column(self, name: &str) -> Result<&'a FieldRef> {
@@ -71,6 +81,10 @@ pub(crate) enum Rule {
 #[derive(Debug, Default)]
 pub(crate) struct Declarations {
     pub(crate) defaults: Vec<(String, SqlExpr)>,
+    pub(crate) identities: Vec<(String, Identity)>,
+    pub(crate) not_null: Vec<String>,
+    /// Of generated columns.
+    pub(crate) expressions: Vec<(String, SqlExpr)>,
     pub(crate) constraints: Vec<Declared>,
 }
 
@@ -88,27 +102,11 @@ impl Declarations {
         Ok(all)
     }
 
-    pub(crate) fn take_from(&mut self, column: &mut ColumnDef) -> Result<()> {
-        let name = folded(&column.name);
-        for option in mem::take(&mut column.options) {
-            let rule = match &option.option {
-                ColumnOption::Check(check) => Rule::of_check(check)?,
-                ColumnOption::Unique(unique) => Rule::of_unique(unique, vec![name.clone()])?,
-                ColumnOption::Default(_) if self.defaults.iter().any(|(known, _)| *known == name) => {
-                    return Err(Error::invalid(format!("column {name} has more than one DEFAULT")));
-                }
-                ColumnOption::Default(value) => {
-                    self.defaults.push((name.clone(), value.clone()));
-                    continue;
-                }
-                _ => {
-                    column.options.push(option);
-                    continue;
-                }
-            };
-            self.constraints.push(Declared { name: option.name.as_ref().map(folded), rule });
-        }
-        Ok(())
+    /// The columns with their declared `NOT NULL`, which planning drops if the table has a query.
+    pub(crate) fn with_not_null(&self, columns: &Schema) -> Schema {
+        let allows_null = |field: &Field| field.is_nullable() && !self.not_null.contains(field.name());
+        let fields = columns.fields().iter().map(|field| Field::clone(field).with_nullable(allows_null(field)));
+        Schema::new_with_metadata(fields.collect::<Vec<_>>(), columns.metadata().clone())
     }
 
     /// Stores them in a new table.
@@ -126,6 +124,17 @@ impl Declarations {
                 return Err(name_taken(shape.name, &name));
             }
         }
+        let mut generation = Generation::default();
+        for (column, declared) in &self.identities {
+            identity::checked(declared, shape.column(column)?, &table.primary_key)?;
+            generation.identities.insert(column.clone(), *declared);
+        }
+        let names: Vec<String> = self.expressions.iter().map(|(column, _)| column.clone()).collect();
+        for (column, value) in &self.expressions {
+            let generated = Box::pin(generated_column(session, shape, (column, value), &names)).await?;
+            generation.expressions.insert(column.clone(), generated);
+        }
+        generation.store(&mut table.params)?;
         all.store(&mut table.params)
     }
 }
@@ -182,14 +191,14 @@ impl Declared {
 }
 
 impl Rule {
-    fn of_check(check: &CheckConstraint) -> Result<Self> {
+    pub(super) fn of_check(check: &CheckConstraint) -> Result<Self> {
         match check.enforced {
             Some(false) => Err(Error::unsupported("a CHECK that is NOT ENFORCED is not supported")),
             _ => Ok(Self::Check(check.expr.clone())),
         }
     }
 
-    fn of_unique(unique: &UniqueConstraint, columns: Vec<String>) -> Result<Self> {
+    pub(super) fn of_unique(unique: &UniqueConstraint, columns: Vec<String>) -> Result<Self> {
         if unique.nulls_distinct == NullsDistinctOption::NotDistinct {
             return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT is not supported"));
         }
@@ -231,7 +240,7 @@ pub(super) fn name_taken(table: &TableName, name: &str) -> Error {
 pub(crate) async fn default_sql(session: &SessionState, column: &FieldRef, value: &SqlExpr) -> Result<String> {
     let sql = to_sql(value);
     let verified = match check_closed(value) {
-        Ok(()) => Box::pin(defaults::verify(session, column, &sql)).await,
+        Ok(()) => Box::pin(defaults::constant(session, column, &sql)).await.map(drop),
         refused => refused,
     };
     verified.map(|()| sql).map_err(|mut error| {
@@ -252,12 +261,17 @@ fn check_closed(expr: &SqlExpr) -> Result<()> {
     found.break_value().map_or(Ok(()), |what| Err(Error::invalid(format!("{what} is not allowed here"))))
 }
 
-async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) -> Result<Constraint> {
-    check_closed(condition)?;
+/// The stored form of an expression over one row, the columns that it reads, and its plan.
+async fn over_row(
+    session: &SessionState,
+    table: Shape<'_>,
+    expr: &SqlExpr,
+) -> Result<(String, Vec<String>, Projection)> {
+    check_closed(expr)?;
     let is_column = |name: &Ident| table.column(&folded(name)).is_ok();
-    let mut condition = condition.clone();
+    let mut expr = expr.clone();
     // Without the table's name, which may change.
-    let _: ControlFlow<()> = walk_expressions_mut(&mut condition, |part| {
+    let _: ControlFlow<()> = walk_expressions_mut(&mut expr, |part| {
         if let SqlExpr::CompoundIdentifier(names) = part
             && let [qualifier, column] = names.as_slice()
             && folded(qualifier) == table.name.table
@@ -268,12 +282,12 @@ async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) ->
         ControlFlow::Continue(())
     });
     let mut columns = Vec::new();
-    each_column(&mut condition, |name| {
+    each_column(&mut expr, |name| {
         if is_column(name) && !columns.contains(&folded(name)) {
             columns.push(folded(name));
         }
     });
-    let sql = to_sql(&condition);
+    let sql = to_sql(&expr);
     let planned = of_one_row(session, table.schema, &[sql.as_str()]).await?;
     if planned.expr.iter().any(Expr::is_volatile) {
         return Err(Error::invalid("a volatile function such as random() is not allowed here"));
@@ -281,6 +295,35 @@ async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) ->
     if session_functions::are_called(&LogicalPlan::Projection(planned.clone())) {
         return Err(Error::invalid("a function of the session such as current_user is not allowed here"));
     }
+    Ok((sql, columns, planned))
+}
+
+/// The stored form of a generated column. `others` are the table's generated columns.
+pub(super) async fn generated_column(
+    session: &SessionState,
+    table: Shape<'_>,
+    (column, value): (&str, &SqlExpr),
+    others: &[String],
+) -> Result<GeneratedColumn> {
+    let named = |error: Error| error.context(&format!("generated column {column}"));
+    let (sql, columns, _) = Box::pin(over_row(session, table, value)).await.map_err(named)?;
+    if let Some(other) = columns.iter().find(|name| *name == column || others.contains(name)) {
+        return Err(named(Error::invalid(format!("it cannot read the generated column {other}"))));
+    }
+    let index = table.schema.index_of(column).map_err(|error| Error::internal(error.to_string()))?;
+    let planned = Box::pin(generated::planned(session, table.schema, &[(index, sql.clone())])).await.map_err(named)?;
+    for value in &planned.expr {
+        if value.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if CLOCKS.contains(&call.name()))))? {
+            return Err(named(Error::invalid("the current time is not allowed here; use a DEFAULT")));
+        }
+    }
+    let none = RecordBatch::new_empty(nullable(table.schema.fields()));
+    Evaluator::new(session, planned).and_then(|values| values.evaluate(&none)).map_err(named)?;
+    Ok(GeneratedColumn { sql, columns })
+}
+
+async fn check(session: &SessionState, table: Shape<'_>, condition: &SqlExpr) -> Result<Constraint> {
+    let (sql, columns, planned) = Box::pin(over_row(session, table, condition)).await?;
     let values =
         Evaluator::new(session, planned)?.evaluate(&RecordBatch::new_empty(nullable(table.schema.fields())))?;
     if let Some(other) = values.iter().map(|array| array.data_type()).find(|found| **found != DataType::Boolean) {

@@ -15,10 +15,11 @@ use datafusion::{
     error::Result as DfResult,
     execution::{SendableRecordBatchStream, SessionState},
     logical_expr::{
-        Expr, ExprSchemable, LogicalPlan, Projection,
+        Expr, ExprSchemable, LogicalPlan, Projection, lit,
         sqlparser::ast::{Expr as SqlExpr, Value},
     },
     physical_plan::stream::RecordBatchStreamAdapter,
+    scalar::ScalarValue,
 };
 use futures::StreamExt;
 
@@ -66,15 +67,17 @@ async fn planned(session: &SessionState, defaults: &[(FieldRef, String)]) -> Res
     Ok(Projection::try_new(values, input)?)
 }
 
-/// Computes a default once, so that one that cannot work is refused when it is declared.
-pub(super) async fn verify(session: &SessionState, column: &FieldRef, sql: &str) -> Result<()> {
+/// Computes a default once, so that one that cannot work is refused when it is declared. Returns the value if all rows of
+/// a statement get the same.
+pub(super) async fn constant(session: &SessionState, column: &FieldRef, sql: &str) -> Result<Option<ArrayRef>> {
     let value = planned(session, &[(Arc::clone(column), sql.to_owned())]).await?;
-    let values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
+    let is_volatile = value.expr.iter().any(Expr::is_volatile);
+    let mut values = Evaluator::new(session, value)?.evaluate(&blank(1)?)?;
     if TextType::of(column).is_some() {
         let row = RecordBatch::try_new(nullable(std::slice::from_ref(column)), values)?;
-        normalized(row.schema_ref(), &row)?;
+        values = normalized(row.schema_ref(), &row)?.columns().to_vec();
     }
-    Ok(())
+    Ok(values.pop().filter(|_| !is_volatile))
 }
 
 /// The columns of a table that have a default and for which `is_given` is false.
@@ -84,7 +87,7 @@ fn omitted(table: &Table, is_given: &dyn Fn(usize) -> bool) -> Result<Vec<(Field
     Ok(fields.filter_map(|(_, field)| Some((Arc::clone(field), defaults.remove(field.name())?))).collect())
 }
 
-/// `rows`, which has the table's columns, with defaults in those that are not `given`.
+/// `rows`, which has the table's columns, with defaults in those that are not `given`. A working column may be missing.
 pub(crate) async fn complete(
     session: &SessionState,
     table: &Table,
@@ -92,11 +95,20 @@ pub(crate) async fn complete(
     given: &[String],
 ) -> Result<LogicalPlan> {
     let defaults = omitted(table, &|index| given.contains(table.schema.0.field(index).name()))?;
-    if defaults.is_empty() {
+    let (fields, identities) = (table.schema.0.fields(), table.generation()?.identities);
+    if defaults.is_empty() && identities.is_empty() && rows.schema().fields().len() == fields.len() {
         return Ok(rows);
     }
-    let mut values: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
-    for (value, (field, _)) in planned(session, &defaults).await?.expr.into_iter().zip(&defaults) {
+    let (mut columns, mut values) = (rows.schema().columns().into_iter(), Vec::new());
+    for field in fields {
+        let is_drawn = identities.contains_key(field.name()) && !given.contains(field.name());
+        values.push(match columns.next() {
+            Some(column) if !is_drawn => Expr::Column(column),
+            _ => lit(ScalarValue::try_from(field.data_type())?).alias(field.name()),
+        });
+    }
+    let planned = if defaults.is_empty() { Vec::new() } else { planned(session, &defaults).await?.expr };
+    for (value, (field, _)) in planned.into_iter().zip(&defaults) {
         let place = table.schema.0.index_of(field.name()).ok().and_then(|index| values.get_mut(index));
         *place.ok_or_else(|| Error::internal("the rows of a write lack a column"))? = value;
     }

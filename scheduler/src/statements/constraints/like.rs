@@ -2,6 +2,7 @@
 use std::{borrow::Cow, collections::BTreeSet};
 
 use ancho_common::{
+    alter::visible,
     error::{Condition, Error, Result},
     sql_text::{Kind, Scanner, Token},
     table_options::{INDEXES, TableOptions, index_list},
@@ -16,6 +17,7 @@ use datafusion::{
     sql::parser::Statement as DfStatement,
 };
 
+use super::identity;
 use crate::statements::show_create::{column, identifier, identifiers, literal};
 
 /// The column that stands where the clause was. Its comment lists what is included.
@@ -27,9 +29,11 @@ const CHECKS: &str = "constraints";
 const KEYS: &str = "indexes";
 /// The partitioning.
 const STORAGE: &str = "storage";
-pub(crate) const ALL: [&str; 4] = [DEFAULTS, CHECKS, KEYS, STORAGE];
+const GENERATED: &str = "generated";
+const IDENTITY: &str = "identity";
+pub(crate) const ALL: [&str; 6] = [DEFAULTS, CHECKS, KEYS, STORAGE, GENERATED, IDENTITY];
 /// Properties that no table has, so that there is nothing to copy.
-const ABSENT: [&str; 4] = ["compression", "generated", "identity", "statistics"];
+const ABSENT: [&str; 2] = ["compression", "statistics"];
 
 fn is(token: &Token<'_>, word: &str) -> bool {
     token.kind == Kind::Word && token.text.eq_ignore_ascii_case(word)
@@ -94,7 +98,8 @@ fn clause(element: &[Token<'_>]) -> Result<Option<(String, String)>> {
         }
         let is_known = ALL.iter().chain(&ABSENT).chain(&["all", "comments"]).any(|known| *known == what);
         if !is_known || !(includes || is(&option[0], "excluding")) {
-            let text = "after LIKE, write INCLUDING or EXCLUDING with ALL, DEFAULTS, CONSTRAINTS, INDEXES or STORAGE";
+            let text = "after LIKE, write INCLUDING or EXCLUDING with ALL, DEFAULTS, CONSTRAINTS, GENERATED, \
+                        IDENTITY, INDEXES or STORAGE";
             return Err(Error::invalid(text).with(Condition::Syntax));
         }
         for part in ALL.into_iter().filter(|part| what == "all" || what == *part) {
@@ -115,11 +120,17 @@ fn is_type(word: &str) -> bool {
 
 /// The columns and constraints of a table as `CREATE TABLE` lists them, with the parts of [`ALL`] that are `included`.
 pub(crate) fn elements(table: &Table, included: &[&str]) -> Result<Vec<String>> {
-    let constraints = table.constraints()?;
+    let (constraints, generation) = (table.constraints()?, table.generation()?);
     let mut lines = Vec::new();
-    for field in table.schema.0.fields() {
+    for field in visible(&table.schema.0).fields() {
         let default = constraints.defaults.get(field.name()).filter(|_| included.contains(&DEFAULTS));
-        lines.push(column(field) + &default.map(|sql| format!(" DEFAULT {sql}")).unwrap_or_default());
+        let counted = generation.identities.get(field.name()).filter(|_| included.contains(&IDENTITY));
+        let generated = generation.expressions.get(field.name()).filter(|_| included.contains(&GENERATED));
+        let mut parts = vec![column(&field.as_ref().clone().with_nullable(field.is_nullable() && counted.is_none()))];
+        parts.extend(default.map(|sql| format!("DEFAULT {sql}")));
+        parts.extend(counted.map(identity::to_sql));
+        parts.extend(generated.map(|generated| format!("GENERATED ALWAYS AS ({}) STORED", generated.sql)));
+        lines.push(parts.join(" "));
     }
     if included.contains(&KEYS) && !table.primary_key.is_empty() {
         lines.push(format!("PRIMARY KEY ({})", identifiers(&table.primary_key)));
@@ -192,7 +203,8 @@ mod tests {
     fn the_clause_becomes_a_marker_in_its_place() {
         assert_eq!(
             rewrite("CREATE TABLE c (a INT, LIKE s.\"U\" INCLUDING ALL EXCLUDING INDEXES, b INT)").unwrap().unwrap(),
-            "CREATE TABLE c  LIKE s.\"U\" (a INT, __ancho_like BOOLEAN COMMENT 'constraints defaults storage', b INT)"
+            "CREATE TABLE c  LIKE s.\"U\" (a INT, __ancho_like BOOLEAN COMMENT 'constraints defaults generated identity \
+             storage', b INT)"
         );
         for sql in [
             "CREATE TABLE c (like INT)",

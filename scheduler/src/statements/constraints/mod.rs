@@ -1,7 +1,10 @@
-//! Defaults, `CHECK` and `UNIQUE` in the statements that declare them. `write` enforces them.
+//! Defaults, generated columns, `CHECK` and `UNIQUE` in the statements that declare them. `write` enforces them.
+mod add_column;
 pub(super) mod alter;
 pub(super) mod declare;
 pub(super) mod defaults;
+pub(super) mod identity;
 pub(super) mod like;
+pub(super) mod options;
 pub(super) mod text;
 mod validate;

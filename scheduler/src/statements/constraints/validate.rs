@@ -1,44 +1,26 @@
-//! Changes that concern stored rows, and so take several steps: a new constraint, and a new column with a default.
+//! Adds a constraint to a table that may have rows.
 //!
 //! A constraint is first enforced for new rows, then verified for the stored ones, and then marked as validated or taken
 //! back. Writes go on meanwhile, and none can slip between the steps.
-//!
-//! A column with a default is filled under a working name and then renamed, so that under its own name it is never seen
-//! without its values, whatever step is the last.
 use std::sync::Arc;
 
 use ancho_common::{
-    alter::ColumnChange,
     error::{Error, Result},
-    ids::{TableId, WriteId},
+    ids::TableId,
 };
 use ancho_control::state::{ClusterState, Command, Constraint, ConstraintChange, Table};
 use ancho_frontend::caller::Caller;
 use ancho_planner::options::PlanOptions;
-use arrow::datatypes::FieldRef;
 
 use super::{
-    alter::{add_index, column_command, unchanged},
+    alter::{add_index, unchanged},
     declare::{Declared, Shape, name_taken},
 };
-use crate::{context::QueryEngine, statements::dml};
+use crate::context::QueryEngine;
 
 type Editor<'a> = &'a (dyn Fn(&ClusterState, &Table, &mut ConstraintChange) -> Result<()> + Sync);
 
-/// Between a column's name and the 32 hexadecimal digits that end its working name.
-const INCOMPLETE: &str = "__incomplete_";
-
-/// Unique, so that a statement never renames a column that another one is still filling.
-fn working_name(column: &str) -> String {
-    format!("{column}{INCOMPLETE}{:032x}", WriteId::new().0.as_u128())
-}
-
-fn is_working_name(name: &str, column: &str) -> bool {
-    let digits = name.strip_prefix(column).and_then(|rest| rest.strip_prefix(INCOMPLETE));
-    digits.is_some_and(|digits| digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
-}
-
-fn table_of(state: &ClusterState, id: TableId) -> Result<&Arc<Table>> {
+pub(super) fn table_of(state: &ClusterState, id: TableId) -> Result<&Arc<Table>> {
     state.tables.get(&id).ok_or_else(|| Error::not_found("the table was dropped while it was altered"))
 }
 
@@ -117,90 +99,5 @@ impl QueryEngine {
             Ok(())
         }))
         .await
-    }
-
-    /// Adds a column, writes its default to the stored rows and adds its constraints. If a step fails, the column is dropped.
-    pub(crate) async fn add_column(
-        &self,
-        id: TableId,
-        (column, default): (&FieldRef, Option<&str>),
-        constraints: &[Declared],
-        caller: &Caller,
-    ) -> Result<()> {
-        let name = column.name();
-        let state = self.node().linearizable().await?;
-        let columns = Arc::clone(&table_of(&state, id)?.schema.0);
-        for field in columns.fields() {
-            if is_working_name(field.name(), name) {
-                self.change_column(id, &ColumnChange::Drop { name: field.name().clone() }).await?;
-            }
-        }
-        let first_name = if default.is_some() { working_name(name) } else { name.clone() };
-        let add = |_: &ClusterState, _: &Table, change: &mut ConstraintChange| {
-            change.constraints.defaults.extend(default.map(|sql| (first_name.clone(), sql.to_owned())));
-            let column = column.as_ref().clone().with_name(first_name.as_str());
-            change.column = Some((ColumnChange::Add { column }, WriteId::new()));
-            Ok(())
-        };
-        self.edit_constraints(id, &add).await?;
-        if default.is_some() {
-            let filled = async {
-                Box::pin(self.fill_column(id, &first_name, &caller.unnamed())).await?;
-                self.change_column(id, &ColumnChange::Rename { name: first_name.clone(), to: name.clone() }).await
-            };
-            if let Err(error) = filled.await {
-                return Err(self.withdraw_column(id, &first_name, error).await);
-            }
-        }
-        for declared in constraints {
-            if let Err(error) = Box::pin(self.add_constraint(id, declared, false)).await {
-                return Err(self.withdraw_column(id, name, error).await);
-            }
-        }
-        Ok(())
-    }
-
-    /// Drops a column that could not be completed because of `error`, and returns what to report.
-    async fn withdraw_column(&self, id: TableId, name: &str, error: Error) -> Error {
-        match self.change_column(id, &ColumnChange::Drop { name: name.to_owned() }).await {
-            Ok(()) => error,
-            Err(_) => error.context(&format!("column {name} may remain and is incomplete; drop it")),
-        }
-    }
-
-    async fn change_column(&self, id: TableId, change: &ColumnChange) -> Result<()> {
-        Box::pin(self.write_attempts(|state, _| async move {
-            let command = column_command(&state, table_of(&state, id)?, change.clone())?;
-            self.define(command, &Caller::default()).await?;
-            Ok(())
-        }))
-        .await
-    }
-
-    async fn fill_column(&self, id: TableId, column: &str, caller: &Caller) -> Result<u64> {
-        let state = self.node().linearizable().await?;
-        let table = table_of(&state, id)?;
-        if table.rows() == 0 {
-            return Ok(0);
-        }
-        // The privilege to alter the table covers the scan of its rows.
-        self.permit.lock().target = Some(table.name.clone());
-        self.change(&dml::backfill(table, column)?, None, caller).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_working_name_belongs_to_one_statement_and_one_column() {
-        let name = working_name("size");
-        assert_ne!(name, working_name("size"));
-        assert!(is_working_name(&name, "size"));
-        assert!(!is_working_name(&name, "siz"));
-        for own in ["size", "size__incomplete_", "size__incomplete_2024"] {
-            assert!(!is_working_name(own, "size"), "{own}");
-        }
     }
 }

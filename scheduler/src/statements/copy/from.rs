@@ -2,13 +2,14 @@
 use std::sync::Arc;
 
 use ancho_common::{
+    alter::visible,
     dialect::folded,
     error::{Condition, Error, Result},
     ids::TableId,
     spec::Writes,
     spec::source::SourceSpec,
 };
-use ancho_connectors::{Columns, connector_for};
+use ancho_connectors::Columns;
 use ancho_control::state::Table;
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{federation::writable, object_name};
@@ -24,7 +25,11 @@ use datafusion::{
 use parking_lot::Mutex;
 
 use super::{Copy, What};
-use crate::{context::QueryEngine, statements::constraints::defaults, write::WriteKind};
+use crate::{
+    context::QueryEngine,
+    statements::constraints::defaults,
+    write::{WriteKind, generated::input_schema},
+};
 
 impl QueryEngine {
     /// Adds the rows of the files to the table, and says how many they were.
@@ -45,7 +50,7 @@ impl QueryEngine {
             let plan = match known.filter(|_| !writes_through) {
                 Some((_, plan)) => plan,
                 None => {
-                    let files = open(attempt.session(), &copy.files, &table, columns).await?;
+                    let files = open(self, attempt.session(), &copy.files, &table, columns).await?;
                     let given: Vec<String> = files.schema().fields().iter().map(|field| field.name().clone()).collect();
                     let plan = rows(files, &copy.files, &table, columns)?;
                     let plan = Box::pin(defaults::complete(attempt.session(), &table, plan, &given)).await?;
@@ -65,19 +70,24 @@ impl QueryEngine {
 
 /// The files, with the names and types of the table's columns.
 async fn open(
+    engine: &QueryEngine,
     session: &SessionState,
     source: &SourceSpec,
     table: &Table,
     columns: &[String],
 ) -> Result<Arc<dyn TableProvider>> {
     let given = Columns::copied(targets(table, columns)?, columns.is_empty());
-    let connector = connector_for(source);
-    connector.open(session, given).await
+    let files = Box::pin(engine.file_guard().read("COPY", source)).await?;
+    files.open(session, given).await
 }
 
 /// The columns that the statement names, or else all.
 fn targets(table: &Table, columns: &[String]) -> Result<Vec<FieldRef>> {
-    let fields = table.schema.0.fields();
+    let (schema, generated) = (visible(&input_schema(table)?), table.generation()?.expressions);
+    let fields = schema.fields();
+    if let Some(name) = columns.iter().find(|name| generated.contains_key(*name)) {
+        return Err(Error::invalid(format!("column {name} is a generated column; leave it out")));
+    }
     if columns.is_empty() {
         return Ok(fields.iter().cloned().collect());
     }
@@ -115,6 +125,6 @@ fn rows(files: Arc<dyn TableProvider>, source: &SourceSpec, table: &Table, colum
             ))),
         }
     };
-    let values = table.schema.0.fields().iter().map(value).collect::<Result<Vec<Expr>>>()?;
+    let values = input_schema(table)?.fields().iter().map(value).collect::<Result<Vec<Expr>>>()?;
     Ok(LogicalPlanBuilder::scan("source", provider_as_source(files), None)?.project(values)?.build()?)
 }

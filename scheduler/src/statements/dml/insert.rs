@@ -2,11 +2,12 @@
 use std::ops::ControlFlow;
 
 use ancho_common::{
+    alter::visible,
     dialect::folded,
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Table};
+use ancho_control::state::{ClusterState, Generation, Table};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{federation::writable, object_name},
@@ -27,7 +28,9 @@ use datafusion::{
 };
 
 use super::{
-    check_clauses, quoted, returning,
+    check_clauses,
+    generated::{Overriding, check_value},
+    quoted, returning,
     run::Write,
     target::Target,
     upsert::{BOUND, Upsert},
@@ -216,12 +219,22 @@ pub(crate) async fn plan_apart(
         _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
     };
     let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
+    let overriding = Overriding::take(&mut insert.columns);
+    if let TableObject::TableName(name) = &insert.table
+        && let Some(table) = object_name(name).ok().and_then(|name| state.table(&name))
+        && table.generates()
+    {
+        check_values(insert, &given_columns(table, &insert.columns), &table.generation()?, overriding)?;
+    }
     resolve_defaults(insert, state)?;
+    let listed = insert.columns.clone();
     let named: Vec<String> = insert.columns.iter().filter_map(column_name).collect();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
-    if !named.is_empty() {
-        rows = Box::pin(defaults::complete(attempt.session(), &table, rows, &named)).await?;
+    let (mut given, generation) = (given_columns(&table, &listed), table.generation()?);
+    given.retain(|column| !overriding.ignores(&generation, column));
+    if given.len() < table.schema.0.fields().len() {
+        rows = Box::pin(defaults::complete(attempt.session(), &table, rows, &given)).await?;
     }
     let rows = result_types::resolve(rows, attempt.session())?;
     let alias = alias.map_or_else(|| table.name.table.clone(), |alias| folded(&alias.alias));
@@ -236,6 +249,32 @@ pub(crate) async fn plan_apart(
 
 fn column_name(name: &ObjectName) -> Option<String> {
     name.0.last().and_then(|part| part.as_ident()).map(folded)
+}
+
+/// The columns for which an `INSERT` with this list has values.
+fn given_columns(table: &Table, listed: &[ObjectName]) -> Vec<String> {
+    match listed {
+        [] => visible(&table.schema.0).fields().iter().map(|field| field.name().clone()).collect(),
+        _ => listed.iter().filter_map(column_name).collect(),
+    }
+}
+
+/// Refuses values that identity and generated columns do not take.
+fn check_values(insert: &Insert, given: &[String], generation: &Generation, overriding: Overriding) -> Result<()> {
+    let Some(mut body) = insert.source.as_ref().map(|source| source.body.as_ref()) else { return Ok(()) };
+    while let SetExpr::Query(inner) = body {
+        body = inner.body.as_ref();
+    }
+    for (position, column) in given.iter().enumerate().filter(|(_, column)| generation.has(column)) {
+        let SetExpr::Values(values) = body else {
+            check_value(generation, column, None, Some(overriding))?;
+            continue;
+        };
+        for value in values.rows.iter().filter_map(|row| row.content.get(position)) {
+            check_value(generation, column, Some(value), Some(overriding))?;
+        }
+    }
+    Ok(())
 }
 
 /// Replaces `DEFAULT VALUES` and the keyword `DEFAULT` in a list of values.
@@ -272,13 +311,9 @@ fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
 /// The default for each position of a row of values.
 fn listed_defaults(table: &Table, columns: &[ObjectName]) -> Result<Vec<SqlExpr>> {
     let declared = table.constraints()?.defaults;
-    let names: Vec<Option<String>> = match columns {
-        [] => table.schema.0.fields().iter().map(|field| Some(field.name().clone())).collect(),
-        _ => columns.iter().map(column_name).collect(),
-    };
-    let default = |name: Option<String>| match name.and_then(|name| declared.get(&name)) {
+    let default = |name: String| match declared.get(&name) {
         Some(sql) => text::parse_rewritten(sql),
         None => Ok(SqlExpr::value(Value::Null)),
     };
-    names.into_iter().map(default).collect()
+    given_columns(table, columns).into_iter().map(default).collect()
 }

@@ -1,5 +1,6 @@
 //! `MERGE`: the join of target and source, and for each of its rows the first clause that applies.
 use ancho_common::{
+    alter::visible,
     error::{Error, Result},
     plan::{changes::NEW_COLUMN, row_ids},
 };
@@ -11,7 +12,12 @@ use datafusion::logical_expr::sqlparser::ast::{
     Query, TableFactor,
 };
 
-use super::{assigned, check_clauses, column_index, merge_keys, quoted, target::Target};
+use super::{
+    assigned, check_clauses, column_index,
+    generated::{Overriding, check_value},
+    merge_keys, quoted,
+    target::Target,
+};
 use crate::statements::constraints::{defaults, text::to_sql};
 
 /// Says which clause applies to a row of the join; 0 for none.
@@ -48,6 +54,7 @@ pub(super) fn check(merge: &Merge) -> Result<()> {
 /// whether there is a new one.
 pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     let target = Target::of(&merge.table, table)?;
+    let merge = &super::merge_scope::resolved(merge, &target.alias, table)?;
     let clauses = merge.clauses.iter().map(|clause| Clause::of(clause, table)).collect::<Result<Vec<_>>>()?;
     let clause = case(clauses.iter().enumerate().map(|(i, c)| (c.condition(&target), (i + 1).to_string())), "0");
     let mut columns = Vec::new();
@@ -133,10 +140,12 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
         return Err(Error::invalid("MERGE … INSERT needs exactly one row of VALUES"));
     };
     let columns = table.schema.0.fields().len();
-    let indices = if insert.columns.is_empty() {
-        (0..columns).collect()
+    let (mut named, generation) = (insert.columns.clone(), table.generation()?);
+    let overriding = Overriding::take(&mut named);
+    let indices = if named.is_empty() {
+        (0..visible(&table.schema.0).fields().len()).collect()
     } else {
-        insert.columns.iter().map(|name| column_index(name, table)).collect::<Result<Vec<_>>>()?
+        named.iter().map(|name| column_index(name, table)).collect::<Result<Vec<_>>>()?
     };
     if indices.len() != row.content.len() {
         return Err(Error::invalid(format!(
@@ -148,7 +157,9 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
     }
     let mut new: Vec<Option<SqlExpr>> = vec![None; columns];
     for (index, value) in indices.into_iter().zip(&row.content) {
-        if new[index].replace(value.clone()).is_some() {
+        let name = table.schema.0.field(index).name();
+        check_value(&generation, name, Some(value), Some(overriding))?;
+        if !overriding.ignores(&generation, name) && new[index].replace(value.clone()).is_some() {
             return Err(Error::invalid(format!("column {} is given twice", table.schema.0.field(index).name())));
         }
     }

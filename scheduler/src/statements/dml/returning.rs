@@ -37,6 +37,8 @@ pub(super) async fn plan(
     rows: RecordBatch,
     parameters: Option<&RecordBatch>,
 ) -> Result<LogicalPlan> {
+    let shown = ancho_common::alter::visible(rows.schema_ref()).fields().len();
+    let rows = rows.project(&Vec::from_iter(0..shown))?;
     let plan = plan_over(attempt.session(), Box::new(query.clone()), rows, parameters).await.map_err(explained)?;
     let mut below = &plan;
     while let LogicalPlan::Projection(projection) = below {

@@ -105,6 +105,13 @@ impl QueryEngine {
         let fields = form.input(&table.schema.0);
         let rows = in_columns(in_key_order(&table, rows)?, &table.name.to_string(), &fields)?;
         let (mut held, _memory) = caller.unless_gone(Box::pin(hold(attempt, rows, &fields))).await?;
+        if let Some(generator) = Box::pin(self.writer().generator(&table, kind)).await? {
+            let completed = caller.unless_gone(generator.complete(&held)).await;
+            held = completed.map_err(|mut error| {
+                self.hide_values(&mut error, &table.name, matches!(kind, WriteKind::Change(_)));
+                error
+            })?;
+        }
         if !first_of.is_empty() {
             held = first_rows(attempt, &held, &first_of)?;
         } else if form == WriteForm::Rows

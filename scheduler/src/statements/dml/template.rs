@@ -24,7 +24,8 @@ use crate::{
     statements::prepare::parameter_schema,
     write::{
         WriteKind,
-        expressions::{Evaluator, table_of},
+        expressions::{CLOCKS, Evaluator, table_of},
+        generated::input_schema,
     },
 };
 
@@ -32,8 +33,6 @@ use crate::{
 const MAX_CASTS: usize = 256;
 /// The column that a cast reads.
 const VALUE: &str = "value";
-/// Functions whose value is the time of the statement.
-const CLOCKS: [&str; 3] = ["now", "current_date", "current_time"];
 
 /// Why a template gave no rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +88,7 @@ impl RowTemplate {
         if write.kind != WriteKind::Append || write.returning.is_some() {
             return None;
         }
-        let schema = Arc::clone(&write.table.schema.0);
+        let schema = input_schema(&write.table).ok()?;
         let parameters = parameter_schema(&write.rows).ok()?;
         let mut targets: Vec<Option<DataType>> = vec![None; parameters.fields().len()];
         let (mut cells, mut constants, mut reads_clock) = (Vec::new(), Vec::new(), false);

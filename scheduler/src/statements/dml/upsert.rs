@@ -33,7 +33,7 @@ use datafusion::{
 };
 
 use super::{
-    assigned,
+    assigned, generated,
     merge::typed,
     quoted,
     run::{Write, hold},
@@ -135,6 +135,7 @@ impl Upsert {
 
         let source = in_columns(insert.rows, &table.name.to_string(), fields)?;
         let session = attempt.session();
+        let source = Box::pin(generated::computed(session, &table, source)).await?;
         let rows = if runs && is_list(&source) {
             let (list, _memory) = hold(attempt, source, fields).await?;
             let plan = plan_over(session, query, list.clone(), parameters).await?;
@@ -161,6 +162,10 @@ impl Upsert {
             Action::Skip => return Ok(rows.num_rows()),
             // An update could free a value for a later row.
             _ if table.constraints()?.unique().next().is_some() => return Ok(0),
+            // The rows do not have their keys yet.
+            _ if table.generation()?.expressions.keys().any(|column| table.primary_key.contains(column)) => {
+                return Ok(0);
+            }
             Action::Update(update) => {
                 let mut set = assigned(&update.assignments, table)?.into_iter().zip(table.schema.0.fields());
                 let mut values = update.assignments.iter().map(|assignment| &assignment.value).chain(&update.selection);

@@ -1,0 +1,263 @@
+//! `ADD COLUMN`.
+//!
+//! A column whose stored rows all get one value is one entry of the log. Any other is filled under a working name, which
+//! clients do not see, and then renamed. The leader removes working columns that nobody fills.
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use ancho_common::{
+    alter::{ColumnChange, is_working_name},
+    dialect::folded,
+    error::{Error, Result},
+    ids::{TableId, WriteId},
+    release::ClusterVersion,
+};
+use ancho_control::{
+    raft::submit::propose,
+    state::{ClusterState, Command, CommentTarget, Constraint, ObjectChange, Table, TableName},
+};
+use ancho_frontend::caller::Caller;
+use arrow::array::Array;
+use datafusion::{
+    execution::SessionState,
+    logical_expr::sqlparser::ast::{ColumnDef, ColumnOption},
+};
+
+use super::{
+    alter::{column_command, command_of, editable},
+    declare::{Declarations, Declared, Rule, Shape, default_sql, generated_column},
+    defaults, options, text,
+    validate::table_of,
+};
+use crate::{
+    context::QueryEngine,
+    statements::{
+        alter::{check_change, planned},
+        dml,
+        show_create::identifier,
+    },
+};
+
+/// How often the leader looks for abandoned working columns.
+const SWEEP_EVERY: Duration = Duration::from_secs(2);
+
+/// What is left to do after the first entry.
+#[derive(Default)]
+struct Rest {
+    fills: bool,
+    constraints: Vec<Declared>,
+}
+
+fn working_columns(table: &Table) -> Vec<String> {
+    let names = table.schema.0.fields().iter().map(|field| field.name());
+    names.filter(|name| table.dataset.is_none() && is_working_name(name)).cloned().collect()
+}
+
+/// The entry that adds the column, under the name `working` if it has to be filled.
+async fn first_step(
+    session: &SessionState,
+    (state, table): (&ClusterState, &Table),
+    mut column: ColumnDef,
+    working: &str,
+) -> Result<(Command, Rest)> {
+    let (name, mut declared) = (folded(&column.name), Declarations::default());
+    declared.take_from(&mut column)?;
+    let has_values =
+        !(declared.defaults.is_empty() && declared.identities.is_empty() && declared.expressions.is_empty());
+    let mut not_null = None;
+    for option in std::mem::take(&mut column.options) {
+        match option.option {
+            ColumnOption::Null => {}
+            ColumnOption::NotNull if !declared.identities.is_empty() => {}
+            // Earlier snapshots lack the column, so it must allow NULL; a constraint keeps NULL out instead.
+            ColumnOption::NotNull if has_values => {
+                let condition = text::parse(&format!("{} IS NOT NULL", identifier(&name)))?;
+                not_null = Some(Declared { name: None, rule: Rule::Check(Box::new(condition)) });
+            }
+            other => {
+                let unless = if other == ColumnOption::NotNull { " without a DEFAULT" } else { "" };
+                return Err(Error::unsupported(format!(
+                    "column {name}: adding it as {other}{unless} is not supported"
+                )));
+            }
+        }
+    }
+    let field = Arc::new(Box::pin(planned(session, &column)).await?);
+    let mut added = ColumnChange::Add { column: field.as_ref().clone() };
+    check_change(state, table, &added)?;
+    if !has_values && declared.constraints.is_empty() {
+        return Ok((column_command(state, table, added)?, Rest::default()));
+    }
+    let (columns, mut change) = (table.altered(&added)?, editable(state, table)?);
+    let shape = Shape::of(table).with_columns(&columns);
+    let mut rest = Rest { fills: has_values, constraints: declared.constraints };
+    if let Some((_, value)) = declared.defaults.first() {
+        let sql = default_sql(session, &field, value).await?;
+        let constant = Box::pin(defaults::constant(session, &field, &sql)).await?;
+        if constant.as_ref().is_some_and(|value| value.logical_null_count() > 0) {
+            rest.fills = false;
+        } else if state.cluster_version() >= ClusterVersion::V3
+            && let Some(with_value) = constant.and_then(|value| ColumnChange::add_with_value(&field, &value))
+        {
+            (added, rest.fills) = (with_value, false);
+        }
+        let constraints = &mut change.base.constraints;
+        constraints.defaults.insert(if rest.fills { working.to_owned() } else { name.clone() }, sql);
+        // Constraints get their generated names in the order in which they are added.
+        if let Some(holds) = not_null.take_if(|_| added.has_initial_value() && rest.constraints.is_empty()) {
+            let (name, constraint) = Box::pin(holds.resolve(session, shape, constraints)).await?;
+            constraints.named.insert(name, Constraint { validated: true, ..constraint });
+        }
+    }
+    if let Some((_, identity)) = declared.identities.first() {
+        change.restarts.insert(working.to_owned(), identity.sequence(&field)?.start);
+        change.generation.identities.insert(working.to_owned(), *identity);
+    }
+    if let Some((_, value)) = declared.expressions.first() {
+        let others: Vec<String> = change.generation.expressions.keys().cloned().collect();
+        let generated = Box::pin(generated_column(session, shape, (&name, value), &others)).await?;
+        change.generation.expressions.insert(working.to_owned(), generated);
+    }
+    if rest.fills {
+        added = ColumnChange::Add { column: field.as_ref().clone().with_name(working) };
+    }
+    rest.constraints.extend(not_null);
+    change.base.column = Some((added, WriteId::new()));
+    Ok((command_of(state, table, change)?, rest))
+}
+
+impl QueryEngine {
+    /// Adds a column with its values, constraints and comment. If a step fails, the column is dropped. Returns whether the
+    /// request's ID is recorded.
+    pub(crate) async fn add_column(
+        &self,
+        (id, table_name): (TableId, &TableName),
+        column: &ColumnDef,
+        if_not_exists: bool,
+        caller: &Caller,
+    ) -> Result<bool> {
+        let name = &folded(&column.name);
+        let filling = self.working_columns.begin(name);
+        let (working, unnamed) = (&filling.name, &caller.unnamed());
+        let begun = Box::pin(self.write_attempts(|state, attempt| async move {
+            let state = Box::pin(self.without_working_columns(state, id)).await?;
+            let table = table_of(&state, id)?;
+            if if_not_exists && table.schema.0.column_with_name(name).is_some() {
+                return Ok(None);
+            }
+            let (command, rest) =
+                Box::pin(first_step(attempt.session(), (&state, table), column.clone(), working)).await?;
+            let is_last = !rest.fills && rest.constraints.is_empty();
+            self.define(command, if is_last { caller } else { unnamed }).await?;
+            Ok(Some((rest, is_last)))
+        }));
+        let Some((rest, is_recorded)) = begun.await? else { return Ok(false) };
+        if rest.fills {
+            let filled = async {
+                Box::pin(self.fill_column(id, working, unnamed)).await?;
+                self.change_column(id, &ColumnChange::Rename { name: working.clone(), to: name.clone() }).await
+            };
+            if let Err(mut error) = filled.await {
+                // If this fails too, the leader removes it.
+                let _ = self.change_column(id, &ColumnChange::Drop { name: working.clone() }).await;
+                error.message = error.message.replace(working, name);
+                return Err(error);
+            }
+        }
+        for declared in &rest.constraints {
+            if let Err(error) = Box::pin(self.add_constraint(id, declared, false)).await {
+                return Err(match self.change_column(id, &ColumnChange::Drop { name: name.clone() }).await {
+                    Ok(()) => error,
+                    Err(_) => error.context(&format!("column {name} may remain without its constraints; drop it")),
+                });
+            }
+        }
+        Box::pin(self.comment_columns(table_name, std::slice::from_ref(column))).await?;
+        Ok(is_recorded)
+    }
+
+    /// Sets the comments of new columns.
+    pub(crate) async fn comment_columns(&self, table: &TableName, columns: &[ColumnDef]) -> Result<()> {
+        for (column, text) in options::comments(columns) {
+            if self.node().state().cluster_version() < ClusterVersion::V2 {
+                self.request.notices.add("COMMENT has no effect before cluster version 2");
+                break;
+            }
+            let context = format!("column {column} was created, but its comment was not set");
+            let target = CommentTarget::Column(table.clone(), column);
+            let comment = ObjectChange::Comment { target, text: Some(text), if_exists: true };
+            let proposed = Box::pin(propose(self.node(), Command::ChangeObjects(Box::new(comment)))).await;
+            proposed.map_err(|error| error.context(&context))?;
+        }
+        Ok(())
+    }
+
+    /// A state in which the table has no working column, since that must stay the last.
+    async fn without_working_columns(&self, mut state: Arc<ClusterState>, id: TableId) -> Result<Arc<ClusterState>> {
+        loop {
+            let table = table_of(&state, id)?;
+            let Some(name) = working_columns(table).pop() else { return Ok(state) };
+            if self.working_columns.in_use().await.contains(&name) {
+                let text = format!("another statement is adding a column to table {}; try again after it", table.name);
+                return Err(Error::conflict(text));
+            }
+            self.drop_abandoned(&state, table, name).await?;
+            state = self.node().linearizable().await?;
+        }
+    }
+
+    /// Refused if the table was altered after `state`, as by the rename that completes the column.
+    async fn drop_abandoned(&self, state: &ClusterState, table: &Table, name: String) -> Result<()> {
+        let change = ColumnChange::Drop { name };
+        check_change(state, table, &change)?;
+        Box::pin(propose(self.node(), column_command(state, table, change)?)).await?;
+        tracing::info!(table = %table.name, "removed the column of an interrupted ADD COLUMN");
+        Ok(())
+    }
+
+    /// Removes abandoned working columns while this scheduler leads, until it is dropped.
+    pub(crate) async fn sweep_working_columns(self: Arc<Self>) {
+        let mut suspects = BTreeSet::new();
+        loop {
+            tokio::time::sleep(SWEEP_EVERY).await;
+            let (state, earlier) = (self.node().state(), std::mem::take(&mut suspects));
+            let leads = self.node().leadership().borrow().is_leader;
+            // Schedulers of older releases do not say what they fill.
+            if !leads || state.cluster_version() < ClusterVersion::V3 {
+                continue;
+            }
+            for table in state.tables.values() {
+                let Some(name) = working_columns(table).pop() else { continue };
+                if self.working_columns.in_use().await.contains(&name) {
+                    continue;
+                }
+                // One missed answer does not end a statement.
+                suspects.insert(name.clone());
+                if earlier.contains(&name)
+                    && let Err(error) = self.drop_abandoned(&state, table, name).await
+                {
+                    tracing::debug!(table = %table.name, %error, "an abandoned column could not be removed");
+                }
+            }
+        }
+    }
+
+    async fn change_column(&self, id: TableId, change: &ColumnChange) -> Result<()> {
+        Box::pin(self.write_attempts(|state, _| async move {
+            let command = column_command(&state, table_of(&state, id)?, change.clone())?;
+            self.define(command, &Caller::default()).await?;
+            Ok(())
+        }))
+        .await
+    }
+
+    async fn fill_column(&self, id: TableId, column: &str, caller: &Caller) -> Result<u64> {
+        let state = self.node().linearizable().await?;
+        let table = table_of(&state, id)?;
+        if table.rows() == 0 {
+            return Ok(0);
+        }
+        // The privilege to alter the table covers the scan of its rows.
+        self.permit.lock().target = Some(table.name.clone());
+        self.change(&dml::backfill(table, column)?, None, caller).await
+    }
+}

@@ -1,0 +1,190 @@
+//! Computes identity and generated columns for the rows of a write, which pass through the scheduler for that.
+//!
+//! NULL in an identity column stands for its next value. A generated column is computed whatever the row has in it.
+use std::sync::Arc;
+
+use ancho_common::error::{Error, ErrorKind, Result};
+use ancho_control::{
+    raft::submit::propose,
+    state::{Command, Draw, Outcome, Sequence, Table, is_internal_schema},
+};
+use ancho_planner::{attempt::Attempt, catalog::table::AnchoTable, options::PlanOptions};
+use arrow::{
+    array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch},
+    compute::{cast, is_null, kernels::zip::zip},
+    datatypes::{DataType, Field, Int64Type, Schema, SchemaRef},
+    error::ArrowError,
+};
+use datafusion::{
+    datasource::provider_as_source,
+    execution::SessionState,
+    functions_aggregate::expr_fn::{max, min},
+    logical_expr::{Expr, ExprSchemable, LogicalPlanBuilder, Projection, lit, try_cast},
+    prelude::ident,
+};
+use futures::future::BoxFuture;
+
+use super::{
+    WriteKind, Writer,
+    expressions::{Evaluator, nullable, of_one_row},
+};
+
+/// The columns of rows on their way to a table: those that are still to be computed allow NULL.
+pub(crate) fn input_schema(table: &Table) -> Result<SchemaRef> {
+    if !table.generates() {
+        return Ok(Arc::clone(&table.schema.0));
+    }
+    let (generation, fields) = (table.generation()?, table.schema.0.fields().iter());
+    let fields =
+        fields.map(|field| Field::clone(field).with_nullable(field.is_nullable() || generation.has(field.name())));
+    Ok(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
+}
+
+/// Plans expressions over a row, each in the type and with the name of the column at its position.
+pub(crate) async fn planned(session: &SessionState, columns: &Schema, all: &[(usize, String)]) -> Result<Projection> {
+    let sql: Vec<&str> = all.iter().map(|(_, sql)| sql.as_str()).collect();
+    let Projection { expr, input, .. } = Box::pin(of_one_row(session, columns, &sql)).await?;
+    let mut values = Vec::new();
+    for (value, (index, _)) in expr.into_iter().zip(all) {
+        let field = columns.field(*index);
+        values.push(value.unalias().cast_to(field.data_type(), input.schema().as_ref())?.alias(field.name()));
+    }
+    Ok(Projection::try_new(values, input)?)
+}
+
+/// The positions and expressions of a table's generated columns.
+pub(crate) fn expressions(table: &Table) -> Result<Vec<(usize, String)>> {
+    let (mut all, fields) = (table.generation()?.expressions, table.schema.0.fields().iter().enumerate());
+    Ok(fields.filter_map(|(index, field)| Some((index, all.remove(field.name())?.sql))).collect())
+}
+
+#[derive(Debug)]
+struct IdentityColumn {
+    index: usize,
+    name: String,
+    sequence: Sequence,
+    /// The sequence passes the values that the rows bring.
+    skips_given: bool,
+}
+
+/// Completes the rows of one write.
+#[derive(Debug)]
+pub(crate) struct Generator {
+    writer: Writer,
+    table: Table,
+    identities: Vec<IdentityColumn>,
+    /// With the positions of their columns.
+    expressions: Option<(Evaluator, Vec<usize>)>,
+}
+
+impl Writer {
+    /// `None` if the table has no such column.
+    pub(crate) async fn generator(&self, table: &Table, kind: WriteKind<'_>) -> Result<Option<Box<Generator>>> {
+        if !table.generates() {
+            return Ok(None);
+        }
+        let mut identities = Vec::new();
+        // A copy that the cluster makes for itself would repeat the values of the table's own sequence.
+        if !is_internal_schema(&table.name.schema) {
+            for (name, identity) in table.generation()?.identities {
+                let index = table.schema.0.index_of(&name).map_err(failed)?;
+                let skips_given = kind.overwrites() || kind.fills() || table.skips_given_values(&name, &identity);
+                identities.push(IdentityColumn { index, sequence: table.sequence(&name)?, name, skips_given });
+            }
+        }
+        let (declared, mut expressions) = (expressions(table)?, None);
+        if !declared.is_empty() {
+            // Not the statement's session, whose settings must not change a stored value.
+            let (session, _running) = self.sessions()?.open(&self.node.state(), PlanOptions::default())?;
+            let values = Box::pin(planned(&session, &table.schema.0, &declared)).await?;
+            expressions = Some((Evaluator::new(&session, values)?, declared.iter().map(|(index, _)| *index).collect()));
+        }
+        Ok(Some(Box::new(Generator { writer: self.clone(), table: table.clone(), identities, expressions })))
+    }
+}
+
+impl Generator {
+    /// Completes rows that begin with the table's columns. Doing it again changes nothing.
+    pub(crate) fn complete<'a>(&'a self, rows: &'a RecordBatch) -> BoxFuture<'a, Result<RecordBatch>> {
+        Box::pin(async move {
+            let (schema, mut columns) = (nullable(rows.schema_ref().fields()), rows.columns().to_vec());
+            for identity in &self.identities {
+                let numbered = self.numbered(identity, rows.column(identity.index)).await?;
+                columns[identity.index] = numbered;
+            }
+            if let Some((evaluator, positions)) = &self.expressions {
+                let numbered = RecordBatch::try_new(Arc::clone(&schema), columns.clone()).map_err(failed)?;
+                for (values, index) in evaluator.evaluate(&numbered)?.into_iter().zip(positions) {
+                    columns[*index] = values;
+                }
+            }
+            RecordBatch::try_new(schema, columns).map_err(failed)
+        })
+    }
+
+    /// `given` with the next values of the sequence in the place of its NULLs.
+    async fn numbered(&self, column: &IdentityColumn, given: &ArrayRef) -> Result<ArrayRef> {
+        let (node, table, sequence) = (&self.writer.node, &self.table, &column.sequence);
+        let count = u32::try_from(given.null_count()).map_err(|_| Error::internal("a batch has too many rows"))?;
+        let mut past = if column.skips_given { farthest(sequence, given)? } else { None };
+        if count == 0 && past.is_none_or(|value| node.state().has_sequence_passed(table, &column.name, value)) {
+            return Ok(Arc::clone(given));
+        }
+        let verifies = !node.state().is_sequence_verified(table.id, &column.name);
+        if verifies {
+            let stored = Box::pin(self.farthest_stored(column)).await?;
+            past = sequence.farthest(past.into_iter().chain(stored));
+        }
+        let (column, schema_version) = (column.name.clone(), table.schema_version);
+        let draw = Draw { table: table.id, schema_version, column, count, past, verifies };
+        let first = match Box::pin(propose(node, Command::Draw(draw))).await {
+            Ok(Outcome::Drawn { first }) => first,
+            Ok(_) => return Ok(Arc::clone(given)),
+            // At worst values are skipped. No row is written yet, so the statement can run again.
+            Err(error) if error.kind == ErrorKind::Unknown => {
+                return Err(Error::unavailable(format!("no identity values could be drawn: {}", error.message)));
+            }
+            Err(error) => return Err(error),
+        };
+        let mut drawn = (0..count).filter_map(|steps| sequence.after(first, steps));
+        let values: Int64Array =
+            (0..given.len()).map(|row| if given.is_null(row) { drawn.next() } else { None }).collect();
+        let values = cast(&values, given.data_type()).map_err(failed)?;
+        zip(&is_null(given).map_err(failed)?, &values, given).map_err(failed)
+    }
+
+    async fn farthest_stored(&self, column: &IdentityColumn) -> Result<Option<i64>> {
+        let (state, sequence) = (self.writer.node.linearizable().await?, &column.sequence);
+        // If the table was dropped or altered, the draw is refused.
+        let table = state.tables.get(&self.table.id).filter(|now| now.schema_version == self.table.schema_version);
+        let Some(table) = table.filter(|table| table.rows() > 0) else { return Ok(None) };
+        let value = try_cast(ident(&column.name), DataType::Int64);
+        let plan =
+            LogicalPlanBuilder::scan("stored", provider_as_source(Arc::new(AnchoTable::new(Arc::clone(table)))), None)?
+                .filter(value.clone().between(lit(sequence.min), lit(sequence.max)))?
+                .aggregate(Vec::<Expr>::new(), [if sequence.increment > 0 { max(value) } else { min(value) }])?
+                .build()?;
+        let mut options = PlanOptions::default();
+        let found = loop {
+            let (session, running) = self.writer.sessions()?.open(&state, options)?;
+            let attempt = Box::new(Attempt::new(session, running));
+            let found = attempt.collect(plan.clone()).await;
+            match found {
+                Ok(found) => break found,
+                Err(failure) => {
+                    options = failure.replan.and_then(|replan| replan.next(options)).ok_or(failure.error)?
+                }
+            }
+        };
+        found.iter().find(|rows| rows.num_rows() > 0).map_or(Ok(None), |rows| farthest(sequence, rows.column(0)))
+    }
+}
+
+fn farthest(sequence: &Sequence, values: &ArrayRef) -> Result<Option<i64>> {
+    let values = cast(values, &DataType::Int64).map_err(failed)?;
+    Ok(sequence.farthest(values.as_primitive::<Int64Type>().iter().flatten()))
+}
+
+fn failed(error: ArrowError) -> Error {
+    Error::internal(format!("computing generated columns: {error}"))
+}
