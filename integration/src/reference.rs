@@ -44,6 +44,9 @@ impl Reference {
         for aggregate in aggregates() {
             context.register_udaf(aggregate.as_ref().clone());
         }
+        for function in ancho_common::functions::window_functions() {
+            context.register_udwf(function.as_ref().clone());
+        }
         Self { context }
     }
 

@@ -41,8 +41,6 @@ class Domain:
     scale: int = 0
     # Arithmetic in the expression's own type is exact up to this magnitude, in both dialects.
     capacity: int = 0
-    # Ancho's ranks are unsigned, so a negative result of arithmetic on them overflows.
-    unsigned: bool = False
     # For a stored column: the literals that its rows were drawn from.
     samples: tuple[str, ...] = ()
 
@@ -61,7 +59,6 @@ def union(domains: Iterable[Domain]) -> Domain:
         max(part.bound for part in parts),
         INEXACT if rounded else max(part.scale for part in parts),
         max(part.capacity for part in parts if part.kind == kind),
-        kind == Kind.INT and any(part.unsigned for part in parts),
     )
 
 

@@ -11,7 +11,7 @@ from .syntax import Expr, Fragment, Node, Role, Series, column, condition
 
 _JOINS = ("JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN", "LEFT SEMI JOIN", "LEFT ANTI JOIN")
 _COUNT = BIGINT.domain(MAX_ROWS)
-_RANK = Domain(Kind.INT, MAX_ROWS, capacity=BIGINT.capacity, unsigned=True)
+_RANK = Domain(Kind.INT, MAX_ROWS, capacity=BIGINT.capacity)
 
 # Its columns by name. Those of a join are from either side.
 Columns = dict[str, Expr]

@@ -140,7 +140,6 @@ class Expr(Fragment):
                 and isinstance(node, Expr)
                 and node.kind == self.kind
                 and node.domain.scale <= self.domain.scale
-                and node.domain.unsigned <= self.domain.unsigned
             ):
                 yield node
         if self.kind == Kind.BOOL:

@@ -11,7 +11,11 @@
 //! Between local times and instants only the plan converts, in the session's time zone, as it does for a literal.
 use std::sync::Arc;
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    calendar::instants::is_utc,
+    error::{Error, Result},
+    literals,
+};
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray, new_null_array},
     compute::{CastOptions, cast, cast_with_options, concat},
@@ -54,11 +58,13 @@ fn parameters_with(wanted: &Schema, unknown: &DataType) -> SchemaRef {
     edge_schema(&Schema::new(fields.collect::<Vec<_>>()))
 }
 
-/// The parameters with the session's time zone, unless that is UTC, in each timestamp that has a zone.
+/// The parameters with the session's time zone in each timestamp that has another; `None` is UTC.
 pub(crate) fn parameters_in_zone(wanted: SchemaRef, zone: Option<&str>) -> SchemaRef {
-    if zone.is_none() {
+    let has_other_zone = |of: &DataType| matches!(of, DataType::Timestamp(_, own) if !is_utc(own.as_deref()));
+    if zone.is_none() && !wanted.fields().iter().any(|field| has_other_zone(field.data_type())) {
         return wanted;
     }
+    let zone = zone.or(Some("+00:00"));
     let fields = wanted.fields().iter().map(|f| f.as_ref().clone().with_data_type(in_zone(f.data_type(), zone)));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -113,6 +119,10 @@ pub(crate) fn fit_in_zone(
         let column = without_union(column).map_err(invalid)?;
         let column = uuids_as_text(&column, given.schema_ref().field(index), target).unwrap_or(column);
         let mut column = without_loss(&column, target);
+        if is_text(column.data_type()) && matches!(target, DataType::Timestamp(_, Some(_))) {
+            // Text is in the session's zone, whatever that of the column is.
+            column = fit(&column, &in_zone(target, zone.or(Some("+00:00")))).unwrap_or(column);
+        }
         if zone.is_some() && matches!(column.data_type(), DataType::Timestamp(_, Some(_))) {
             column = cast(&column, &in_zone(column.data_type(), zone)).map_err(invalid)?;
         }
@@ -229,6 +239,9 @@ fn fits_microseconds(given: &ArrayRef, wanted: &DataType) -> bool {
 pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, ArrowError> {
     if given.data_type() == wanted || *wanted == DataType::Null {
         return Ok(Arc::clone(given));
+    }
+    if is_text(given.data_type()) && literals::has_text_form(wanted) {
+        return literals::read(given, wanted, false, |_, _| None).map_err(|error| ArrowError::CastError(error.message));
     }
     let strict = CastOptions { safe: false, ..CastOptions::default() };
     let fitted = cast_with_options(given, wanted, &strict)?;
@@ -367,6 +380,22 @@ mod tests {
             let bound = fit_in_zone(&given, &kept, StatementKind::Update, zone).unwrap();
             let instant = TimestampMicrosecondArray::from(vec![hours * 3_600_000_000_i64]);
             assert_eq!(bound.column(0).to_data(), instant.with_timezone(zone.unwrap_or("+00:00")).to_data());
+        }
+    }
+
+    #[test]
+    fn text_is_read_as_a_literal_would_be() {
+        let denver = DataType::Timestamp(TimeUnit::Microsecond, Some("-06:00".into()));
+        for (text, wanted, shown) in [
+            ("2024-07-01 12:00:00", denver, "2024-07-01T06:00:00-06:00"),
+            (r"\x00ff", DataType::Binary, "00ff"),
+            ("{1,2}", DataType::new_list(DataType::Int32, true), "[1, 2]"),
+        ] {
+            let text: ArrayRef = Arc::new(StringArray::from(vec![text]));
+            let given = RecordBatch::try_from_iter([("x", text)]).unwrap();
+            let wanted = Schema::new(vec![Field::new("$1", wanted, true)]);
+            let bound = fit_parameters(&given, &wanted, StatementKind::Update).unwrap();
+            assert_eq!(arrow::util::display::array_value_to_string(bound.column(0), 0).unwrap(), shown);
         }
     }
 

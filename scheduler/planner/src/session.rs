@@ -23,7 +23,7 @@ use ancho_control::state::ClusterState;
 use arrow::ipc::CompressionType;
 use datafusion::{
     catalog::{CatalogProviderList, MemoryCatalogProviderList},
-    execution::{FunctionRegistry, SessionState, SessionStateBuilder},
+    execution::{FunctionRegistry, SessionState, SessionStateBuilder, SessionStateDefaults},
     prelude::SessionConfig,
 };
 use datafusion_distributed::{DistributedExt, LocalWorkerContext, SessionStateBuilderExt};
@@ -40,7 +40,7 @@ use crate::{
         aggregates::PlannedAggregates,
         federation::{DatasetSources, Federation},
         loads::RunningLoads,
-        time_travel::TimeTravel,
+        time_travel::{AtSnapshot, TimeTravel},
         time_zone::LocalCasts,
     },
     distribute::{
@@ -162,10 +162,13 @@ impl Sessions {
         let mut analyzer = analyzer_rules();
         let coercion = analyzer.iter().position(|rule| rule.name() == "type_coercion");
         analyzer.insert(coercion.map_or(analyzer.len(), |position| position + 1), Arc::new(LocalCasts));
+        let mut planners = SessionStateDefaults::default_expr_planners();
+        planners.insert(0, ancho_sql::ast::array_strings::expr_planner());
         let mut base = SessionStateBuilder::new()
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
+            .with_expr_planners(planners)
             .with_type_planner(Arc::new(workarounds::float_precision::FloatPrecision))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
             .with_analyzer_rules(analyzer)
@@ -190,6 +193,7 @@ impl Sessions {
         for function in functions::all().into_iter().chain(functions()) {
             base.register_udf(function)?;
         }
+        base.register_udtf(ancho_sql::parse::as_of::AT_SNAPSHOT, Arc::new(AtSnapshot));
         for function in [TimeTravel::Version, TimeTravel::Time] {
             base.register_udtf(function.name(), Arc::new(function));
         }

@@ -8,6 +8,7 @@ use ancho_common::{
         refresh::RefreshOptions,
         settings::{TIME_COLUMN, keeps_repeats},
     },
+    workarounds::functions::row_number,
 };
 use ancho_connectors::filters::{self, Position, TimeColumn};
 use ancho_control::state::Table;
@@ -17,7 +18,6 @@ use datafusion::{
     common::Column,
     datasource::provider_as_source,
     execution::SessionState,
-    functions_window::expr_fn::row_number,
     logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit, utils::conjunction},
 };
 
@@ -154,7 +154,7 @@ impl<'a> Selection<'a> {
         let time = self.stored_time.as_ref().filter(|time| !key.contains(&time.column())).map(TimeColumn::value);
         let order = time.into_iter().chain([result_of(&position)]).map(|by| by.sort(false, false)).collect();
         let rank = row_number().partition_by(key).order_by(order).build()?;
-        let is_newest = result_of(&rank).eq(lit(1_u64));
+        let is_newest = result_of(&rank).eq(lit(1_i64));
         Ok(rows.window([position])?.window([rank])?.filter(is_newest)?.project(columns)?)
     }
 }

@@ -1,12 +1,11 @@
 //! What an append has received for a table with a key, found before its rows are compared with the stored ones.
-use ancho_common::{error::Error, exact::sum::checked_sum};
+use ancho_common::{error::Error, exact::sum::checked_sum, workarounds::functions::rank};
 use ancho_connectors::filters::TimeColumn;
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     common::{JoinType, ScalarValue},
     functions_aggregate::expr_fn::{count, max},
-    functions_window::expr_fn::rank,
     logical_expr::{Expr, ExprFunctionExt, LogicalPlan, LogicalPlanBuilder, cast, ident, lit},
 };
 
@@ -81,7 +80,7 @@ impl Surveyor<'_> {
                 let place = rank().partition_by(key.clone()).order_by(vec![time.value().sort(false, false)]).build()?;
                 let index = groups.schema().fields().len();
                 groups = groups.window([place])?;
-                older = older.or(Expr::from(groups.schema().qualified_field(index)).gt(lit(1_u64)));
+                older = older.or(Expr::from(groups.schema().qualified_field(index)).gt(lit(1_i64)));
             }
         }
         let totals = [

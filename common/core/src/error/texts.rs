@@ -54,6 +54,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::External,  "regex parse error",                          Invalid(Condition::BadPattern)),
     (Variant::Compute,   "Regular expression did not compile",         Worded(wording::bad_regex)),
     (Variant::Execution, "Regular expression did not compile",         Worded(wording::bad_regex)),
+    (Variant::Internal,  "failed to call 'regex_match_dyn_scalar' ",   Worded(wording::bad_regex)),
     // Values that do not fit.
     (Variant::Overflow,  "",                                           Worded(wording::overflow)),
     (Variant::Cast,      "Can't cast value ",                          Worded(wording::too_large)),
@@ -83,6 +84,7 @@ const PATTERNS: &[(Variant, &str, Meaning)] = &[
     (Variant::Plan,      "table '",                                    Worded(wording::unknown_table)),
     (Variant::Plan,      "Invalid function '",                         Worded(wording::unknown_function)),
     (Variant::Plan,      "Function '",                                 Worded(wording::wrong_arguments)),
+    (Variant::Internal,  "Function '@' failed to match any signature", Worded(wording::wrong_arguments)),
     (Variant::Plan,      "The function '",                             Worded(wording::wrong_arguments)),
     (Variant::Plan,      "For function '",                             Worded(wording::wrong_arguments)),
     (Variant::Plan,      "Internal error: Function '",                 Worded(wording::wrong_arguments)),

@@ -34,7 +34,7 @@ const MAX_PAIRS: u64 = 1 << 30;
 fn growth(function: &str) -> Option<Growth> {
     Some(match function {
         "concat" | "overlay" | "make_array" | "array_concat" | "array_append" | "array_prepend" | "array_union"
-        | "array_replace" | "arrays_zip" => Growth::Sum(1),
+        | "arrays_zip" => Growth::Sum(1),
         "encode" => Growth::Sum(2),
         "concat_ws" => Growth::Separated,
         "repeat" => Growth::Repeat(0),
@@ -43,7 +43,7 @@ fn growth(function: &str) -> Option<Growth> {
         "replace" | "regexp_replace" => Growth::Replace,
         "array_resize" => Growth::Resize,
         "range" | "generate_series" => Growth::Series,
-        "array_to_string" | "array_replace_all" | "array_replace_n" => Growth::PerElement,
+        "array_to_string" | "array_replace" | "array_replace_all" | "array_replace_n" => Growth::PerElement,
         "string_to_array" => Growth::Split,
         "levenshtein" => Growth::Pairs,
         "arrow_cast" | "arrow_try_cast" => Growth::Cast,

@@ -18,6 +18,7 @@ pub mod dates;
 pub mod excluding;
 pub mod json;
 pub mod marker;
+mod operator_checks;
 pub mod ordered;
 pub mod parse_time;
 mod regexp_extract;
@@ -60,6 +61,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         assertion::assert(),
         version::function(),
         parse_time::function(),
+        operator_checks::whole_number(),
     ];
     let all = operators::Operation::ALL
         .into_iter()
@@ -88,7 +90,7 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 /// Window functions that plans of any session refer to.
 #[must_use]
 pub fn window_functions() -> Vec<Arc<WindowUDF>> {
-    excluding::functions(aggregates())
+    [excluding::functions(aggregates()), workarounds::functions::window_functions()].concat()
 }
 
 /// The rules of a session that plans: the engine's own between ours.
@@ -100,6 +102,7 @@ pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
     rules.push(Arc::new(not_in::NullsOfNotIn));
     rules.push(Arc::new(floats::FloatsPrevail));
     rules.push(Arc::new(narrow_decimals::WidenDecimals));
+    rules.push(Arc::new(operator_checks::CheckOperators));
     rules.extend(workarounds::before_coercion());
     for rule in others {
         if rule.name() == "type_coercion" {

@@ -482,7 +482,9 @@ impl CayenneScanExec {
 }
 
 /// Metrics of the storage engine that say how much of what is stored was read.
-const READING: [&str; 16] = [
+const READING: [&str; 18] = [
+    "blocks_cached",
+    "blocks_decoded",
     "zones_total",
     "zones_pruned",
     "zone_rows_pruned",

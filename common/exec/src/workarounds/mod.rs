@@ -23,6 +23,7 @@ pub(crate) mod sliding;
 pub mod sort_keys;
 pub mod spellings;
 pub mod subquery_order;
+mod text_forms;
 pub mod time;
 pub mod unread_probe;
 pub mod volatile_ctes;
@@ -40,6 +41,7 @@ use datafusion::{
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let mut all = [floats::functions(), time::functions(), functions::functions(), spellings::functions()].concat();
     all.push(decimal_to_double::function());
+    all.extend(text_forms::functions());
     all
 }
 
@@ -52,7 +54,9 @@ pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
 /// Analyzer rules that run before type coercion.
 #[must_use]
 pub fn before_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
-    [time::before_coercion(), functions::before_coercion(), floats::before_coercion()].concat()
+    let mut rules = [time::before_coercion(), functions::before_coercion(), floats::before_coercion()].concat();
+    rules.push(Arc::new(text_forms::ReadTextForms::Explicit));
+    rules
 }
 
 /// Analyzer rules that run after type coercion.
@@ -62,5 +66,6 @@ pub fn after_coercion() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
         [vec![spellings::rule()], time::after_coercion(), functions::after_coercion(), floats::after_coercion()]
             .concat();
     rules.push(Arc::new(decimal_to_double::RoundOnce));
+    rules.push(Arc::new(text_forms::ReadTextForms::Implicit));
     rules
 }

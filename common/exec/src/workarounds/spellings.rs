@@ -81,6 +81,11 @@ impl Kind {
     }
 }
 
+/// The spelling that Arrow reads of a value of this type, if it is another one.
+pub(super) fn respell(text: &str, data_type: &DataType) -> Option<String> {
+    Kind::of(data_type)?.normalize(text)
+}
+
 /// The digits that a string starts with, if there are so many, and the rest.
 fn digits(text: &str, least: usize, most: usize) -> Option<(&str, &str)> {
     let count = text.bytes().take_while(u8::is_ascii_digit).count();

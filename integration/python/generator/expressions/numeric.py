@@ -13,13 +13,8 @@ _OPERAND_BOUND = 10**6
 _OPERAND_SCALE = 4
 
 
-def _signed(value: Expr) -> Expr:
-    return cast(value, BIGINT) if value.domain.unsigned else value
-
-
 def remainder(value: Expr, modulus: int) -> Expr:
     """An integer or decimal below `modulus`."""
-    value = _signed(value)
     return expr(replace(value.domain, bound=modulus), f"({{}} % {modulus})", value)
 
 
@@ -27,7 +22,6 @@ def small(value: Expr) -> Expr:
     """The number, or one derived from it, such that arithmetic on it cannot overflow."""
     if value.kind == Kind.DOUBLE:
         return value if value.domain.capacity >= DOUBLE.capacity else _as_double(value)
-    value = _signed(value)
     if value.domain.bound > _OPERAND_BOUND:
         value = remainder(value, 100)
     return cast(value, decimal(18, _OPERAND_SCALE)) if value.domain.scale > _OPERAND_SCALE else value
@@ -79,7 +73,7 @@ def sign_change(scope: Scope, kind: Kind) -> Expr:
 
 @GRAMMAR.rule(2, Kind.INT)
 def integer_division(scope: Scope, kind: Kind) -> Expr:
-    left, right = small(scope.expr(kind)), _signed(scope.operand(kind))
+    left, right = small(scope.expr(kind)), scope.operand(kind)
     left = _holding(left, left.domain.bound)
     template = scope.pick("({0} / nullif({1}, 0))", "({0} % nullif({1}, 0))", "CASE WHEN {1} <> 0 THEN {0} / {1} END")
     return expr(left.domain, template, left, right, duckdb=template.replace("/", "//"))

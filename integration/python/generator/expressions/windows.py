@@ -5,7 +5,7 @@ from ..scope import Scope
 from ..syntax import Expr, Fragment, Node, Role, Series, optional
 from .aggregates import aggregate
 
-_RANK = Domain(Kind.INT, MAX_ROWS, capacity=BIGINT.capacity, unsigned=True)
+_RANK = Domain(Kind.INT, MAX_ROWS, capacity=BIGINT.capacity)
 
 _BOUNDS = (
     "UNBOUNDED PRECEDING",

@@ -130,6 +130,9 @@ fn a_plan_says_what_was_skipped_and_by_what() {
             ensure!(plan.contains(part) || plan.contains(&grouped), "{part} is not in {plan}");
         }
         ensure!(plan.contains("bytes_read=") && plan.contains("bytes_total="), "{plan}");
+        ensure!(plan.contains("blocks_decoded="), "{plan}");
+        let again = texts(&client.query("EXPLAIN ANALYZE SELECT count(s) FROM e WHERE k > 20000").await?)?.join("\n");
+        ensure!(again.contains("blocks_cached=") && !again.contains("blocks_cached=0"), "{again}");
         cluster.stop().await
     });
 }

@@ -55,6 +55,8 @@ fn small_inserts_mean_what_they_mean_alone_on_the_ordinary_path() {
         let (short, ordinary) = (cluster.client()?, cluster.client()?);
         ordinary.update("SET short_paths = off").await?;
         values_are_converted_alike(&short, &ordinary).await?;
+        text_forms_are_read(&short).await?;
+        text_forms_are_read(&ordinary).await?;
         a_template_follows_its_table(&short).await?;
         neighbours_share_a_commit_but_no_failure(&cluster.client()?).await?;
         equal_keys_count_as_they_do_alone(&short, &ordinary).await?;
@@ -83,6 +85,24 @@ async fn values_are_converted_alike(short: &Client, ordinary: &Client) -> Result
     assert_eq!(lines(short, "SELECT note FROM a WHERE k = 3").await?, ["", "1.50", "it's", "none"]);
     assert_eq!(lines(short, "SELECT price FROM a WHERE k = 1").await?, ["-3.00", "1.01", "15.00"]);
     assert_eq!(lines(short, "SELECT instant, note FROM a WHERE k = 6").await?, ["2024-01-02T00:00:00Z none"]);
+    Ok(())
+}
+
+/// Each statement runs twice, so the second finds a template.
+async fn text_forms_are_read(client: &Client) -> Result<()> {
+    client.update("SET TIME ZONE 'UTC'").await?;
+    let columns = r#"k BYTEA PRIMARY KEY, tags TEXT[], ns INT[], ts ARROW('Timestamp(ms, "America/Denver")')"#;
+    client.update(&format!("CREATE OR REPLACE TABLE forms ({columns})")).await?;
+    let insert = |key: &str| format!("INSERT INTO forms VALUES ('{key}', '{{}}', '{{1,2}}', '2024-07-01 12:00:00')");
+    for digits in ["00", "ff41"] {
+        client.update(&insert(&format!(r"\x{digits}"))).await?;
+        let expected = format!("{digits} [] [1, 2] 2024-07-01T06:00:00-06:00");
+        for key in [format!(r"'\x{digits}'"), format!(r"'\x{digits}'::BYTEA"), format!("X'{digits}'")] {
+            let sql = format!("SELECT * FROM forms WHERE k = {key} AND ts = '2024-07-01 12:00:00'");
+            assert_eq!(lines(client, &sql).await?, [expected.as_str()], "{sql}");
+        }
+    }
+    assert_eq!(client.update(&insert(r"\x0")).await.map_err(|failure| failure.kind()), Err(ErrorKind::Invalid));
     Ok(())
 }
 

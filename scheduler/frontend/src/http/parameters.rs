@@ -65,6 +65,9 @@ fn to_array(value: &Value, target: &DataType) -> Result<ArrayRef, String> {
     if untyped || given.data_type() == target {
         return Ok(given);
     }
+    if ancho_core::literals::has_text_form(target) {
+        return fit(&given, target).map_err(|e| format!("{value} does not fit {target}: {e}"));
+    }
     let exact = without_loss(&given, target);
     if exact.data_type().is_numeric() {
         return Ok(fit(&exact, target).unwrap_or(exact));

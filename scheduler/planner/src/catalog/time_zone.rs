@@ -28,10 +28,10 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
-use super::scope::Scope;
+use super::{column_zones, scope::Scope};
 
 /// The zone of a stored `TIMESTAMP WITH TIME ZONE`.
-const UTC: &str = "+00:00";
+pub(super) const UTC: &str = "+00:00";
 
 pub(super) fn set(session: &mut SessionState, zone: &str) -> Result<()> {
     session.config_mut().options_mut().execution.time_zone = Some(zone.to_owned());
@@ -174,7 +174,9 @@ impl AnalyzerRule for LocalCasts {
     }
 
     fn analyze(&self, plan: LogicalPlan, options: &ConfigOptions) -> DfResult<LogicalPlan> {
-        let Some(zone) = options.execution.time_zone.as_deref().filter(|zone| *zone != UTC) else { return Ok(plan) };
+        let Some(zone) = options.execution.time_zone.as_deref().filter(|zone| *zone != UTC) else {
+            return column_zones::compute_in_utc(plan);
+        };
         let rewritten = plan.transform_up_with_subqueries(|node| {
             let schema = columns_of(&node)?;
             try_changed(node, |expr| Ok(local_cast(expr, &schema, zone)))

@@ -1,7 +1,8 @@
 //! A string literal that meets a boolean is a boolean, as in `flag = 'true'` or `flag IN ('t', 'no')`.
 //!
 //! DataFusion refuses such operands while it plans, and offers a hook only for binary operators. So [`mark`] makes each other
-//! form the operand of an operator, which the hook takes away again.
+//! form the operand of an operator, which the hook takes away again. The literals of [`array_strings`] are found in the
+//! same way.
 use std::{ops::ControlFlow, sync::Arc};
 
 use ancho_common::{
@@ -22,13 +23,14 @@ use datafusion::{
     },
 };
 
+use super::array_strings;
 use crate::syntax::function_name;
 
 const MARK: &str = "__ancho_booleans";
 /// Functions whose arguments have one type.
-const CHOICES: [&str; 6] = ["coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
+const CHOICES: [&str; 7] = ["array_cat", "coalesce", "greatest", "ifnull", "least", "nullif", "nvl"];
 
-/// Marks the forms in queries that have a literal which may be a boolean.
+/// Marks the forms in queries that have a literal which may be a boolean, an array or a binary string.
 pub(crate) fn mark(statement: &mut impl Walk) {
     let _ = statement.walk_mut(&mut Marker { queries: 0 });
 }
@@ -69,25 +71,30 @@ impl VisitorMut for Marker {
 
 fn has_candidate(expr: &Expr) -> bool {
     match expr {
-        Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => spells_boolean(a) || spells_boolean(b),
-        Expr::Between { expr, low, high, .. } => spells_boolean(expr) || spells_boolean(low) || spells_boolean(high),
-        Expr::InList { expr, list, .. } => spells_boolean(expr) || list.iter().any(spells_boolean),
+        Expr::IsDistinctFrom(a, b) | Expr::IsNotDistinctFrom(a, b) => may_be_typed(a) || may_be_typed(b),
+        Expr::Between { expr, low, high, .. } => may_be_typed(expr) || may_be_typed(low) || may_be_typed(high),
+        Expr::InList { expr, list, .. } => may_be_typed(expr) || list.iter().any(may_be_typed),
         Expr::Case { operand, conditions, else_result, .. } => {
-            operand.as_deref().into_iter().chain(else_result.as_deref()).any(spells_boolean)
-                || conditions.iter().any(|when| spells_boolean(&when.condition) || spells_boolean(&when.result))
+            operand.as_deref().into_iter().chain(else_result.as_deref()).any(may_be_typed)
+                || conditions.iter().any(|when| may_be_typed(&when.condition) || may_be_typed(&when.result))
         }
         Expr::Function(call) if function_name(call).is_some_and(|name| CHOICES.contains(&name.as_str())) => {
             let FunctionArguments::List(list) = &call.args else { return false };
-            list.args.iter().any(|a| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(a)) if spells_boolean(a)))
+            list.args.iter().any(|a| matches!(a, FunctionArg::Unnamed(FunctionArgExpr::Expr(a)) if may_be_typed(a)))
         }
         _ => false,
     }
 }
 
-fn spells_boolean(expr: &Expr) -> bool {
+fn may_be_typed(expr: &Expr) -> bool {
     match expr {
-        Expr::Nested(inner) => spells_boolean(inner),
-        Expr::Value(value) => matches!(&value.value, Value::SingleQuotedString(text) if read_boolean(text).is_some()),
+        Expr::Nested(inner) => may_be_typed(inner),
+        Expr::Value(value) => match &value.value {
+            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => {
+                read_boolean(text).is_some() || array_strings::has_brace(text) || text.starts_with("\\x")
+            }
+            _ => false,
+        },
         _ => false,
     }
 }
@@ -130,14 +137,16 @@ fn adapt(expr: &mut Planned, schema: &DFSchema) -> Result<()> {
     }
 }
 
-/// Makes the string literals booleans if the other operands are, apart from `NULL`s.
+/// Makes the string literals booleans, arrays or binary strings if the other operands are, apart from `NULL`s.
 fn unify(operands: Vec<&mut Planned>, schema: &DFSchema) -> Result<()> {
     let (literals, others): (Vec<_>, Vec<_>) = operands.into_iter().partition(|operand| text_of(operand).is_some());
     if literals.is_empty() {
         return Ok(());
     }
     let mut types = others.iter().map(|other| other.get_type(schema).ok()).filter(|t| *t != Some(DataType::Null));
-    if types.next() != Some(Some(DataType::Boolean)) || types.any(|t| t != Some(DataType::Boolean)) {
+    let Some(Some(first)) = types.next() else { return Ok(()) };
+    if first != DataType::Boolean || types.any(|t| t != Some(DataType::Boolean)) {
+        literals.into_iter().for_each(|literal| array_strings::adapt(literal, &first));
         return Ok(());
     }
     for literal in literals {

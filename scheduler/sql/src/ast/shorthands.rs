@@ -91,6 +91,12 @@ fn expanded(expr: &Expr) -> Result<Option<Expr>> {
             TextType::from_sql(&literal.data_type).map(|to| text_cast(Expr::Value(literal.value.clone()), to, false))
         }
         Expr::BinaryOp { left, op, right } => of_operator(left, op, right),
+        Expr::Substring { expr, substring_from: Some(pattern), substring_for: None, shorthand: false, .. }
+            if literal(pattern).is_some() =>
+        {
+            let groups = function("regexp_match", vec![expr.as_ref().clone(), pattern.as_ref().clone()]);
+            Some(function("array_element", vec![groups, Expr::value(Value::Number("1".to_owned(), false))]))
+        }
         Expr::Function(call) => match function_name(call).as_deref() {
             Some(name @ ("count_if" | "countif" | "mode" | "percentile_disc")) => of_aggregate(name, call)?,
             Some(name) if SCALARS.contains(&name) || DATE_PARTS.iter().any(|(known, _)| *known == name) => {

@@ -5,14 +5,13 @@
 //! takes the rows of `SELECT x, k, row_number() OVER (PARTITION BY k ORDER BY y) AS n FROM r` where `n <= 1 AND k = t.k`.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::outer_references;
+use ancho_common::workarounds::{correlated::outer_references, functions::row_number};
 use datafusion::{
     common::{
         Column, internal_err,
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    functions_window::expr_fn::row_number,
     logical_expr::{
         Expr, ExprFunctionExt, FetchType, Limit, LogicalPlan, LogicalPlanBuilder, Projection, SkipType, Sort, SortExpr,
         Subquery,
@@ -190,7 +189,7 @@ fn numbered(limit: &Limit) -> Result<Option<LogicalPlan>> {
     let tied = ties(&plan, outer.len());
     let number = numbering(tied.clone(), order)?;
     let numbers = Expr::Column(Column::from_name(number.schema_name().to_string()));
-    let passed = |rows: usize| lit(u64::try_from(rows).unwrap_or(u64::MAX));
+    let passed = |rows: usize| lit(i64::try_from(rows).unwrap_or(i64::MAX));
     let mut conditions: Vec<Expr> = tied.into_iter().zip(outer).map(|(tie, outer)| tie.eq(outer)).collect();
     if skipped > 0 {
         conditions.push(numbers.clone().gt(passed(skipped)));

@@ -5,6 +5,7 @@
 //! partner if the right side has two.
 use std::sync::Arc;
 
+use ancho_common::workarounds::functions::row_number;
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
@@ -12,7 +13,6 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult},
     },
     error::Result,
-    functions_window::expr_fn::row_number,
     logical_expr::{
         Expr, ExprFunctionExt, ExprSchemable, Join, LogicalPlan, LogicalPlanBuilder, cast,
         type_coercion::binary::comparison_coercion,

@@ -2,6 +2,7 @@
 //!
 //! * A string that is compared with a `UUID` is cast to one.
 //! * `JSON` in an argument of `json_object` and its kin is embedded, not quoted.
+//! * `||` of `JSON` merges objects and appends arrays.
 //! * `DESCRIBE` names both types.
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Subquery, col, lit},
+    logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, Subquery, col, lit},
 };
 
 /// Aggregate and window functions that return a value of their first argument.
@@ -172,9 +173,25 @@ impl Scope {
         values.into_iter().zip(types).all(|(value, own)| own == Some(common) || fits(value)).then_some(common)
     }
 
+    /// Whether one operand is `JSON`, and the other is too, or is a parameter or a literal object or array.
+    fn are_json(&self, left: &Expr, right: &Expr) -> bool {
+        let is_json = |operand: &Expr| self.type_of(operand) == Some(TextType::Json);
+        let is_document = |text: &str| text.trim_start().starts_with(['{', '[']) && TextType::Json.parse(text).is_ok();
+        let may_be_json = |operand: &Expr| match operand {
+            Expr::Placeholder(_) => true,
+            Expr::Literal(value, _) => value.try_as_str().flatten().is_some_and(is_document),
+            other => is_json(other),
+        };
+        (is_json(left) && may_be_json(right)) || (is_json(right) && may_be_json(left))
+    }
+
     /// Returns whether it changed the expression.
     fn adapt(&self, expr: &mut Expr) -> bool {
         match expr {
+            Expr::BinaryExpr(pair) if pair.op == Operator::StringConcat && self.are_json(&pair.left, &pair.right) => {
+                *expr = json::concatenated(std::mem::take(pair.left.as_mut()), std::mem::take(pair.right.as_mut()));
+                true
+            }
             Expr::BinaryExpr(binary) if compares(binary.op) => {
                 self.compare(vec![binary.left.as_mut(), binary.right.as_mut()])
             }

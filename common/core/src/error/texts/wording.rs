@@ -66,6 +66,7 @@ pub(super) fn unknown_date_part(message: &str) -> Error {
 
 /// Some functions print the regex crate's error in its debug form, between rulers.
 pub(super) fn bad_regex(message: &str) -> Error {
+    let message = message.trim_start_matches("failed to call 'regex_match_dyn_scalar' Compute error: ");
     let ruler = |line: &&str| line.len() > 40 && line.chars().all(|c| c == '~');
     let inner: Vec<&str> = message.lines().skip_while(|l| !ruler(l)).skip(1).take_while(|l| !ruler(l)).collect();
     let message = if inner.is_empty() { plain(message) } else { plain(&inner.join("\n")) };
@@ -122,9 +123,7 @@ pub(super) fn wrong_arguments(message: &str) -> Error {
     let message = one_line(message);
     let message = message.trim_start_matches("Internal error: ").trim_start_matches("Execution error: ");
     let text = if let Some((function, forms)) = message.split_once("failed to match any signature, errors: ") {
-        let given = forms.split("but received ").nth(1).and_then(|rest| rest.split(".,").next());
-        let given = given.map_or("these arguments", |given| given.trim_end_matches('.'));
-        format!("{} does not take {given}", lower_case(function.trim_end()))
+        format!("{} does not take {}", lower_case(function.trim_end()), received(forms))
     } else if let Some((before, call)) = message.split_once("No function matches the given name and argument types '") {
         let call = call.split_once("'. ").map_or(call, |(call, _)| call);
         match before.trim_end_matches([' ', '.']).rsplit_once(" expects ") {
@@ -135,6 +134,20 @@ pub(super) fn wrong_arguments(message: &str) -> Error {
         lower_case(message)
     };
     Error::invalid(text).with(Condition::UnknownFunction)
+}
+
+/// What the errors of a function's signatures say was given: a type if one names it, otherwise the number of arguments.
+fn received(errors: &str) -> String {
+    let mut given = "these arguments".to_owned();
+    for rest in errors.split("but received ").skip(1) {
+        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+        if digits == 0 {
+            let end = [" (DataType: ", ",Error ", "."].into_iter().filter_map(|end| rest.find(end)).min();
+            return rest[..end.unwrap_or(rest.len())].to_owned();
+        }
+        given = format!("{} argument(s)", &rest[..digits]);
+    }
+    given
 }
 
 /// One other message starts with a quoted name, and the user chooses that name. Its fixed end tells it apart.

@@ -1,4 +1,5 @@
 //! JSON functions, with DuckDB's meanings. They work on the text, so numbers and the order of keys stay as written.
+mod concat;
 mod path;
 mod read;
 mod write;
@@ -23,7 +24,7 @@ const EMBEDDED: &str = "__ancho_json";
 /// Whether the function of this name returns `JSON`.
 #[must_use]
 pub fn returns_json(function: &str) -> bool {
-    [CAST, TRY_CAST, "json", "json_extract", "json_extract_path"].contains(&function)
+    [CAST, TRY_CAST, concat::NAME, "json", "json_extract", "json_extract_path"].contains(&function)
         || CONSTRUCTORS.contains(&function)
 }
 
@@ -33,6 +34,13 @@ pub fn embedded(value: Expr) -> Expr {
     named_struct(vec![lit(EMBEDDED), value])
 }
 
+/// `left || right` of `JSON` values.
+#[doc(hidden)]
+#[must_use]
+pub fn concatenated(left: Expr, right: Expr) -> Expr {
+    concat::function().call(vec![left, right])
+}
+
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    [read::functions(), write::functions()].concat()
+    [read::functions(), write::functions(), vec![concat::function()]].concat()
 }

@@ -156,7 +156,11 @@ impl Execution {
 
     /// The input's columns, then the values of the window functions.
     fn output(&self, input: &RecordBatch, values: Vec<ArrayRef>) -> Result<RecordBatch> {
-        let columns = input.columns().iter().cloned().chain(values).collect();
+        let mut columns = input.columns().to_vec();
+        for (values, field) in values.iter().zip(self.schema.fields().iter().skip(input.num_columns())) {
+            // Ranks are counted without a sign.
+            columns.push(arrow::compute::cast(values, field.data_type())?);
+        }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 }

@@ -40,6 +40,9 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
     let session = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
     session.register_table("t", Arc::new(table)).unwrap();
     session.register_udaf(checked_sum().as_ref().clone());
+    for function in crate::workarounds::functions::window_functions() {
+        session.register_udwf(function.as_ref().clone());
+    }
     let functions = functions.replace("RUNNING", "(PARTITION BY p ORDER BY o ROWS UNBOUNDED PRECEDING)");
     let whole = "(PARTITION BY p ORDER BY o ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)";
     let functions = functions.replace("ORDERED", "(PARTITION BY p ORDER BY o)").replace("WHOLE", whole);

@@ -17,16 +17,17 @@ use datafusion::{
 };
 
 use super::canonical::Form;
+use crate::workarounds::functions::{array_remove, array_replace};
 
 const PREFIX: &str = "ancho_float_";
 
 static FUNCTIONS: LazyLock<[Arc<ScalarUDF>; 7]> = LazyLock::new(|| {
     [
         nullif(),
-        remove::array_remove_udf(),
+        array_remove(),
         remove::array_remove_n_udf(),
         remove::array_remove_all_udf(),
-        replace::array_replace_udf(),
+        array_replace(),
         replace::array_replace_n_udf(),
         replace::array_replace_all_udf(),
     ]

@@ -1,4 +1,4 @@
-//! `array_agg`, `string_agg`, `bit_xor` and `corr`: built-in aggregates with another choice of accumulator.
+//! Built-in aggregates with another choice of accumulator.
 use std::sync::Arc;
 
 use arrow::{
@@ -9,15 +9,25 @@ use datafusion::{
     common::ScalarValue,
     error::Result,
     functions_aggregate::{
-        array_agg::array_agg_udaf, bit_and_or_xor::bit_xor_udaf, correlation::corr_udaf, string_agg::string_agg_udaf,
+        approx_distinct::approx_distinct_udaf,
+        array_agg::array_agg_udaf,
+        bit_and_or_xor::bit_xor_udaf,
+        correlation::corr_udaf,
+        percentile_cont::percentile_cont_udaf,
+        regr::{regr_count_udaf, regr_r2_udaf},
+        stddev::stddev_pop_udaf,
+        string_agg::string_agg_udaf,
+        variance::var_pop_udaf,
     },
     logical_expr::{
         Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, GroupsAccumulator, ReversedUDAF, Signature,
-        function::{AccumulatorArgs, StateFieldsArgs},
+        function::{AccumulatorArgs, AggregateFunctionSimplification, StateFieldsArgs},
         utils::AggregateOrderSensitivity,
     },
     physical_expr::PhysicalSortExpr,
 };
+
+use super::results::{Corrected, Correction};
 
 pub(super) fn aggregates() -> Vec<Arc<AggregateUDF>> {
     [
@@ -25,6 +35,12 @@ pub(super) fn aggregates() -> Vec<Arc<AggregateUDF>> {
         (string_agg_udaf(), Fix::Ordering),
         (bit_xor_udaf(), Fix::Xor),
         (corr_udaf(), Fix::StableMoments),
+        (approx_distinct_udaf(), Fix::Signed),
+        (regr_count_udaf(), Fix::Signed),
+        (var_pop_udaf(), Fix::NotFinite),
+        (stddev_pop_udaf(), Fix::NotFinite),
+        (regr_r2_udaf(), Fix::PerfectFit),
+        (percentile_cont_udaf(), Fix::Percentile),
     ]
     .into_iter()
     .map(|(builtin, fix)| Patched { builtin, fix }.function())
@@ -48,6 +64,14 @@ enum Fix {
     Xor,
     /// The grouped accumulator subtracts sums of squares, which cancel far from zero (apache/datafusion#24953).
     StableMoments,
+    /// The count is unsigned.
+    Signed,
+    /// The variance of any single value is 0.
+    NotFinite,
+    /// `regr_r2` of a horizontal line is NULL.
+    PerfectFit,
+    /// The weight of the interpolation is cut to six digits.
+    Percentile,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -59,6 +83,21 @@ struct Patched {
 impl Patched {
     fn function(self) -> Arc<AggregateUDF> {
         Arc::new(AggregateUDF::from(self))
+    }
+
+    fn correction(&self, args: &AccumulatorArgs) -> Result<Option<Correction>> {
+        Ok(match self.fix {
+            Fix::Signed => Some(Correction::Signed),
+            Fix::NotFinite => Some(Correction::NotFinite),
+            Fix::PerfectFit => Some(Correction::PerfectFit),
+            Fix::Percentile => Correction::percentile(args)?,
+            Fix::Ordering | Fix::Irreversible | Fix::Xor | Fix::StableMoments => None,
+        })
+    }
+
+    fn corrected(&self, inner: Box<dyn Accumulator>, args: &AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        let Some(correction) = self.correction(args)? else { return Ok(inner) };
+        Ok(Box::new(Corrected(inner, correction)))
     }
 }
 
@@ -80,11 +119,31 @@ impl AggregateUDFImpl for Patched {
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        self.builtin.return_type(types)
+        if self.fix == Fix::Signed { Ok(DataType::Int64) } else { self.builtin.return_type(types) }
     }
 
     fn return_field(&self, fields: &[FieldRef]) -> Result<FieldRef> {
-        self.builtin.return_field(fields)
+        let field = self.builtin.return_field(fields)?;
+        if self.fix == Fix::Signed {
+            return Ok(Arc::new(Arc::unwrap_or_clone(field).with_data_type(DataType::Int64)));
+        }
+        Ok(field)
+    }
+
+    fn is_nullable(&self) -> bool {
+        self.builtin.is_nullable()
+    }
+
+    fn default_value(&self, data_type: &DataType) -> Result<ScalarValue> {
+        if self.fix == Fix::Signed { Ok(ScalarValue::Int64(Some(0))) } else { self.builtin.default_value(data_type) }
+    }
+
+    fn simplify(&self) -> Option<AggregateFunctionSimplification> {
+        self.builtin.simplify()
+    }
+
+    fn supports_within_group_clause(&self) -> bool {
+        self.builtin.supports_within_group_clause()
     }
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
@@ -97,7 +156,7 @@ impl AggregateUDFImpl for Patched {
             let order_bys: Vec<_> = args.order_bys.iter().map(PhysicalSortExpr::reverse).collect();
             return self.builtin.accumulator(AccumulatorArgs { order_bys: &order_bys, is_reversed: false, ..args });
         }
-        self.builtin.accumulator(args)
+        self.corrected(self.builtin.accumulator(args.clone())?, &args)
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
@@ -106,11 +165,13 @@ impl AggregateUDFImpl for Patched {
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
-        self.builtin.create_groups_accumulator(args)
+        let inner = self.builtin.create_groups_accumulator(args.clone())?;
+        let Some(correction) = self.correction(&args)? else { return Ok(inner) };
+        Ok(Box::new(Corrected(inner, correction)))
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        let inner = self.builtin.create_sliding_accumulator(args)?;
+        let inner = self.corrected(self.builtin.create_sliding_accumulator(args.clone())?, &args)?;
         if self.fix == Fix::Xor {
             return Ok(Box::new(NullIfEmpty { inner, values: 0 }));
         }

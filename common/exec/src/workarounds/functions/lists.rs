@@ -102,14 +102,19 @@ pub(super) fn patch_operator(expr: Expr) -> Transformed<Expr> {
         return Transformed::yes(Expr::ScalarFunction(call));
     }
     match call.args.as_slice() {
-        // A constant list becomes an `IN` list, which is what `= ANY` means.
-        [list, value] if call.func.inner().is::<ArrayHas>() && list.any_column_refs() && !value.is_volatile() => {
+        [list, value] if call.func.inner().is::<ArrayHas>() && !becomes_in(list, value) && !value.is_volatile() => {
             let rewritten = equals_any(list, value);
             // Named here, since an alias around a whole grouping set would not do.
             Transformed::yes(rewritten.alias(Expr::ScalarFunction(call).schema_name().to_string()))
         }
         _ => Transformed::no(Expr::ScalarFunction(call)),
     }
+}
+
+/// A constant list becomes an `IN` list, which is what `= ANY` means, unless the whole call is folded first.
+fn becomes_in(list: &Expr, value: &Expr) -> bool {
+    let is_null = list.as_literal().is_some_and(ScalarValue::is_null);
+    !list.any_column_refs() && (is_null || value.any_column_refs() || value.contains_outer() || list.contains_outer())
 }
 
 /// `value = ANY(list)`: unlike `array_has`, false for an empty list and NULL for a miss in a list with a NULL. No upstream

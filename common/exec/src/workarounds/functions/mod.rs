@@ -6,11 +6,14 @@ mod clauses;
 mod conditional;
 mod identity;
 mod lists;
+mod namesakes;
 mod null_slots;
 mod numeric;
 mod offsets;
 mod patched;
 mod regexp;
+mod results;
+mod signed;
 mod time_of_day;
 mod vectors;
 mod windows;
@@ -27,13 +30,28 @@ use datafusion::{
 };
 
 use self::identity::Identity;
+#[doc(hidden)]
+pub use self::signed::{rank, row_number};
+pub(crate) use self::{
+    namesakes::{array_remove, array_replace},
+    signed::window_functions,
+};
 
 /// Scalar functions that every session registers, in place of built-in ones of the same name.
 #[must_use]
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let own = vec![Identity::Opaque.function(), Identity::ClearNullSlots.function()];
-    [own, conditional::functions(), lists::functions(), numeric::functions(), regexp::functions(), vectors::functions()]
-        .concat()
+    [
+        own,
+        conditional::functions(),
+        lists::functions(),
+        namesakes::functions(),
+        numeric::functions(),
+        regexp::functions(),
+        signed::functions(),
+        vectors::functions(),
+    ]
+    .concat()
 }
 
 /// Aggregate functions that every session registers, in place of built-in ones of the same name.
@@ -69,8 +87,10 @@ impl AnalyzerRule for FenceCalls {
                 expr.apply(|part| clauses::check_distinct(part).map(|()| TreeNodeRecursion::Continue))
             })?;
             let schema = columns_of(&node)?;
-            try_changed(node, |expr| match expr {
-                Expr::ScalarFunction(_) => Ok(then(lists::patch_operator(expr), numeric::type_digits)),
+            let fence = |expr: Expr| match expr {
+                Expr::ScalarFunction(_) => {
+                    Ok(then(then(lists::patch_operator(expr), signed::patch_operator), numeric::type_digits))
+                }
                 Expr::AggregateFunction(_) => Ok(then(clauses::order_any_value(expr), clauses::drop_needless_order)),
                 Expr::WindowFunction(_) => {
                     let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
@@ -79,7 +99,8 @@ impl AnalyzerRule for FenceCalls {
                     framed.transform_data(|expr| offsets::fit_range(expr, &schema))
                 }
                 _ => Ok(Transformed::no(expr)),
-            })
+            };
+            offsets::avoid_overflow(node, &schema)?.transform_data(|node| try_changed(node, fence))
         })
         .data()
     }

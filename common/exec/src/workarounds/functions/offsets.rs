@@ -1,6 +1,7 @@
 //! Offsets of `RANGE` frames and defaults of `lag` and `lead`, which DataFusion forces into the type of the column.
 //!
 //! No upstream reports are known.
+use ancho_core::expressions::changed;
 use arrow::{
     compute::kernels::cast_utils::parse_interval_month_day_nano,
     datatypes::{DataType, TimeUnit},
@@ -8,8 +9,85 @@ use arrow::{
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::Transformed},
     error::{DataFusionError, Result},
-    logical_expr::{Case, Expr, ExprSchemable, WindowFrameBound, WindowFrameUnits, cast, lit},
+    logical_expr::{Case, Expr, ExprSchemable, LogicalPlan, SortExpr, WindowFrameBound, WindowFrameUnits, cast, lit},
 };
+
+/// Keeps the bounds of `RANGE` frames from overflowing unnoticed: an integer key is widened, and for a date or timestamp it
+/// is an error. All functions of the node get the new key, as they share a sort.
+///
+/// DataFusion moves such a bound to the edge of the partition, past the NULLs, or to 0 if the key is unsigned.
+pub(super) fn avoid_overflow(node: LogicalPlan, schema: &DFSchema) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Window(window) = &node else { return Ok(Transformed::no(node)) };
+    let mut offsets = Vec::new();
+    window.window_expr.iter().for_each(|expr| add_offsets(expr, &mut offsets));
+    let Some((old, new)) = safe_key(offsets, schema) else { return Ok(Transformed::no(node)) };
+    changed(node, |mut expr| {
+        if let Expr::WindowFunction(call) = &mut expr
+            && let Some(key) = call.params.order_by.iter_mut().find(|key| key.expr == old)
+        {
+            key.expr = new.clone();
+            return Transformed::yes(expr);
+        }
+        Transformed::no(expr)
+    })
+}
+
+/// An offset of a `RANGE` frame.
+struct Offset<'a> {
+    key: &'a SortExpr,
+    text: &'a str,
+    precedes: bool,
+}
+
+fn add_offsets<'a>(expr: &'a Expr, offsets: &mut Vec<Offset<'a>>) {
+    let params = match expr {
+        Expr::Alias(alias) => return add_offsets(&alias.expr, offsets),
+        Expr::WindowFunction(call) if call.params.window_frame.units == WindowFrameUnits::Range => &call.params,
+        _ => return,
+    };
+    let [key] = params.order_by.as_slice() else { return };
+    for bound in [&params.window_frame.start_bound, &params.window_frame.end_bound] {
+        if let WindowFrameBound::Preceding(ScalarValue::Utf8(Some(text)))
+        | WindowFrameBound::Following(ScalarValue::Utf8(Some(text))) = bound
+        {
+            offsets.push(Offset { key, text, precedes: matches!(bound, WindowFrameBound::Preceding(_)) });
+        }
+    }
+}
+
+/// The key of these offsets and what takes its place, if a bound may be misplaced.
+fn safe_key(mut offsets: Vec<Offset<'_>>, schema: &DFSchema) -> Option<(Expr, Expr)> {
+    let key = offsets.first()?.key.expr.clone();
+    let (key_type, has_nulls) = (key.get_type(schema).ok()?, key.nullable(schema).ok()?);
+    let is_narrow = key_type.is_integer() && key_type.primitive_width() < Some(8);
+    // The edge without NULLs is the right place. An offset beyond a narrow type, though, counts as UNBOUNDED.
+    offsets.retain(|offset| {
+        (has_nulls && offset.precedes == offset.key.nulls_first)
+            || key_type.is_unsigned_integer()
+            || (is_narrow && ScalarValue::from(offset.text).cast_to(&key_type).is_err())
+    });
+    let new = match key_type {
+        _ if offsets.is_empty() => return None,
+        _ if is_narrow && offsets.iter().all(|offset| offset.text.parse::<u32>().is_ok()) => {
+            in_common_type(key.clone(), lit(ScalarValue::Int64(None)))
+        }
+        _ if key_type.is_integer() => in_common_type(key.clone(), lit(ScalarValue::Decimal128(None, 38, 0))),
+        DataType::Date32 | DataType::Date64 | DataType::Timestamp(..) => {
+            let are_in_range = offsets.iter().filter_map(bound_of).map(Expr::is_not_null).reduce(Expr::and)?;
+            Expr::Case(Case::new(None, vec![(Box::new(are_in_range), Box::new(key.clone()))], None))
+        }
+        _ => return None,
+    };
+    Some((key, new))
+}
+
+/// The bound of a frame over dates or timestamps, by arithmetic that fails if it overflows.
+fn bound_of(offset: &Offset<'_>) -> Option<Expr> {
+    let unit = if offset.text.parse::<f64>().is_ok() { " days" } else { "" };
+    let interval = parse_interval_month_day_nano(&[offset.text, unit].concat()).ok()?;
+    let (key, interval) = (offset.key.expr.clone(), lit(ScalarValue::IntervalMonthDayNano(Some(interval))));
+    Some(if offset.precedes == offset.key.asc { key - interval } else { key + interval })
+}
 
 /// Widens the key of a `RANGE` frame until it can express the offsets, and reads a number beside a date as days.
 ///
@@ -141,6 +219,13 @@ mod tests {
     async fn canary_an_offset_is_rounded() {
         let sql =
             "SELECT count(*) OVER (ORDER BY CAST(x AS DECIMAL(5,0)) RANGE 0.5 PRECEDING) FROM (VALUES (1), (2)) v(x)";
+        still_wrong(&[sql], &["1", "1"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_a_bound_that_overflows_takes_in_nulls() {
+        let sql = "SELECT count(*) OVER (ORDER BY x RANGE BETWEEN CURRENT ROW AND 1 FOLLOWING) \
+                   FROM (VALUES (CAST(32767 AS SMALLINT)), (NULL)) v(x)";
         still_wrong(&[sql], &["1", "1"]).await;
     }
 

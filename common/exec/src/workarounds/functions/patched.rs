@@ -3,6 +3,7 @@ use std::{fmt::Debug, hash::Hash, sync::Arc};
 
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::{
+    config::ConfigOptions,
     error::Result,
     logical_expr::{
         ColumnarValue, Documentation, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
@@ -20,6 +21,11 @@ pub(super) trait Patch: Debug + Eq + Hash + Send + Sync + Sized + 'static {
 
     fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
         builtin.coerce_types(types)
+    }
+
+    /// A copy of the patch, if the built-in function depends on the options of its session.
+    fn for_other_options(&self) -> Option<Self> {
+        None
     }
 
     /// The result type, given that of the built-in function.
@@ -89,6 +95,11 @@ impl<P: Patch> ScalarUDFImpl for Patched<P> {
         let field = Arc::unwrap_or_clone(self.builtin.return_field_from_args(args)?);
         let data_type = self.patch.result_type(field.data_type().clone());
         Ok(Arc::new(field.with_data_type(data_type)))
+    }
+
+    fn with_updated_config(&self, config: &ConfigOptions) -> Option<ScalarUDF> {
+        let patch = self.patch.for_other_options()?;
+        Some(Arc::unwrap_or_clone(patch.on(Arc::new(self.builtin.inner().with_updated_config(config)?))))
     }
 
     fn is_strict(&self) -> bool {

@@ -1,13 +1,14 @@
 //! `regexp_instr`, `regexp_match` and `regexp_replace`.
 use std::{collections::HashMap, sync::Arc};
 
+use ancho_core::limits::memory;
 use arrow::{
-    array::{Array, AsArray, Int64Array, StringArray},
+    array::{Array, AsArray, Int64Array, ListBuilder, StringArray, StringViewBuilder},
     compute::cast,
     datatypes::{DataType, Int64Type},
 };
 use datafusion::{
-    common::ScalarValue,
+    common::{ScalarValue, plan_err},
     error::Result,
     functions::regex::{self, compile_and_cache_regex},
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF},
@@ -21,9 +22,44 @@ const NEUTRAL_FLAG: &str = "u";
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         GroupOfNthMatch.on(regex::regexp_instr()),
-        EmptyFlags { position: 2 }.on(regex::regexp_match()),
+        AllGroups.on(regex::regexp_match()),
         Replacement.on(EmptyFlags { position: 3 }.on(regex::regexp_replace())),
     ]
+}
+
+/// `regexp_match` leaves out the groups that did not match, so the later ones move up. No report is known.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct AllGroups;
+
+impl Patch for AllGroups {
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let rows = args.number_rows;
+        let mut strings = Vec::new();
+        for argument in &args.args {
+            strings.push(argument.cast_to(&DataType::Utf8View, None)?.to_array(rows)?.as_string_view().clone());
+        }
+        let (mut cache, mut lists, mut bytes) = (HashMap::new(), ListBuilder::new(StringViewBuilder::new()), 0);
+        for row in 0..rows {
+            if strings.iter().any(|argument| argument.is_null(row)) {
+                lists.append_null();
+                continue;
+            }
+            let flags = strings.get(2).map(|flags| flags.value(row));
+            if flags.is_some_and(|flags| flags.contains('g')) {
+                return plan_err!("regexp_match does not support the flag g; use regexp_extract_all");
+            }
+            let regex = compile_and_cache_regex(strings[1].value(row), flags, &mut cache)?;
+            let found = regex.captures(strings[0].value(row));
+            // Without groups it is the whole match.
+            for group in found.iter().flat_map(|groups| groups.iter().skip(usize::from(groups.len() > 1))) {
+                bytes += group.map_or(0, |group| group.len() as u64);
+                memory::check(builtin.name(), bytes, rows)?;
+                lists.values().append_option(group.map(|group| group.as_str()));
+            }
+            lists.append(found.is_some());
+        }
+        Ok(ColumnarValue::Array(cast(&lists.finish(), args.return_type())?))
+    }
 }
 
 /// An empty string of flags is a syntax error (apache/datafusion#24987, #25046).
@@ -146,7 +182,11 @@ mod tests {
     #[tokio::test]
     async fn canary_empty_flags_are_an_error() {
         still_wrong(&["SELECT regexp_replace('ab', 'a', 'z', '')"], &["zb"]).await;
-        still_wrong(&["SELECT regexp_match('ab', 'a', '')"], &["[a]"]).await;
+    }
+
+    #[tokio::test]
+    async fn canary_unmatched_groups_are_left_out() {
+        still_wrong(&["SELECT regexp_match('b', '(a)?(b)')"], &["[NULL, b]"]).await;
     }
 
     #[tokio::test]

@@ -248,7 +248,7 @@ fn of_limit(node: &LogicalPlan, limit: &Limit, domain: &Domain, names: &mut Name
     let number = numbering(rows.key_values(), rows.bind_order(&order, node, domain)?)?.alias(&name);
     let numbered = LogicalPlan::Window(Window::try_new(vec![number], Arc::new(rows.plan))?);
     let position = || Expr::Column(Column::from_name(&name));
-    let count = |rows: usize| lit(u64::try_from(rows).unwrap_or(u64::MAX));
+    let count = |rows: usize| lit(i64::try_from(rows).unwrap_or(i64::MAX));
     let last = fetch.map(|fetch| position().lt_eq(count(skip.saturating_add(fetch))));
     let kept = filtered(Arc::new(numbered), last.into_iter().chain([position().gt(count(skip))]));
     let plan = select(kept, visible_columns(input).into_iter().chain(rows.keys.clone()))?;

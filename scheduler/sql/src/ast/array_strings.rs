@@ -1,0 +1,164 @@
+//! A string literal such as `'{1,2}'` is an array where it meets one, and after `ANY` and `ALL`.
+//!
+//! DataFusion checks types while it plans, so the casts that read such strings are added before or during that.
+use std::{mem, sync::Arc};
+
+use ancho_common::{
+    error::Result,
+    literals::{Element, elements},
+    walk::{Walk, walk_expressions_mut},
+};
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{DFSchema, ScalarValue},
+    error::Result as DfResult,
+    logical_expr::{
+        Expr as Planned, ExprSchemable, cast,
+        planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
+        sqlparser::ast::{ArrayElemTypeDef, BinaryOperator, DataType as SqlType, Expr, Value},
+    },
+};
+
+use super::clauses::flow;
+use crate::syntax::{binary, string};
+
+/// An operator that stands for its right operand, cast to a list of the left one's type.
+const LIST_OF: &str = "__ancho_list_of";
+/// Most bytes of array literals in one statement that become `IN` lists, which take far more memory.
+const LISTED_BYTES: usize = 256 << 10;
+/// Most bytes of SQL in one statement that are copied for [`LIST_OF`], which nesting would double at each level.
+const COPIED_BYTES: usize = 64 << 10;
+
+/// Gives the literals after `ANY` and `ALL` the type of the value that they are compared with.
+///
+/// # Errors
+/// A literal is malformed.
+pub(crate) fn rewrite(query: &mut impl Walk) -> Result<()> {
+    let mut budget = Budget { listed: LISTED_BYTES, copied: COPIED_BYTES };
+    walk_expressions_mut(query, |expr| flow(quantified(expr, &mut budget))).break_value().map_or(Ok(()), Err)
+}
+
+struct Budget {
+    listed: usize,
+    copied: usize,
+}
+
+fn quantified(expr: &mut Expr, budget: &mut Budget) -> Result<()> {
+    let (left, right, is_all, is_membership) = match expr {
+        Expr::AnyOp { left, compare_op, right, .. } => (left, right, false, *compare_op == BinaryOperator::Eq),
+        Expr::AllOp { left, compare_op, right } => (left, right, true, *compare_op == BinaryOperator::NotEq),
+        _ => return Ok(()),
+    };
+    let Some(text) = array_text(right) else { return Ok(()) };
+    if !is_membership || text.len() > budget.listed {
+        budget.copied = budget.copied.saturating_sub(left.to_string().len());
+        if budget.copied > 0 {
+            **right = binary(left.as_ref().clone(), BinaryOperator::Custom(LIST_OF.to_owned()), string(text));
+        }
+        return Ok(());
+    }
+    budget.listed -= text.len();
+    let mut list = Vec::new();
+    flatten(elements(text)?, &mut list);
+    let value = Box::new(Expr::Nested(mem::replace(left, Box::new(Expr::value(Value::Null)))));
+    *expr = if list.is_empty() {
+        // The value stays, since it may have a parameter or an aggregate.
+        let op = if is_all { BinaryOperator::Or } else { BinaryOperator::And };
+        binary(Expr::IsNull(value), op, Expr::value(Value::Boolean(is_all)))
+    } else {
+        Expr::InList { expr: value, list, negated: is_all }
+    };
+    Ok(())
+}
+
+/// The text of an array literal without a type. `UUID[]` counts as none: a string beside a UUID is cast to one anyway.
+fn array_text(expr: &Expr) -> Option<&str> {
+    match expr {
+        Expr::Nested(inner) => array_text(inner),
+        Expr::Cast { expr, data_type: SqlType::Array(ArrayElemTypeDef::SquareBracket(item, _)), .. } => {
+            array_text(expr).filter(|_| **item == SqlType::Uuid)
+        }
+        Expr::Value(value) => match &value.value {
+            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) if has_brace(text) => Some(text),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Whether a string starts like an array.
+pub(super) fn has_brace(text: &str) -> bool {
+    text.trim_start().starts_with('{')
+}
+
+fn flatten(elements: Vec<Element>, values: &mut Vec<Expr>) {
+    for element in elements {
+        match element {
+            Element::Null => values.push(Expr::value(Value::Null)),
+            Element::Text(text) => values.push(string(&text)),
+            Element::Array(inner) => flatten(inner, values),
+        }
+    }
+}
+
+/// Casts a literal to the type of the list or binary string beside it, if it is in the text form of that type.
+pub(super) fn adapt(literal: &mut Planned, beside: &DataType) {
+    let Some(text) = literal.as_literal().and_then(|value| value.try_as_str()?) else { return };
+    let to = match beside {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _)
+            if has_brace(text) && elements(text).is_ok() =>
+        {
+            list_of(item.data_type())
+        }
+        other if other.is_binary() && text.contains('\\') => other.clone(),
+        _ => return,
+    };
+    *literal = cast(mem::take(literal), to);
+}
+
+fn list_of(item: &DataType) -> DataType {
+    match item {
+        DataType::Dictionary(_, values) => list_of(values),
+        DataType::Null => list_of(&DataType::Utf8),
+        // The literal may have more digits than the value.
+        DataType::Decimal128(precision, scale) => {
+            DataType::new_list(DataType::Decimal128(38, *scale + (38_u8 - *precision).cast_signed() / 2), true)
+        }
+        other => DataType::new_list(other.clone(), true),
+    }
+}
+
+/// Plans the operands of array operators. It must come before DataFusion's planners.
+#[must_use]
+pub fn expr_planner() -> Arc<dyn ExprPlanner> {
+    Arc::new(ArrayStrings)
+}
+
+#[derive(Debug)]
+struct ArrayStrings;
+
+impl ExprPlanner for ArrayStrings {
+    fn plan_binary_op(&self, mut raw: RawBinaryExpr, schema: &DFSchema) -> DfResult<PlannerResult<RawBinaryExpr>> {
+        match &raw.op {
+            BinaryOperator::Custom(name) if name == LIST_OF => {
+                return Ok(PlannerResult::Planned(cast(raw.right, list_of(&raw.left.get_type(schema)?))));
+            }
+            BinaryOperator::StringConcat | BinaryOperator::AtArrow | BinaryOperator::ArrowAt => {
+                adapt_operand(&mut raw.left, &raw.right, schema);
+                adapt_operand(&mut raw.right, &raw.left, schema);
+            }
+            _ => {}
+        }
+        Ok(PlannerResult::Original(raw))
+    }
+}
+
+fn adapt_operand(operand: &mut Planned, other: &Planned, schema: &DFSchema) {
+    let Some(is_null) = operand.as_literal().map(|value| *value == ScalarValue::Null) else { return };
+    match other.get_type(schema) {
+        // `list || NULL` appends no array, not a NULL.
+        Ok(list @ DataType::List(_)) if is_null => *operand = cast(mem::take(operand), list),
+        Ok(beside) => adapt(operand, &beside),
+        Err(_) => {}
+    }
+}
