@@ -1,6 +1,7 @@
 //! The Flight SQL connection of the client commands.
 mod access;
 mod link;
+mod notices;
 mod recovery;
 mod session;
 
@@ -8,6 +9,7 @@ use std::sync::Arc;
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
+    notice::Notices,
     sql_text::{Kind, Scanner, Token},
 };
 use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
@@ -31,7 +33,7 @@ use self::{
     link::{Client, Link},
     session::Session,
 };
-use crate::cluster_status::ClusterStatus;
+use crate::{cluster_status::ClusterStatus, output::escaped};
 
 /// Where clients look for a scheduler when nothing else is said.
 pub const DEFAULT_URL: &str = "grpc://127.0.0.1:50051";
@@ -52,12 +54,31 @@ pub struct Connection {
     session: Session,
     /// The open transaction.
     transaction: Option<Bytes>,
+    /// The notices that are not printed yet.
+    notices: Notices,
 }
 
 /// A statement that the cluster has accepted.
 enum Started {
     Rows(Box<FlightInfo>),
     Changed(i64),
+}
+
+/// Runs a prepared statement, over either type of channel.
+macro_rules! start {
+    ($prepared:expr) => {{
+        let mut prepared = $prepared;
+        let started = if prepared.dataset_schema().is_ok_and(|schema| schema.fields().is_empty()) {
+            prepared.execute_update().await.map(Started::Changed).map_err(error)
+        } else {
+            prepared.execute().await.map(|info| Started::Rows(Box::new(info))).map_err(error)
+        };
+        if started.is_ok() {
+            // The server keeps nothing for a handle, so a close that fails costs nobody anything.
+            let _ = prepared.close().await;
+        }
+        started
+    }};
 }
 
 /// What a statement gave.
@@ -88,7 +109,13 @@ impl Connection {
     /// Connects to the first scheduler that answers, and logs in.
     pub(crate) async fn open_with(access: Access) -> Result<Self> {
         let link = Box::pin(Link::open_any(&access, 0)).await?;
-        Ok(Self { access: Arc::new(access), link, session: Session::default(), transaction: None })
+        Ok(Self {
+            access: Arc::new(access),
+            link,
+            session: Session::default(),
+            transaction: None,
+            notices: Notices::default(),
+        })
     }
 
     /// The URL of its scheduler.
@@ -116,7 +143,7 @@ impl Connection {
         self.run_as(sql, None).await
     }
 
-    /// As [`Connection::run`], with the statement's ID in `system.queries`.
+    /// As [`Connection::run`], with the statement's ID in `system.queries`. With an ID, its notices are kept.
     pub(crate) async fn run_as(&mut self, sql: &str, id: Option<&str>) -> Result<Outcome> {
         if let Some(word) = TransactionWord::of(sql) {
             self.transaction(word).await?;
@@ -129,14 +156,12 @@ impl Connection {
             }
             return Ok(Outcome::Changed(0));
         }
-        let prepared = Box::pin(self.prepare(sql, id)).await?;
-        let started = match Box::pin(start(prepared)).await {
+        let started = match Box::pin(self.start(sql, id)).await? {
             Ok(started) => started,
             Err(failure) => {
                 self.log_in_after(failure).await?;
                 // A prepared statement keeps the token that it was made with.
-                let prepared = Box::pin(self.prepare(sql, id)).await?;
-                Box::pin(start(prepared)).await?
+                Box::pin(self.start(sql, id)).await??
             }
         };
         if !(self.in_transaction() && session::sets_transaction(sql)) {
@@ -150,8 +175,38 @@ impl Connection {
     }
 
     async fn set_modes(&mut self, sql: &str) -> Result<()> {
-        let prepared = self.prepare(sql, None).await?;
-        start(prepared).await.map(drop)
+        self.start(sql, None).await?.map(drop)
+    }
+
+    /// Prepares and runs a statement. The inner error is that of running it.
+    async fn start(&mut self, sql: &str, id: Option<&str>) -> Result<Result<Started>> {
+        // Callers of `run` may have set headers on `client()`, which cannot be copied to another client.
+        let Some(id) = id else { return Ok(start!(self.prepare(sql, None).await?)) };
+        let (transaction, notices) = (self.transaction.clone(), self.notices.clone());
+        let preparing = self.read_on(|link| {
+            let (mut client, sql, transaction) = (link.noticing(&notices), sql.to_owned(), transaction.clone());
+            client.set_header(QUERY_ID_HEADER, id);
+            async move { client.prepare(sql, transaction).await }
+        });
+        Ok(start!(preparing.await?))
+    }
+
+    /// Writes the notices that have arrived to standard error.
+    pub(crate) fn print_notices(&self) {
+        for notice in self.notices.take() {
+            eprintln!("notice: {}", escaped(&notice));
+        }
+    }
+
+    /// Rolls an open transaction back, and prints what stays of it. Returns whether there was one.
+    pub(crate) async fn leave_transaction(&mut self) -> bool {
+        let open = self.in_transaction();
+        if open {
+            // Without an answer the cluster ends it by itself.
+            let _ = self.transaction(TransactionWord::RollBack).await;
+            self.print_notices();
+        }
+        open
     }
 
     pub(crate) async fn prepare(&mut self, sql: &str, id: Option<&str>) -> Result<PreparedStatement<Channel>> {
@@ -185,15 +240,24 @@ impl Connection {
                 Err(Error::invalid("a transaction is open already; end it by COMMIT or ROLLBACK"))
             }
             (_, None) => Err(Error::invalid("no transaction is open; BEGIN begins one")),
-            (TransactionWord::Commit, Some(id)) => self.end_transaction(id, EndTransaction::Commit).await,
-            (TransactionWord::RollBack, Some(id)) => self.end_transaction(id, EndTransaction::Rollback).await,
+            (TransactionWord::Commit, Some(id)) => self.commit(id).await,
+            (TransactionWord::RollBack, Some(id)) => self.roll_back(id).await,
         }
     }
 
-    async fn end_transaction(&mut self, id: Bytes, how: EndTransaction) -> Result<()> {
+    async fn roll_back(&mut self, id: Bytes) -> Result<()> {
+        let notices = self.notices.clone();
+        self.call_on(|link| {
+            let (mut client, id) = (link.noticing(&notices), id.clone());
+            async move { client.end_transaction(id, EndTransaction::Rollback).await }
+        })
+        .await
+    }
+
+    async fn commit(&mut self, id: Bytes) -> Result<()> {
         self.call(|mut client| {
             let id = id.clone();
-            async move { client.end_transaction(id, how).await }
+            async move { client.end_transaction(id, EndTransaction::Commit).await }
         })
         .await
     }
@@ -264,17 +328,6 @@ impl Connection {
     }
 }
 
-async fn start(mut prepared: PreparedStatement<Channel>) -> Result<Started> {
-    let started = if prepared.dataset_schema().map_err(error)?.fields().is_empty() {
-        Started::Changed(prepared.execute_update().await.map_err(error)?)
-    } else {
-        Started::Rows(Box::new(prepared.execute().await.map_err(error)?))
-    };
-    // The server keeps nothing for a handle, so a close that fails costs nobody anything.
-    let _ = prepared.close().await;
-    Ok(started)
-}
-
 fn with_query_id(mut client: Client, id: Option<&str>) -> Client {
     if let Some(id) = id {
         client.set_header(QUERY_ID_HEADER, id);
@@ -296,7 +349,7 @@ pub enum TransactionWord {
 impl TransactionWord {
     fn of(sql: &str) -> Option<Self> {
         let words: Vec<String> =
-            without_comments(sql).trim_end_matches(';').split_whitespace().map(str::to_uppercase).collect();
+            without_comments(sql).trim_end().trim_end_matches(';').split_whitespace().map(str::to_uppercase).collect();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.as_slice() {
             ["BEGIN"] | ["BEGIN" | "START", "TRANSACTION"] | ["BEGIN", "WORK"] => Some(Self::Begin),
@@ -309,18 +362,17 @@ impl TransactionWord {
 
 /// Whether the statement is DDL, a setting or transaction control, for which a count of no rows says nothing.
 pub(crate) fn is_command(sql: &str) -> bool {
-    let first = without_comments(sql).split_whitespace().next().unwrap_or_default();
+    let text = without_comments(sql);
+    let first = text.split_whitespace().next().unwrap_or_default();
     TransactionWord::of(sql).is_some()
         || ["CREATE", "ALTER", "DROP", "COMMENT", "GRANT", "REVOKE", "SET", "RESET", "USE"]
             .iter()
             .any(|word| first.eq_ignore_ascii_case(word))
 }
 
-/// The text behind the comments at its start.
-fn without_comments(sql: &str) -> &str {
-    let is_blank =
-        |token: &Token| matches!(token.kind, Kind::LineComment | Kind::BlockComment) || token.text.trim().is_empty();
-    Scanner::DEFAULT.tokens(sql).find(|token| !is_blank(token)).map_or("", |token| sql[token.start..].trim_end())
+fn without_comments(sql: &str) -> String {
+    let is_comment = |token: &Token| matches!(token.kind, Kind::LineComment | Kind::BlockComment);
+    Scanner::DEFAULT.tokens(sql).map(|token| if is_comment(&token) { " " } else { token.text }).collect()
 }
 
 impl Rows {
@@ -354,6 +406,7 @@ mod tests {
             ("END", Some(TransactionWord::Commit)),
             ("-- a\n /* b */ begin", Some(TransactionWord::Begin)),
             ("-- begin", None),
+            ("commit/* a */work /* b */; -- c", Some(TransactionWord::Commit)),
             ("commit work", Some(TransactionWord::Commit)),
             ("rollback;", Some(TransactionWord::RollBack)),
             ("rollback to savepoint a", None),

@@ -191,6 +191,18 @@ fn statements_typed_ahead_and_pasted_all_run() {
 }
 
 #[test]
+fn the_shell_prints_notices() {
+    let cluster = Cluster::up("1");
+    let told = |code: i32, sql: &str| bad(code, &["sql", "--url", &cluster.url(), "-c", sql]);
+    let created = told(0, "create table t (s varchar(2)); create table u (k int)");
+    assert_eq!(created, "notice: the length of a string type has no effect\n");
+    let undone = told(0, "begin; drop table t; rollback /* all */");
+    assert!(undone.starts_with("notice: ") && undone.contains("not rolled back: drop table t. UNDROP"), "{undone}");
+    let failed = told(1, "begin; drop table u; create table u as select 1 / 0; commit");
+    assert!(failed.contains("not rolled back: drop table u. UNDROP"), "{failed}");
+}
+
+#[test]
 fn transactions_begin_and_end_by_their_words() {
     let cluster = Cluster::up("1");
     let url = cluster.url();

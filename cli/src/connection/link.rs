@@ -13,6 +13,7 @@ use std::{
 use ancho_common::{
     error::{Error, ErrorKind, Result, is_not_grpc},
     identity::Secret,
+    notice::Notices,
     rpc, tls,
 };
 use arrow_flight::{
@@ -26,7 +27,10 @@ use tonic::{
     transport::{Channel, Endpoint, Uri},
 };
 
-use super::access::{Access, Credentials};
+use super::{
+    access::{Access, Credentials},
+    notices::Noticing,
+};
 
 /// Largest message taken, which the server is told: it stays below 4 MiB unless one row is larger.
 const MAX_MESSAGE: usize = 1024 * 1024 * 1024;
@@ -101,6 +105,17 @@ impl Link {
         let mut link = Self { url: url.to_owned(), channel, client, authorization: None, pinned };
         link.log_in(credentials).await?;
         Ok(link)
+    }
+
+    /// A client like its own that adds the scheduler's notices to `notices`.
+    pub(super) fn noticing(&self, notices: &Notices) -> FlightSqlServiceClient<Noticing> {
+        let inner = FlightServiceClient::new(Noticing { channel: self.channel.clone(), notices: notices.clone() });
+        let mut client = FlightSqlServiceClient::new_from_inner(inner.max_decoding_message_size(MAX_MESSAGE));
+        client.set_header(MESSAGE_BYTES_HEADER, MAX_MESSAGE.to_string());
+        if let Some(header) = &self.authorization {
+            client.set_header(AUTHORIZATION, header.expose());
+        }
+        client
     }
 
     pub(super) async fn log_in(&mut self, credentials: &Credentials) -> Result<()> {

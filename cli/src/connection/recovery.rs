@@ -18,12 +18,20 @@ impl Connection {
     where
         F: Future<Output = Result<T, FlightError>>,
     {
-        let failure = match call(self.link.client.clone()).await {
+        self.call_on(move |link| call(link.client)).await
+    }
+
+    /// As [`Self::call`], for a call that needs another client.
+    pub(super) async fn call_on<T, F>(&mut self, call: impl Fn(Link) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T, FlightError>>,
+    {
+        let failure = match call(self.link.clone()).await {
             Ok(answer) => return Ok(answer),
             Err(failure) => error(failure),
         };
         self.log_in_after(failure).await?;
-        call(self.link.client.clone()).await.map_err(error)
+        call(self.link.clone()).await.map_err(error)
     }
 
     /// Makes a call that changes nothing, so that it can also be repeated on a new connection.
@@ -31,7 +39,15 @@ impl Connection {
     where
         F: Future<Output = Result<T, FlightError>>,
     {
-        let (is_lost, failure) = match call(self.link.client.clone()).await {
+        self.read_on(move |link| call(link.client)).await
+    }
+
+    /// As [`Self::read`], for a call that needs another client.
+    pub(super) async fn read_on<T, F>(&mut self, call: impl Fn(Link) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T, FlightError>>,
+    {
+        let (is_lost, failure) = match call(self.link.clone()).await {
             Ok(answer) => return Ok(answer),
             Err(failure) => (is_lost(&failure), error(failure)),
         };
@@ -40,7 +56,7 @@ impl Connection {
         } else {
             self.log_in_after(failure).await?;
         }
-        call(self.link.client.clone()).await.map_err(error)
+        call(self.link.clone()).await.map_err(error)
     }
 
     /// Logs in again if that mends the failure; returns the failure otherwise.

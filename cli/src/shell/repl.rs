@@ -101,18 +101,20 @@ impl Repl {
                         }
                     }
                     if next == Next::Leave {
-                        return Ok(());
+                        break;
                     }
                     pending = rest;
                 }
                 Err(ReadlineError::Interrupted) => pending.clear(),
                 Err(ReadlineError::Eof) => {
                     println!();
-                    return Ok(());
+                    break;
                 }
                 Err(error) => return Err(error.into()),
             }
         }
+        self.handle.block_on(self.connection.leave_transaction());
+        Ok(())
     }
 
     /// Runs what is complete in a text. Gives the rest to be continued, and whether everything was taken.

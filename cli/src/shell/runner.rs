@@ -40,8 +40,9 @@ pub async fn run(
     let start = Instant::now();
     let id = uuid::Uuid::new_v4().to_string();
     let watcher = connection.clone();
-    let outcome = progress::of_statement(watcher, &id, Box::pin(until_first_rows(connection, sql, &id))).await?;
-    let (line, changed) = match outcome {
+    let outcome = progress::of_statement(watcher, &id, Box::pin(until_first_rows(connection, sql, &id))).await;
+    connection.print_notices();
+    let (line, changed) = match outcome? {
         Outcome::Changed(0) if is_command(sql) => ("OK".to_owned(), true),
         Outcome::Changed(rows) => (format!("OK, {}", counted(u64::try_from(rows).unwrap_or(0), "row")), true),
         Outcome::Rows(rows) => (counted(show(rows, settings, out).await?, "row"), false),

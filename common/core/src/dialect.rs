@@ -2,7 +2,7 @@
 //!
 //! When `CAST(…)`, `NOT (…)` and the like fail to parse, the parser reads them again as function calls. A mistake or the
 //! recursion limit inside of thirty such levels would cost a billion attempts.
-use std::{any::TypeId, cell::Cell};
+use std::{any::TypeId, cell::Cell, ops::ControlFlow};
 
 use datafusion::{
     error::DataFusionError,
@@ -70,6 +70,7 @@ fn drop_hint(after_as: &mut [TokenWithSpan]) {
         && is(hint, &[Keyword::MATERIALIZED])
         && (is(first, &QUERY_STARTS) || **first == Token::LParen)
     {
+        crate::ignored::note(if length == 1 { "MATERIALIZED" } else { "NOT MATERIALIZED" });
         words.drain(..length).for_each(|word| *word = Token::Whitespace(Whitespace::Space));
     }
 }
@@ -99,6 +100,31 @@ fn is_at_set_operation(parser: &Parser) -> bool {
         depth > 0
     });
     after.nth(1).is_some_and(|token| is(token, &[Keyword::UNION, Keyword::EXCEPT, Keyword::INTERSECT]))
+}
+
+/// The test that PostgreSQL's `ISNULL` or `NOTNULL` stands for, if one is next. The parser would take it for an alias.
+fn null_test(parser: &Parser) -> Option<fn(Box<Expr>) -> Expr> {
+    match &parser.peek_token_ref().token {
+        Token::Word(word) if word.quote_style.is_some() => None,
+        Token::Word(word) if word.value.eq_ignore_ascii_case("isnull") => Some(Expr::IsNull),
+        Token::Word(word) if word.keyword == Keyword::NOTNULL => Some(Expr::IsNotNull),
+        _ => None,
+    }
+}
+
+/// A copy of the operand of such a test. Copying recurses, so its size is limited.
+fn tested(operand: &Expr) -> Result<Box<Expr>, ParserError> {
+    const MAX_PARTS: usize = 500;
+    let mut parts = 0;
+    let count = |_: &Expr| {
+        parts += 1;
+        if parts > MAX_PARTS { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    if crate::walk::walk_expressions(operand, count).is_break() {
+        let message = format!("the operand of ISNULL or NOTNULL has over {MAX_PARTS} parts; write IS [NOT] NULL");
+        return Err(ParserError::ParserError(message));
+    }
+    Ok(Box::new(operand.clone()))
 }
 
 /// Whether the next statement is an `INSERT` that gives its table an alias.
@@ -154,6 +180,13 @@ impl Dialect for Bounded {
         use Token::{Arrow, HashArrow, HashLongArrow, LongArrow, StringConcat};
         matches!(parser.peek_token_ref().token, StringConcat | Arrow | LongArrow | HashArrow | HashLongArrow)
             .then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
+            .or_else(|| null_test(parser).map(|_| Ok(self.prec_value(Precedence::Is))))
+    }
+
+    fn parse_infix(&self, parser: &mut Parser, operand: &Expr, _: u8) -> Option<Result<Expr, ParserError>> {
+        let test = null_test(parser)?;
+        parser.advance_token();
+        Some(tested(operand).map(test))
     }
 
     fn parse_statement(&self, parser: &mut Parser) -> Option<Result<Statement, ParserError>> {

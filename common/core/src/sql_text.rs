@@ -103,6 +103,33 @@ impl Scanner {
     }
 }
 
+/// The text after the white space and comments at its start. A comment that is not closed stays.
+#[doc(hidden)]
+#[must_use]
+pub fn skip_comments(mut sql: &str) -> &str {
+    loop {
+        sql = sql.trim_start();
+        let length = match sql.as_bytes() {
+            [b'-', b'-', ..] => Some(sql.find('\n').unwrap_or(sql.len())),
+            bytes @ [b'/', b'*', ..] => comment_len(bytes),
+            _ => None,
+        };
+        let Some(length) = length else { return sql };
+        sql = &sql[length..];
+    }
+}
+
+/// The same, also after opening parentheses.
+#[doc(hidden)]
+#[must_use]
+pub fn skip_to_word(mut sql: &str) -> &str {
+    loop {
+        sql = skip_comments(sql);
+        let Some(rest) = sql.strip_prefix('(') else { return sql };
+        sql = rest;
+    }
+}
+
 /// A name in double quotes, which SQL reads as exactly that name.
 #[must_use]
 pub fn quoted_identifier(name: &str) -> String {

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     identity::{Identity, Role},
+    notice::Notices,
     trace::TraceContext,
 };
 use http::{Extensions, HeaderMap};
@@ -89,6 +90,9 @@ pub struct RequestContext {
     pub query_id: Option<Arc<str>>,
     /// The client's span, if this process exports traces.
     pub trace: TraceContext,
+    /// What the response tells the client besides the result.
+    #[doc(hidden)]
+    pub notices: Notices,
 }
 
 impl RequestContext {

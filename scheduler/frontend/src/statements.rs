@@ -1,7 +1,10 @@
 //! Statements as both front ends run them: placeholders numbered, parameters bound row by row, rows in edge types.
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use ancho_core::error::{Error, ErrorKind, Result};
+use ancho_core::{
+    error::{Error, ErrorKind, Result},
+    notice::Notices,
+};
 use arrow::{
     array::{Int64Array, RecordBatch, RecordBatchOptions, new_null_array},
     datatypes::{DataType, Field, Schema, SchemaRef},
@@ -365,7 +368,11 @@ impl Statements {
                 (ScriptResult::Rows(_), None) => (0, None),
                 (ScriptResult::Rows(EdgeRows { schema, rows }), Some(limit)) => {
                     let rows: Vec<RecordBatch> = rows.try_collect().await?;
-                    (0, Some(ReturnedRows::new(limit).admit(&schema, &rows)?))
+                    let admitted = ReturnedRows::new(limit).admit(&schema, &rows);
+                    match admitted {
+                        Ok(rows) => (0, Some(rows)),
+                        Err(error) => return Err(self.abort_script(open, error).await),
+                    }
                 }
             };
             self.end_script(script, open, request).await?;
@@ -377,11 +384,30 @@ impl Statements {
     async fn run_statements(&self, script: &Script) -> Result<(OpenScript, ScriptResult)> {
         let id = self.service.begin_with(&self.context).await?;
         let open = OpenScript { statements: self.clone(), transaction: id.clone() };
+        let error = match self.run_each(script, &id).await {
+            Ok(result) => return Ok((open, result)),
+            Err(error) => error,
+        };
+        Err(self.abort_script(open, error).await)
+    }
+
+    /// Rolls a failed script back. The client gets only the error, so that carries the notice of the rollback.
+    async fn abort_script(&self, open: OpenScript, mut error: Error) -> Error {
+        let this = self.for_request(RequestContext { notices: Notices::default(), ..self.context.clone() });
+        // The statement's error says more than that of the rollback would.
+        let _ = tokio::time::timeout(ROLLBACK_WAIT, this.roll_back(open.transaction.clone())).await;
+        for notice in this.context.notices.take() {
+            error.message = format!("{}; {notice}", error.message);
+        }
+        error
+    }
+
+    async fn run_each(&self, script: &Script, transaction: &str) -> Result<ScriptResult> {
         let mut result = ScriptResult::Changed(0);
         for sql in &script.statements {
             // A statement sees the settings that an earlier one made.
             let this = self.for_request(self.context.with_current_settings());
-            let prepared = this.prepare(sql, Some(id.clone())).await?;
+            let prepared = this.prepare(sql, Some(transaction.to_owned())).await?;
             if !prepared.handle.wanted.fields().is_empty() {
                 return Err(Error::invalid("statements of a transaction in one request cannot have parameters"));
             }
@@ -392,7 +418,7 @@ impl Statements {
                 StatementKind::Update | StatementKind::Query => collected(this.run(prepared.handle).await?).await?,
             };
         }
-        Ok((open, result))
+        Ok(result)
     }
 
     async fn end_script(&self, script: &Script, open: OpenScript, request: RequestId) -> Result<()> {
@@ -419,6 +445,9 @@ impl Statements {
         EdgeRows { schema, rows }
     }
 }
+
+/// How long the error of a script waits for the rollback, which then goes on by itself.
+const ROLLBACK_WAIT: Duration = Duration::from_secs(2);
 
 /// Largest result of a statement of a script: it is held back until the commit.
 const MAX_SCRIPT_RESULT: usize = 64 << 20;

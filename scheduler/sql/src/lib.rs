@@ -15,3 +15,6 @@ pub mod parse;
 pub mod passes;
 pub mod redact;
 mod syntax;
+
+#[doc(hidden)]
+pub use ancho_common::ignored;

@@ -1,6 +1,6 @@
 //! The SQL rewrites, by name, in the order in which they run.
 //!
-//! Two more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and
+//! Three more are no passes, since they wrap a step of the library: `parse::as_of` around the parser, and `ast::wildcards` and
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` runs after planning has
 //! failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
@@ -27,7 +27,7 @@ use datafusion::{
 use crate::{
     ast::{
         booleans, calls, case_in_values, casts, clauses, duplicate_columns, forms, frame_exclusion, grouping_sets,
-        inner_values, join_using, named_windows, output_names, row_values, shorthands, time_forms,
+        inner_values, join_using, named_windows, output_names, row_values, shorthands, time_forms, wildcards,
     },
     decorrelate::{
         self, dependent_join, exists_in, grouped_subqueries, on_subqueries, single_row, sort_subqueries, values,
@@ -78,6 +78,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("join_using", Pass::Bound(join_using::separate)),
     ("case_in_values", Pass::Bound(|sql, _| done(|| case_in_values::rewrite(sql)))),
     ("array_literals", Pass::Bound(|sql, _| done(|| array_literal::to_calls(sql)))),
+    ("array_strings", Pass::Bound(|sql, _| crate::ast::array_strings::rewrite(sql))),
     ("any_of_list", Pass::Bound(|sql, _| done(|| any_of_list::as_all(sql)))),
     ("sort_keys", Pass::Bound(separate_sort_keys)),
     ("group_all_rows", Pass::Bound(|sql, _| done(|| group_by::group_all_rows(sql)))),
@@ -185,10 +186,13 @@ async fn plan_with_output_names(session: &SessionState, mut sql: Box<Sql>) -> Re
 }
 
 async fn plan_as_written(session: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    let mut replaced = Vec::new();
     if let Statement::Statement(sql) = &mut statement {
+        replaced = wildcards::resolve(sql, session)?;
         PASSES.iter().try_for_each(|(_, pass)| if let Pass::Bound(run) = pass { run(sql, session) } else { Ok(()) })?;
     }
-    inner_values::plan(session, statement).await
+    let plan = inner_values::plan(session, statement).await?;
+    wildcards::check_replaced(replaced, &plan).map(|()| plan)
 }
 
 /// Runs the passes over a logical plan.

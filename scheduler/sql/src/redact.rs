@@ -4,6 +4,7 @@ use std::ops::Range;
 use ancho_common::{
     error::Error,
     redact::{HIDDEN, hide, is_secret_name, tokens, urls},
+    sql_text::skip_comments,
     table_options::SNAPSHOTS_PARAMS,
 };
 
@@ -54,8 +55,8 @@ fn secrets(sql: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     // The first words of the statement, and whether the next value is a secret.
     let (mut head, mut is_next): (Vec<&str>, bool) = (Vec::new(), false);
-    let mut at = 0;
-    while let Some((kind, span, end)) = token(sql, at) {
+    let (mut at, mut comments_nest) = (0, true);
+    while let Some((kind, span, end)) = token(sql, at, &mut comments_nest) {
         at = end;
         let text = &sql[span.clone()];
         let is = |word: &str, words: &[&str]| words.iter().any(|known| word.eq_ignore_ascii_case(known));
@@ -93,17 +94,19 @@ fn secrets(sql: &str) -> Vec<Range<usize>> {
 }
 
 /// The next token at or after `at`: its kind, its content and its end. One that is not closed ends with the text.
-fn token(sql: &str, mut at: usize) -> Option<(Kind, Range<usize>, usize)> {
+fn token(sql: &str, mut at: usize, comments_nest: &mut bool) -> Option<(Kind, Range<usize>, usize)> {
     let until = |from: usize, closing: &str| match sql[from..].find(closing) {
         Some(found) => (from + found, from + found + closing.len()),
         None => (sql.len(), sql.len()),
     };
     let rest = loop {
-        let rest = sql[at..].trim_start();
+        let rest = if *comments_nest { skip_comments(&sql[at..]) } else { sql[at..].trim_start() };
         at = sql.len() - rest.len();
         if rest.starts_with("--") {
             at = until(at, "\n").1;
         } else if rest.starts_with("/*") {
+            // Its writer may not know that comments nest, so secrets can follow.
+            *comments_nest = false;
             at = until(at + 2, "*/").1;
         } else {
             break rest;

@@ -1,4 +1,5 @@
 //! Tells from its text how a statement is admitted. This runs only when all general slots are taken.
+use ancho_common::sql_text::skip_to_word;
 use datafusion::logical_expr::sqlparser::{
     dialect::GenericDialect,
     tokenizer::{Token, Tokenizer},
@@ -36,15 +37,10 @@ impl Class {
 }
 
 /// The first word after comments and parentheses, in lower case, and what follows it.
-pub(crate) fn next_word(mut sql: &str) -> (String, &str) {
-    loop {
-        sql = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
-        let Some((_, end)) = [("--", "\n"), ("/*", "*/")].into_iter().find(|(start, _)| sql.starts_with(start)) else {
-            let (word, rest) = sql.split_at(sql.bytes().take(16).take_while(u8::is_ascii_alphabetic).count());
-            return (word.to_ascii_lowercase(), rest);
-        };
-        sql = sql.split_once(end).map_or("", |(_, rest)| rest);
-    }
+pub(crate) fn next_word(sql: &str) -> (String, &str) {
+    let sql = skip_to_word(sql);
+    let (word, rest) = sql.split_at(sql.bytes().take(16).take_while(u8::is_ascii_alphabetic).count());
+    (word.to_ascii_lowercase(), rest)
 }
 
 /// Whether every item of every `FROM` is a system table or a subquery. In doubt it is not.

@@ -30,6 +30,8 @@ pub(crate) struct CachedQuery {
     pub(crate) schema: SchemaRef,
     /// The types that it wants for its parameters, if it was prepared.
     pub(crate) wanted: Option<SchemaRef>,
+    /// The notices from parsing it.
+    pub(crate) notices: Vec<String>,
 }
 
 impl CachedQuery {
@@ -140,7 +142,13 @@ mod tests {
         let statement = of_query(parse_query(sql).unwrap()).unwrap();
         let plan = session.create_logical_plan(sql).await.unwrap();
         let plan = ReusablePlan::of(&session, &ClusterState::default(), &statement, &plan).unwrap();
-        Arc::new(CachedQuery { plan, scope: Scope::default(), schema: Arc::new(Schema::empty()), wanted: None })
+        Arc::new(CachedQuery {
+            plan,
+            scope: Scope::default(),
+            schema: Arc::new(Schema::empty()),
+            wanted: None,
+            notices: Vec::new(),
+        })
     }
 
     fn row(values: impl IntoIterator<Item = i64>) -> RecordBatch {

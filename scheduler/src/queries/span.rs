@@ -1,5 +1,5 @@
 //! The span of a statement, with the attributes of OpenTelemetry's conventions for databases.
-use ancho_common::{error::Error, trace::Span};
+use ancho_common::{error::Error, sql_text::skip_to_word, trace::Span};
 use ancho_frontend::request::RequestContext;
 
 use super::entry::Entry;
@@ -44,16 +44,8 @@ pub(super) fn describe(span: &Span, entry: &Entry, error: Option<&Error>) {
 }
 
 /// The first keyword, after any comments.
-fn operation(mut sql: &str) -> Option<&'static str> {
-    loop {
-        sql = sql.trim_start_matches(|c: char| c.is_whitespace() || c == '(');
-        sql = match sql.get(..2) {
-            Some("--") => sql.split_once('\n')?.1,
-            Some("/*") => sql.split_once("*/")?.1,
-            _ => break,
-        };
-    }
-    let word = sql.split(|c: char| !c.is_ascii_alphabetic()).next()?;
+fn operation(sql: &str) -> Option<&'static str> {
+    let word = skip_to_word(sql).split(|c: char| !c.is_ascii_alphabetic()).next()?;
     OPERATIONS.split(' ').find(|known| known.eq_ignore_ascii_case(word))
 }
 

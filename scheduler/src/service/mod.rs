@@ -11,7 +11,7 @@ use ancho_common::error::Result;
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
-    service::{Ingest, PreparedStatement, QueryStream, Readiness, SharedService},
+    service::{Ingest, PreparedStatement, QueryStream, Readiness, SharedService, WhereThere},
     sql_service,
 };
 use arrow::array::RecordBatch;
@@ -39,12 +39,14 @@ impl QueryEngine {
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
         let engine = self.for_request(context);
         let outcome = context.before_deadline(engine.run_query(sql, parameters)).await;
+        engine.record_applied(sql, &outcome);
         engine.ran(sql, outcome)
     }
 
     pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let engine = self.for_request(caller.context());
         let outcome = engine.run_update(sql, parameters, caller).await;
+        engine.record_applied(sql, &outcome);
         engine.ran(sql, outcome)
     }
 
@@ -61,7 +63,9 @@ impl QueryEngine {
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
         let engine = self.for_request(caller.context());
         let table = ingest.schema.iter().chain([&ingest.table]).cloned().collect::<Vec<_>>().join(".");
+        let verb = if ingest.there == WhereThere::Replace { "CREATE OR REPLACE" } else { "CREATE" };
         let outcome = Box::pin(engine.ingest_rows(ingest, caller)).await.map_err(surface);
+        engine.record_applied(&format!("{verb} TABLE {table} by bulk ingestion"), &outcome);
         let rows = engine.ingested(&table, outcome)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
@@ -78,12 +82,25 @@ impl QueryEngine {
         {
             return self.node().confirm_repeated(written).await;
         }
-        Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface)
+        Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface).map_err(|mut error| {
+            if let Some(notice) = self.transactions.not_rolled_back(transaction, caller.context().principal.owner()) {
+                error.message = format!("{}; {notice}", error.message);
+            }
+            error
+        })
     }
 
     async fn roll_back(&self, context: &RequestContext, transaction: &str) -> Result<()> {
         self.check_ending(context, transaction)?;
+        let tell = || {
+            if let Some(notice) = self.transactions.not_rolled_back(transaction, context.principal.owner()) {
+                context.notices.add(notice);
+            }
+        };
+        // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
+        tell();
         self.transactions.roll_back(transaction).await;
+        tell();
         Ok(())
     }
 

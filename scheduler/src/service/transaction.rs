@@ -1,5 +1,5 @@
 //! Statements inside a transaction: they come one after the other, and the first that fails ends it.
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 
 use ancho_common::error::{Error, Result};
 use ancho_frontend::{
@@ -11,9 +11,19 @@ use ancho_frontend::{
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::{error::DataFusionError, physical_plan::stream::RecordBatchStreamAdapter};
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 
 use crate::{context::QueryEngine, write::transaction::Transaction};
+
+impl QueryEngine {
+    /// Records a statement that a rollback will not undo. These are the ones that the audit log has an event for.
+    pub(super) fn record_applied<T>(&self, sql: &str, outcome: &Result<T>) {
+        let Some(transaction) = self.transaction() else { return };
+        if self.permit.lock().event.is_some() {
+            self.transactions.record_applied(transaction, sql, outcome.as_ref().err().map(|error| error.kind));
+        }
+    }
+}
 
 /// The service of one transaction.
 #[derive(Debug)]
@@ -34,6 +44,18 @@ impl InTransaction {
         let _turn = self.transaction.begin_statement().await?;
         work.await.inspect_err(|error| self.transaction.fail(error))
     }
+
+    /// The same for an update, whose time is lost if the transaction has a conflict.
+    async fn change(&self, sql: &str, caller: &Caller, work: BoxFuture<'_, Result<i64>>) -> Result<i64> {
+        let timed = async {
+            self.engine.transactions.reserve_for_retry(&self.transaction, sql).await;
+            let started = Instant::now();
+            let outcome = work.await;
+            self.engine.transactions.note_outcome(&self.transaction, started.elapsed(), outcome.as_ref().err());
+            outcome
+        };
+        self.statement(caller.context(), timed).await
+    }
 }
 
 impl InTransaction {
@@ -53,8 +75,11 @@ impl InTransaction {
     }
 
     async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let QueryStream { schema, stream } =
-            self.statement(context, self.engine.query(context, sql, parameters)).await?;
+        let started = async {
+            self.engine.transactions.reserve_for_retry(&self.transaction, sql).await;
+            self.engine.query(context, sql, parameters).await
+        };
+        let QueryStream { schema, stream } = self.statement(context, started).await?;
         let transaction = Arc::clone(&self.transaction);
         let rows = stream.map(move |batch| {
             batch.map_err(|error| {
@@ -67,11 +92,11 @@ impl InTransaction {
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        self.statement(caller.context(), self.engine.update(sql, parameters, caller)).await
+        self.change(sql, caller, Box::pin(self.engine.update(sql, parameters, caller))).await
     }
 
     async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        self.statement(caller.context(), self.engine.update_many_rows(sql, parameters, caller)).await
+        self.change(sql, caller, Box::pin(self.engine.update_many_rows(sql, parameters, caller))).await
     }
 
     async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {

@@ -13,6 +13,8 @@ pub(crate) struct Basis {
     named: Vec<TableName>,
     tables: Vec<Definition>,
     views: Vec<Arc<View>>,
+    /// The notices from parsing the statement.
+    pub(super) notices: Vec<String>,
 }
 
 /// A table without its partitions and statistics, which a template must not keep in memory.
@@ -37,7 +39,11 @@ impl Basis {
         let tables = tables.collect::<Option<_>>()?;
         // A name that is shadowed already was written with its schema.
         named.retain(|name| !scope.shadows(state, name));
-        Some(Self { scope, named, tables, views })
+        Some(Self { scope, named, tables, views, notices: Vec::new() })
+    }
+
+    pub(super) fn with_notices(self, notices: Vec<String>) -> Self {
+        Self { notices, ..self }
     }
 
     /// Whether the names mean the same in `state`.

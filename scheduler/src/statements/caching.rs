@@ -28,6 +28,7 @@ impl QueryEngine {
     pub(super) fn cached(&self, sql: &str, parameters: Option<&RecordBatch>) -> Option<Arc<CachedQuery>> {
         let query = self.query_cache()?.get(sql, parameters, &self.scope(), Instant::now())?;
         self.admit_cached(query.plan.named());
+        self.request.notices.add_all(&query.notices);
         Some(query)
     }
 
@@ -42,7 +43,8 @@ impl QueryEngine {
     ) -> Option<Arc<CachedQuery>> {
         let cache = self.query_cache().filter(|_| QueryCache::admits(sql, parameters))?;
         let plan = ReusablePlan::of(attempt.session(), state, statement, plan)?;
-        let query = Arc::new(CachedQuery { plan, scope: self.scope(), schema: Arc::clone(schema), wanted });
+        let notices = self.request.notices.all();
+        let query = Arc::new(CachedQuery { plan, scope: self.scope(), schema: Arc::clone(schema), wanted, notices });
         cache.put((sql, parameters), Arc::clone(&query), state, Instant::now());
         Some(query)
     }

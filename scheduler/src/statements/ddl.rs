@@ -82,8 +82,8 @@ pub async fn create_request(
         return Err(Error::invalid(text).with(Condition::DuplicateColumn));
     }
     let schema = with_storable_types(&stored_schema(&declared, has_query), sql_type_action(&params)?)?;
-    let schema = super::text_columns::all_marked(session, &schema, &text_types)?;
-    let primary_key = primary_key(&create.constraints, &schema);
+    let schema = super::text_columns::all_marked(session, &declarations.with_not_null(&schema), &text_types)?;
+    let primary_key = primary_key(&create.constraints, &schema)?;
     let name = table_name(&create.name)?;
     let mut table = new_table(name, schema, partition_by, primary_key, params)?;
     check_new_partitions(&table.name.to_string(), 0, table.partitions.len())?;
@@ -190,12 +190,18 @@ fn sql_type_action(params: &BTreeMap<String, String>) -> Result<UnsupportedTypeA
     }
 }
 
-fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef) -> Vec<String> {
-    let mut key = Vec::new();
+fn primary_key(constraints: &datafusion::common::Constraints, schema: &SchemaRef) -> Result<Vec<String>> {
+    let mut key: Vec<String> = Vec::new();
     for constraint in constraints.iter() {
         if let Constraint::PrimaryKey(columns) = constraint {
-            key = columns.iter().map(|i| schema.field(*i).name().clone()).collect();
+            let columns: Vec<String> = columns.iter().map(|i| schema.field(*i).name().clone()).collect();
+            if !key.is_empty() && key != columns {
+                return Err(Error::invalid(
+                    "a table has one primary key; for several columns write PRIMARY KEY (a, b)",
+                ));
+            }
+            key = columns;
         }
     }
-    key
+    Ok(key)
 }

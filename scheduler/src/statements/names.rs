@@ -1,7 +1,7 @@
 //! Parses statements with the names of the session: its search path and its temporary schema.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, release::ClusterVersion};
+use ancho_common::{error::Result, ignored, release::ClusterVersion};
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, ObjectChange, TableName},
@@ -17,7 +17,7 @@ use crate::context::QueryEngine;
 impl QueryEngine {
     /// Parses a statement, and gives each name of a table or view its schema.
     pub(crate) fn parse(&self, sql: &str, state: &ClusterState) -> Result<Statement> {
-        self.with_names(state, |names| Statement::parse_in(sql, names))
+        ignored::collect(&self.request.notices, || self.with_names(state, |names| Statement::parse_in(sql, names)))
     }
 
     /// The same for a statement that is to run, which is also authorized.

@@ -67,7 +67,7 @@ pub enum Statement {
     Catalog(Box<CatalogStatement>),
     /// `ALTER TABLE`.
     AlterTable(Box<AlterTable>),
-    /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`, `RESTORE TABLE`.
+    /// `CREATE`, `PIN` and `UNPIN SNAPSHOT`; `RESTORE`, `UNDROP`, `PURGE` and their retention.
     Snapshot(SnapshotStatement),
     /// `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
     User(UserStatement),
@@ -108,6 +108,9 @@ impl Statement {
         if let Some(statement) = SettingStatement::parse(sql) {
             return statement.map(Self::Setting);
         }
+        if let Some(statement) = SnapshotStatement::parse(sql) {
+            return statement?.qualified(names).map(Self::Snapshot);
+        }
         let sql = like::rewritten(as_of::rewritten(sql)?)?;
         if copy::is_copy(&sql) {
             return Ok(Self::Copy(Box::new(Copy::parse(&sql)?.qualified(names)?)));
@@ -118,9 +121,6 @@ impl Statement {
         if let Some(name) = super::discard::parse(&sql, names) {
             return name.map(Self::DiscardPending);
         }
-        if let Some(statement) = SnapshotStatement::parse(&sql) {
-            return statement?.qualified(names).map(Self::Snapshot);
-        }
         if let Some(statement) = CatalogStatement::parse_alter_view(&sql, names)? {
             return Ok(Self::Catalog(Box::new(statement)));
         }
@@ -129,14 +129,21 @@ impl Statement {
             return Self::parse_in(&format!("SELECT * FROM {rest}"), names);
         }
         let mut parsed = parse_with(&sql, |parser| parser.parse_statements().map_err(unreadable))?;
-        let first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
+        let mut first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
         if !parsed.is_empty() {
             return Err(Error::invalid(format!(
                 "{} statements in one request; send them one by one",
                 parsed.len() + 1
             )));
         }
+        ancho_sql::ast::clauses::resolve_drop(&mut first)?;
         if let Some(statement) = CatalogStatement::of(&first, &sql, names)? {
+            if let DfStatement::Statement(sql) = &first
+                && let Sql::Drop { object_type: ast::ObjectType::Table | ast::ObjectType::Schema, purge: true, .. } =
+                    **sql
+            {
+                return Ok(Self::Snapshot(SnapshotStatement::drop_and_purge(statement)));
+            }
             return Ok(Self::Catalog(Box::new(statement)));
         }
         Self::classify(first, names)
@@ -170,6 +177,7 @@ impl Statement {
         }
         match sql {
             Sql::CreateTable(mut create) => {
+                super::constraints::options::check(&create.columns)?;
                 if let Some(query) = &mut create.query {
                     if create.columns.is_empty() {
                         passes::run_on_result(query);
@@ -430,6 +438,33 @@ mod tests {
             ("explain update t set a = 1", StatementKind::Query),
         ] {
             assert_eq!(Statement::parse(sql).unwrap().kind(), kind, "{sql}");
+        }
+    }
+
+    #[test]
+    fn comments_may_stand_around_every_word() {
+        for sql in [
+            "COPY t TO 'file:///x.csv'",
+            "CREATE SNAPSHOT OF t",
+            "UNPIN SNAPSHOT OF t",
+            "UNDROP TABLE t",
+            "ALTER VIEW v RENAME TO w",
+            "TABLE t",
+            "KILL QUERY 'a'",
+            "DISCARD PENDING WRITES OF t",
+            "CREATE USER ann ROLE read",
+            "DROP API KEY k",
+            "GRANT SELECT ON t TO ann",
+            "SHOW GRANTS FOR ann",
+            "SET TIME ZONE 'UTC'",
+            "CREATE TABLE u ( LIKE t INCLUDING ALL , key TEXT )",
+            "CREATE VIEW v AS SELECT 1",
+            "SELECT * FROM s.t FOR VERSION AS OF 1",
+        ] {
+            let kind = |sql: &str| std::mem::discriminant(&Statement::parse(sql).expect(sql));
+            for comment in ["/**/", "-- it's\n", " /* a /* ; */ ' */ "] {
+                assert_eq!(kind(&format!(" {sql} ; ").replace(' ', comment)), kind(sql), "{sql}");
+            }
         }
     }
 

@@ -1,6 +1,10 @@
 //! Views, schemas, sessions, constraints, and what clients ask of Flight SQL and HTTP.
+mod added_columns;
 mod booleans;
 mod catalog;
+mod clauses;
 mod constraints;
+mod generated_columns;
+mod notices;
 mod sessions;
 mod text_types;

@@ -100,9 +100,11 @@ impl Call {
         }
     }
 
-    /// A response, with the session cookie if the client's is out of date.
+    /// A response with the call's notices, and the session cookie if the client's is out of date.
     pub(super) fn respond<T>(&self, message: T) -> Response<T> {
-        with_cookie(message, self.lease.set_cookie(false))
+        let mut response = with_cookie(message, self.lease.set_cookie(false));
+        self.statements.context().notices.write_to(response.metadata_mut().as_mut());
+        response
     }
 }
 

@@ -57,6 +57,7 @@ impl Call {
             ..FlightInfo::new().with_ordered(true).with_app_metadata(name)
         };
         let state = job.wait(wait).await;
+        self.statements.context().notices.add_all(&job.notices());
         let expiration_time = Some(job.expiration_time().into());
         match state {
             JobState::Running => {

@@ -16,7 +16,7 @@ use crate::{
     statements::Statements,
 };
 
-/// Adds the extension `Arc<Statements>` to the request, and the session cookie to the response.
+/// Adds the extension `Arc<Statements>` to the request, and the notices and the session cookie to the response.
 pub(super) async fn with_context(
     State((statements, sessions)): State<(Statements, Sessions)>,
     mut request: Request,
@@ -25,8 +25,12 @@ pub(super) async fn with_context(
     let (context, lease) =
         RequestContext::of_request(Protocol::Http, request.headers(), request.extensions(), &sessions)?;
     let secure = request.extensions().get::<Connection>().is_some_and(Connection::is_tls);
+    let notices = context.notices.clone();
     request.extensions_mut().insert(Arc::new(statements.for_request(context)));
     let mut response = next.run(request).await;
+    if response.status().is_success() {
+        notices.write_to(response.headers_mut());
+    }
     if let Some(cookie) = lease.set_cookie(secure).and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }

@@ -156,7 +156,11 @@ pub(super) async fn sql(
     .await;
     match result {
         Ok(ScriptResult::Rows(rows)) => Ok(streamed(rows, encoding, meter)?),
-        Ok(ScriptResult::Changed(changed)) => Ok(rows_affected(changed)),
+        Ok(ScriptResult::Changed(changed)) => Ok(match statements.context().notices.all() {
+            notices if notices.is_empty() => rows_affected(changed),
+            // Users of curl see no headers.
+            notices => Json(json!({ "rows_affected": changed, "notices": notices })).into_response(),
+        }),
         Err(error) => {
             meter.fail(error.kind);
             Err(error.into())

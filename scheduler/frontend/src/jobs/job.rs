@@ -10,6 +10,7 @@ use std::{
 use ancho_core::{
     clock::now_ms,
     error::{Error, ErrorKind, Result},
+    notice::Notices,
 };
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use futures::{StreamExt, stream};
@@ -19,6 +20,7 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    request::RequestContext,
     service::StatementKind,
     statements::{EdgeRows, Statements},
 };
@@ -68,6 +70,7 @@ struct Shared {
     id: String,
     query_id: Option<Arc<str>>,
     owner: String,
+    notices: Notices,
     kind: StatementKind,
     timeout: Duration,
     submitted_ms: u64,
@@ -82,11 +85,12 @@ struct Shared {
 }
 
 impl Job {
-    pub(super) fn new(owner: &str, query_id: Option<Arc<str>>, kind: StatementKind, timeout: Duration) -> Self {
+    pub(super) fn new(context: &RequestContext, kind: StatementKind, timeout: Duration) -> Self {
         Self(Arc::new(Shared {
             id: uuid::Uuid::now_v7().to_string(),
-            query_id,
-            owner: owner.to_owned(),
+            query_id: context.query_id.clone(),
+            owner: context.principal.owner().to_owned(),
+            notices: context.notices.clone(),
             kind,
             timeout,
             submitted_ms: now_ms(),
@@ -111,6 +115,10 @@ impl Job {
     #[must_use]
     pub fn query_id(&self) -> &str {
         self.0.query_id.as_deref().unwrap_or(&self.0.id)
+    }
+
+    pub(crate) fn notices(&self) -> Vec<String> {
+        self.0.notices.all()
     }
 
     pub(crate) fn kind(&self) -> StatementKind {

@@ -114,7 +114,7 @@ impl Jobs {
                 "too many background queries ({jobs_per_owner} per user, {jobs} in all); fetch or cancel some first"
             )));
         }
-        let job = Job::new(owner, context.query_id.clone(), kind, self.limits.timeout);
+        let job = Job::new(context, kind, self.limits.timeout);
         table.insert(job.id().to_owned(), job.clone());
         Ok(job)
     }

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ancho_common::{
     error::{Error, Result},
     operators::{self, Switches},
+    sql_text::{Scanner, skip_comments},
 };
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
@@ -46,8 +47,9 @@ impl DisabledRules {
     /// # Errors
     /// `Invalid` if the hint is malformed.
     pub fn of(sql: &str) -> Result<Self> {
-        let comment = sql.trim_start().strip_prefix("/*+").and_then(|rest| rest.split_once("*/"));
-        let Some(list) = comment.and_then(|(hint, _)| hint.trim().strip_prefix("disable_rules")) else {
+        let comments = Scanner::DEFAULT.tokens(&sql[..sql.len() - skip_comments(sql).len()]);
+        let mut hints = comments.filter_map(|comment| comment.text.strip_prefix("/*+")?.strip_suffix("*/"));
+        let Some(list) = hints.find_map(|hint| hint.trim().strip_prefix("disable_rules")) else {
             return Ok(Self::default());
         };
         let names = list.trim_start().strip_prefix('(').and_then(|list| list.strip_suffix(')'));

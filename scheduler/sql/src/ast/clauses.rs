@@ -1,28 +1,38 @@
 //! Clauses that the parser accepts and DataFusion's planner ignores: each is rewritten to what it means, or refused.
 //!
-//! Hints that cannot change an answer (`MATERIALIZED`, `WITH (NOLOCK)`, `DISTRIBUTE BY`) stay ignored.
+//! Those that are harmless, such as hints, get a notice instead. `fields` lists what becomes of every clause.
+mod fields;
+mod statements;
+mod types;
+
 use std::{collections::HashSet, mem, ops::ControlFlow, sync::LazyLock};
 
 use ancho_common::{
     dialect::folded,
     error::{Condition, Error, Result},
     functions::functions,
+    ignored::note,
     partition,
     walk::{Walk, walk_expressions, walk_relations},
 };
 use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{
-        BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
-        GroupByExpr, GroupByWithModifier, JoinOperator, ObjectName, PipeOperator, Query, Select, SelectFlavor,
-        SelectItem, SetExpr, TableAlias, TableFactor, VisitorMut, WildcardAdditionalOptions,
+        BinaryOperator, Cte, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+        FunctionArguments, GroupByExpr, GroupByWithModifier, JoinOperator, ObjectName, PipeOperator, Query, Select,
+        SelectFlavor, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, TypedString, VisitorMut,
+        WildcardAdditionalOptions,
     },
 };
 
+#[doc(hidden)]
+pub use self::statements::resolve_drop;
 use super::{file_calls, sampling};
 use crate::parse::parse_query;
 
-/// Rewrites or refuses such clauses. Doing so twice changes nothing more.
+const OPTIMIZER_HINT: &str = "an optimizer hint inside a statement";
+
+/// Rewrites or refuses such clauses. Doing so twice to a query changes nothing more.
 ///
 /// # Errors
 /// `Unsupported` names the clause; `Invalid` for a clause of aggregates on another function.
@@ -40,6 +50,10 @@ pub(super) fn flow(result: Result<()>) -> ControlFlow<Error> {
 impl VisitorMut for Resolve {
     type Break = Error;
 
+    fn pre_visit_statement(&mut self, statement: &mut Statement) -> ControlFlow<Error> {
+        flow(statements::of_statement(statement))
+    }
+
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         flow(of_query(query))
     }
@@ -56,6 +70,10 @@ impl VisitorMut for Resolve {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
         flow(match expr {
             Expr::Function(call) => of_call(call),
+            Expr::Cast { data_type, .. } | Expr::TypedString(TypedString { data_type, .. }) => {
+                types::note_modifiers(data_type);
+                Ok(())
+            }
             Expr::Trim { trim_characters: Some(characters), .. } => {
                 refuse(&[(characters.len() > 1, "TRIM with more than two arguments")])
             }
@@ -72,6 +90,11 @@ fn refuse(clauses: &[(bool, &str)]) -> Result<()> {
     }
 }
 
+/// Gives a notice for each clause that is present.
+fn ignore(clauses: &[(bool, &str)]) {
+    clauses.iter().filter(|(present, _)| *present).for_each(|(_, clause)| note(clause));
+}
+
 fn of_query(query: &mut Query) -> Result<()> {
     let is_ordered = |operator: &PipeOperator| {
         let PipeOperator::Aggregate { full_table_exprs, group_by_expr } = operator else { return false };
@@ -86,7 +109,14 @@ fn of_query(query: &mut Query) -> Result<()> {
     let Some(with) = &mut query.with else { return Ok(()) };
     for cte in &mut with.cte_tables {
         of_alias(Some(&cte.alias))?;
-        refuse(&[(cte.from.is_some(), "FROM after a common table expression")])?;
+        let writes = matches!(
+            cte.query.body.as_ref(),
+            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
+        );
+        refuse(&[
+            (cte.from.is_some(), "FROM after a common table expression"),
+            (writes, "a WITH query that changes rows"),
+        ])?;
         if with.recursive {
             of_recursive(cte)?;
         }
@@ -126,7 +156,13 @@ fn of_select(select: &mut Select) -> Result<()> {
         (counts_outer_rows(select), "count(table.*) over an outer join (count one of its columns)"),
         (select.exclude.is_some(), "EXCLUDE after the select list"),
         (select.value_table_mode.is_some(), "SELECT AS STRUCT or AS VALUE"),
+        (select.select_modifiers.is_some(), "a MySQL modifier of SELECT"),
     ])?;
+    ignore(&[
+        (!select.optimizer_hints.is_empty(), OPTIMIZER_HINT),
+        (!select.distribute_by.is_empty(), "DISTRIBUTE BY"),
+    ]);
+    select.from.iter().for_each(of_joins);
     if select.flavor == SelectFlavor::FromFirstNoSelect {
         select.flavor = SelectFlavor::Standard;
         select.projection = vec![SelectItem::Wildcard(WildcardAdditionalOptions::default())];
@@ -172,9 +208,24 @@ fn of_groups(group_by: &mut GroupByExpr) -> Result<()> {
     Ok(())
 }
 
+fn of_joins(from: &TableWithJoins) {
+    ignore(&[(from.joins.iter().any(|join| join.global), "GLOBAL before JOIN")]);
+}
+
 fn of_table(table: &TableFactor) -> Result<()> {
     match table {
-        TableFactor::Table { alias, args, version, with_ordinality, partitions, json_path, .. } => {
+        TableFactor::Table {
+            alias,
+            args,
+            version,
+            with_ordinality,
+            partitions,
+            json_path,
+            with_hints,
+            index_hints,
+            ..
+        } => {
+            ignore(&[(!with_hints.is_empty() || !index_hints.is_empty(), "a table hint")]);
             refuse(&[
                 (*with_ordinality, "WITH ORDINALITY"),
                 (!partitions.is_empty(), "PARTITION after a table (write a WHERE condition)"),
@@ -189,9 +240,11 @@ fn of_table(table: &TableFactor) -> Result<()> {
             refuse(&[(*with_ordinality, "WITH ORDINALITY"), (is_named, "a named argument of a table function")])?;
             of_alias(alias.as_ref())
         }
-        TableFactor::Derived { alias, .. }
-        | TableFactor::NestedJoin { alias, .. }
-        | TableFactor::UNNEST { alias, .. } => of_alias(alias.as_ref()),
+        TableFactor::NestedJoin { table_with_joins, alias } => {
+            of_joins(table_with_joins);
+            of_alias(alias.as_ref())
+        }
+        TableFactor::Derived { alias, .. } | TableFactor::UNNEST { alias, .. } => of_alias(alias.as_ref()),
         _ => Ok(()),
     }
 }
@@ -211,7 +264,8 @@ fn names<'a>(name: &'a str, aliases: &'a [String]) -> impl Iterator<Item = Strin
 /// The planner looks a name up among these first.
 static SCALAR_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
     let all = [SessionStateDefaults::default_scalar_functions(), functions(), partition::functions::all()].concat();
-    all.iter().flat_map(|function| names(function.name(), function.aliases())).chain(["unnest".to_owned()]).collect()
+    let unnests = ["unnest", "unnest_outer"].map(str::to_owned);
+    all.iter().flat_map(|function| names(function.name(), function.aliases())).chain(unnests).collect()
 });
 
 /// With `OVER`, these are not aggregates.
@@ -220,12 +274,50 @@ static WINDOW_FUNCTIONS: LazyLock<HashSet<String>> = LazyLock::new(|| {
     all.iter().flat_map(|function| names(function.name(), function.aliases())).collect()
 });
 
+/// The functions that `IGNORE NULLS` and `RESPECT NULLS` apply to.
+const TREAT_NULLS: [&str; 7] = ["lag", "lead", "first_value", "last_value", "nth_value", "array_agg", "any_value"];
+
+/// With an `ORDER BY` among their arguments, the planner aggregates its key in place of the first argument.
+const PERCENTILES: [&str; 4] =
+    ["percentile_cont", "quantile_cont", "approx_percentile_cont", "approx_percentile_cont_with_weight"];
+
+fn is_same(a: &Expr, b: &Expr) -> bool {
+    match (a, b) {
+        (Expr::Identifier(a), Expr::Identifier(b)) => folded(a) == folded(b),
+        (Expr::Identifier(name), Expr::CompoundIdentifier(parts))
+        | (Expr::CompoundIdentifier(parts), Expr::Identifier(name)) => parts.last().map(folded) == Some(folded(name)),
+        _ => a.to_string().eq_ignore_ascii_case(&b.to_string()),
+    }
+}
+
+fn of_arguments(call: &Function, name: &str) -> Result<()> {
+    let FunctionArguments::List(list) = &call.args else { return Ok(()) };
+    let mut treats_nulls = call.null_treatment.is_some();
+    for clause in &list.clauses {
+        match (clause, list.args.as_slice()) {
+            (FunctionArgumentClause::IgnoreOrRespectNulls(_), _) => treats_nulls = true,
+            (FunctionArgumentClause::OrderBy(keys), [FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), _, ..])
+                if PERCENTILES.contains(&name) =>
+            {
+                let differs = keys.iter().any(|key| !is_same(&key.expr, value));
+                refuse(&[(differs, "a percentile of one expression in the order of another")])?;
+            }
+            _ => {}
+        }
+    }
+    if treats_nulls && call.over.is_some() && !TREAT_NULLS.contains(&name) {
+        note(format!("IGNORE NULLS or RESPECT NULLS of {name}"));
+    }
+    Ok(())
+}
+
 fn of_call(call: &Function) -> Result<()> {
     refuse(&[
         (call.parameters != FunctionArguments::None, "a call with two lists of arguments"),
         (matches!(call.args, FunctionArguments::Subquery(_)), "a query as the list of arguments"),
     ])?;
     let Some(name) = call.name.0.last().and_then(|part| part.as_ident()).map(folded) else { return Ok(()) };
+    of_arguments(call, &name)?;
     let (is_distinct, inner_clause) = match &call.args {
         FunctionArguments::List(list) => {
             (list.duplicate_treatment == Some(DuplicateTreatment::Distinct), !list.clauses.is_empty())

@@ -1,4 +1,6 @@
 //! Rewrites of syntax trees into forms that DataFusion plans correctly.
+#[doc(hidden)]
+pub mod array_strings;
 pub mod booleans;
 pub mod calls;
 pub mod case_in_values;
@@ -19,3 +21,4 @@ pub mod row_values;
 pub mod sampling;
 pub(crate) mod shorthands;
 pub mod time_forms;
+pub(crate) mod wildcards;

@@ -1,6 +1,10 @@
 //! Text to syntax trees.
 pub mod as_of;
+mod column_names;
+mod definitions;
 pub(crate) mod frame_exclusion;
+#[doc(hidden)]
+pub mod identity;
 pub mod positions;
 pub mod precedence;
 #[cfg(test)]
@@ -9,6 +13,7 @@ mod tests;
 use ancho_common::{
     dialect::tokens,
     error::{Error, Result},
+    sql_text::skip_comments,
     walk::Shared,
 };
 use datafusion::{
@@ -39,11 +44,11 @@ pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
     }
 }
 
-/// What follows a word that the text begins with.
+/// What follows a word that the text begins with, comments aside.
 pub fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
-    let sql = sql.trim_start();
-    let (first, rest) = sql.split_at_checked(word.len())?;
-    (first.eq_ignore_ascii_case(word) && rest.starts_with(char::is_whitespace)).then_some(rest)
+    let (first, rest) = skip_comments(sql).split_at_checked(word.len())?;
+    let is_whole = !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
+    (first.eq_ignore_ascii_case(word) && is_whole).then_some(rest)
 }
 
 /// Runs `parse` on a parser for the text, with the limits on nesting and backtracking.
@@ -53,10 +58,12 @@ pub fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
 pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
     limits::with_dialect(sql.len(), |dialect| {
         parse(
-            &mut DFParserBuilder::new(frame_exclusion::moved(tokens(dialect, sql)?))
-                .with_dialect(dialect)
-                .with_recursion_limit(RECURSION_LIMIT)
-                .build()?,
+            &mut DFParserBuilder::new(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens(
+                dialect, sql,
+            )?)?)))
+            .with_dialect(dialect)
+            .with_recursion_limit(RECURSION_LIMIT)
+            .build()?,
         )
     })
 }

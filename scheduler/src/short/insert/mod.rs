@@ -92,6 +92,7 @@ impl Inserts {
         if !known.basis.holds_on(&state) || !QueryEngine::permits(context, &template.needs, &state) {
             return None;
         }
+        context.notices.add_all(&known.basis.notices);
         let parameters = Arc::new(Schema::new(template.rows.parameters.fields().get(..shape.placeholders)?.to_vec()));
         Some(Ok(PreparedStatement { schema: Arc::new(Schema::empty()), parameters, kind: StatementKind::Update }))
     }
@@ -123,6 +124,7 @@ impl Inserts {
             Some(known) => known,
             None => Box::pin(self.learn(runner, context, shape, &state)).await?,
         };
+        context.notices.add_all(&known.basis.notices);
         let template = known.template.as_ref()?;
         if !QueryEngine::permits(context, &template.needs, &state)
             || parameters.is_some_and(|row| !template.rows.takes(row))
@@ -167,7 +169,8 @@ impl Inserts {
 
 async fn planned(engine: &QueryEngine, sql: &str, state: &Arc<ClusterState>) -> Result<Option<Known>> {
     let known = |named, template: Option<Template>| {
-        Basis::of(state, engine.scope(), named).map(|basis| Known { basis, template: template.map(Arc::new) })
+        let basis = Basis::of(state, engine.scope(), named)?.with_notices(engine.request.notices.all());
+        Some(Known { basis, template: template.map(Arc::new) })
     };
     let statement = engine.parse(sql, state)?;
     let Statement::Insert(insert) = &statement else { return Ok(known(Vec::new(), None)) };
@@ -178,7 +181,7 @@ async fn planned(engine: &QueryEngine, sql: &str, state: &Arc<ClusterState>) -> 
     let attempt = engine.attempt(state, PlanOptions::default())?;
     let write = Box::pin(plan_apart(&attempt, state, insert, None)).await?.plain;
     let needs = QueryEngine::needs_of(&statement, state)?;
-    let has_constraints = !write.table.constraints()?.named.is_empty();
+    let has_constraints = write.table.generates() || !write.table.constraints()?.named.is_empty();
     let rows = if replaces_unique_values(&write.table)? { None } else { RowTemplate::of(attempt.session(), &write) };
     Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))
 }

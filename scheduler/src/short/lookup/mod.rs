@@ -111,7 +111,10 @@ impl Lookups {
         }
         let state = node.linearizable().await?;
         let known = match known.filter(|known| known.basis.holds_on(&state)) {
-            Some(known) => known,
+            Some(known) => {
+                context.notices.add_all(&known.basis.notices);
+                known
+            }
             None => {
                 let Some(made) = Box::pin(template::make(runner, context, shape, &state)).await else {
                     return Ok(None);

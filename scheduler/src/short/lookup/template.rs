@@ -124,7 +124,7 @@ async fn examine(
     if !QueryEngine::permits(&engine.request, &needs, state) {
         return None;
     }
-    let basis = Basis::of(state, engine.scope(), named)?;
+    let basis = Basis::of(state, engine.scope(), named)?.with_notices(engine.request.notices.all());
     let table = match basis.tables(state)[..] {
         [] => None,
         [table] if kind == Kind::Lookup && has_keys(table) => Some(table),

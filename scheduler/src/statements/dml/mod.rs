@@ -3,9 +3,11 @@
 //! Each becomes a query over the target and whatever else it reads, whose rows name the stored rows that go and hold the
 //! rows that take their place. So conditions, subqueries and joins mean what they mean in a query; and the write reads
 //! the same commits in all that it reads.
+mod generated;
 pub mod insert;
 mod merge;
 mod merge_keys;
+mod merge_scope;
 mod returning;
 pub(crate) mod run;
 mod target;
@@ -33,8 +35,8 @@ use datafusion::{
         Expr, LogicalPlan, Projection,
         sqlparser::ast::{
             Assignment, AssignmentTarget, Delete, Distinct, Expr as SqlExpr, FromTable, Merge, ObjectName,
-            OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate, Update,
-            UpdateTableFromKind, Value, With,
+            OutputClause, Query, Select, SelectItem, SetExpr, Statement as Sql, TableWithJoins, Truncate,
+            TruncateIdentityOption, Update, UpdateTableFromKind, Value, With,
         },
     },
 };
@@ -51,6 +53,7 @@ pub struct Change {
     form: Form,
     /// Tables that a leading `WITH` defines.
     with: Option<With>,
+    restarts_identity: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -96,7 +99,14 @@ impl Change {
             Sql::Truncate(truncate) => Form::Truncate(truncated(truncate)?),
             _ => return Ok(None),
         };
-        Ok(Some(Self { form, with }))
+        let restarts_identity =
+            matches!(statement, Sql::Truncate(Truncate { identity: Some(TruncateIdentityOption::Restart), .. }));
+        Ok(Some(Self { form, with, restarts_identity }))
+    }
+
+    /// Whether it is `TRUNCATE … RESTART IDENTITY`.
+    pub(crate) fn restarts_identity(&self) -> bool {
+        self.restarts_identity
     }
 
     /// The table whose rows change.
@@ -222,7 +232,6 @@ fn truncated(truncate: &Truncate) -> Result<ObjectName> {
         "TRUNCATE",
         &[
             (truncate.partitions.is_some(), "PARTITION"),
-            (truncate.identity.is_some(), "IDENTITY"),
             (truncate.cascade.is_some(), "CASCADE or RESTRICT"),
             (truncate.on_cluster.is_some(), "ON CLUSTER"),
             (truncate.if_exists, "IF EXISTS"),
@@ -323,6 +332,7 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
             table.name
         )));
     }
+    generated::check_value(&table.generation()?, table.schema.0.field(index).name(), Some(value), None)?;
     let value = if defaults::is_keyword(value) { defaults::of_column(table, index)? } else { value.clone() };
     match values[index].replace(value) {
         None => Ok(()),

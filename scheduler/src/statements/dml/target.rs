@@ -9,7 +9,9 @@ use ancho_common::{
 use ancho_control::state::{Table, TableName};
 use ancho_planner::catalog::{CATALOG, object_name, rows_schema};
 use ancho_sql::parse::parse_query;
-use datafusion::logical_expr::sqlparser::ast::{Expr as SqlExpr, Ident, Query, SelectItem, TableAlias, TableFactor};
+use datafusion::logical_expr::sqlparser::ast::{
+    Expr as SqlExpr, Ident, Query, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, TableAlias, TableFactor,
+};
 
 use super::{folded, quoted};
 
@@ -81,6 +83,15 @@ impl<'a> Target<'a> {
     /// The target is called by its alias in the query: `public.t.a` becomes `t.a`.
     pub(super) fn unqualify(&self, query: &mut Query) {
         let own = [CATALOG.to_owned(), self.table.name.schema.clone(), self.table.name.table.clone()];
+        if let SetExpr::Select(select) = query.body.as_mut() {
+            for item in &mut select.projection {
+                if let SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) = item
+                    && own.ends_with(&name.0.iter().filter_map(|part| part.as_ident()).map(folded).collect::<Vec<_>>())
+                {
+                    name.0 = name.0.pop().into_iter().collect();
+                }
+            }
+        }
         let _: ControlFlow<()> = walk_expressions_mut(query, |expr| {
             if let SqlExpr::CompoundIdentifier(parts) = expr
                 && parts.len() > 2

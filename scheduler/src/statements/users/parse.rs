@@ -5,6 +5,7 @@ use ancho_common::{
     identity::{Role, Secret},
 };
 use ancho_control::state::Update;
+use ancho_sql::parse::after_word;
 use arrow::compute::kernels::cast_utils::string_to_datetime;
 use datafusion::logical_expr::sqlparser::{
     dialect::GenericDialect,
@@ -35,11 +36,10 @@ const FORMS: [(&[&str], &str, fn(&mut Words) -> Parsed<UserStatement>); 5] = [
 impl UserStatement {
     /// Parses one; `None` for any other statement.
     pub fn parse(sql: &str) -> Option<Result<Self>> {
-        let explained = after_keyword(sql, "EXPLAIN").map(|rest| {
-            ["ANALYZE", "VERBOSE"].iter().fold(rest, |rest, word| after_keyword(rest, word).unwrap_or(rest))
-        });
+        let explained = after_word(sql, "EXPLAIN")
+            .map(|rest| ["ANALYZE", "VERBOSE"].iter().fold(rest, |rest, word| after_word(rest, word).unwrap_or(rest)));
         FORMS.iter().find_map(|(keywords, syntax, parse)| {
-            let rest = keywords.iter().try_fold(explained.unwrap_or(sql), |rest, word| after_keyword(rest, word))?;
+            let rest = keywords.iter().try_fold(explained.unwrap_or(sql), |rest, word| after_word(rest, word))?;
             let name = keywords.join(" ");
             if explained.is_some() {
                 return Some(Err(Error::unsupported(format!("EXPLAIN {name} is not supported"))));
@@ -51,21 +51,6 @@ impl UserStatement {
             Some(parsed.map_err(|what| Error::invalid(format!("syntax error, expected {what}; write {name} {syntax}"))))
         })
     }
-}
-
-/// What follows a keyword at the start of the text. It is cheap, since every statement comes through here.
-fn after_keyword<'a>(mut sql: &'a str, keyword: &str) -> Option<&'a str> {
-    loop {
-        sql = sql.trim_start();
-        sql = match sql.get(..2) {
-            Some("--") => sql.split_once('\n')?.1,
-            Some("/*") => sql[2..].split_once("*/")?.1,
-            _ => break,
-        };
-    }
-    let (first, rest) = sql.split_at_checked(keyword.len())?;
-    let is_whole = !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    (first.eq_ignore_ascii_case(keyword) && is_whole).then_some(rest)
 }
 
 /// The remaining tokens, last first.

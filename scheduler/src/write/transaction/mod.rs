@@ -15,9 +15,13 @@
 //!
 //! * [`own`] – what a transaction has staged
 //! * [`open`] – the transactions of a scheduler
+//! * [`retries`] – a slow transaction that has lost reserves its tables when it comes again
 //! * [`stream`] – the transactions that apply change streams
+//! * `applied` – the DDL that a rollback does not undo
+mod applied;
 mod open;
 mod own;
+mod retries;
 mod stream;
 
 use ancho_common::error::{Error, ErrorKind};

@@ -78,19 +78,20 @@ export async function records(sql, parameters) {
 }
 
 /**
- * Runs a user's statement: `{rows_affected}` or `{columns, rows, truncated}`.
+ * Runs a user's statement: `{rows_affected}` or `{columns, rows, truncated}`, each with `notices`.
  * The result is streamed, and closing the stream ends the query, so a table of any size shows its first rows at once.
  */
 export async function execute(sql, id, signal) {
   const explain = async (error) =>
     Promise.reject(error instanceof ApiError && error.code !== "network" ? error : await cause(id));
   const response = await send("POST", "v1/sql", { body: { sql }, headers: sqlHeaders(id), signal }).catch(explain);
+  const notices = (response.headers.get("x-ancho-notice")?.split(",") ?? []).map((one) => decodeURIComponent(one.trim()));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
   let lines = 0;
   while (lines <= MAX_ROWS && text.length <= MAX_CHARACTERS) {
     const { value, done } = await reader.read().catch(explain);
-    if (done) return bounded(JSON.parse(text), false);
+    if (done) return { ...bounded(JSON.parse(text), false), notices };
     text += value;
     lines += value.split("\n").length - 1;
   }
@@ -98,7 +99,7 @@ export async function execute(sql, id, signal) {
   // Typed JSON has a comma and a line break between rows, and nowhere else.
   const end = text.lastIndexOf(",\n");
   if (end < 0) throw new ApiError({ code: "exhausted", message: "The first row is too large for the console." });
-  return bounded(JSON.parse(`${text.slice(0, end)}]}`), true);
+  return { ...bounded(JSON.parse(`${text.slice(0, end)}]}`), true), notices };
 }
 
 function bounded(result, isCut) {

@@ -90,12 +90,13 @@ export function createEditor() {
     fill(status, progress(record?.progress, "Progress"), h("span", {}, `${state} · ${elapsed(statement)}${percent}`));
   }
 
-  function showResult(statement, { columns, rows, truncated, rows_affected }) {
+  function showResult(statement, { columns, rows, truncated, rows_affected, notices }) {
     const size = !rows ? "Done" : truncated ? `First ${plural(rows.length, "row")}` : plural(rows.length, "row");
     fill(status, h("span", { role: "status" }, `${size} · ${elapsed(statement)}`), queryLink(statement.id, "Stages"));
-    if (!rows) return fill(output, notice(`Done. ${plural(rows_affected, "row")} affected.`, "good"));
+    const told = notices.map((text) => notice(`Notice: ${text}`));
+    if (!rows) return fill(output, notice(`Done. ${plural(rows_affected, "row")} affected.`, "good"), told);
     const hint = `The console shows at most ${count(api.MAX_ROWS)} rows and 16 MiB. For all rows, use the shell or COPY … TO.`;
-    fill(output, truncated && notice(hint), resultGrid(columns, rows));
+    fill(output, told, truncated && notice(hint), resultGrid(columns, rows));
   }
 
   function showHistory() {

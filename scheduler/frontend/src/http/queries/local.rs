@@ -38,6 +38,8 @@ pub(super) struct Status {
     total_rows: Option<usize>,
     pub(super) rows_affected: Option<i64>,
     pub(super) error: Option<ErrorBody>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    notices: Vec<String>,
 }
 
 impl Status {
@@ -76,6 +78,7 @@ impl Status {
             total_rows,
             rows_affected,
             error: error.map(ErrorBody::from),
+            notices: job.notices(),
         }
     }
 }

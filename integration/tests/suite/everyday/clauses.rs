@@ -1,0 +1,116 @@
+//! Clauses and names have the meaning that they have in PostgreSQL or DuckDB, or are refused.
+use ancho_common::error::ErrorKind;
+use ancho_integration::{cluster::in_process::ClusterBuilder, run, turns};
+use anyhow::ensure;
+
+use super::text_types::check;
+
+type Steps = &'static [(&'static str, Result<&'static str, &'static str>)];
+
+const KEYWORDS_AS_COLUMNS: Steps = &[
+    ("CREATE TABLE kv (key VARCHAR(20), value TEXT, index BIGINT, spatial DECIMAL(3, 1), PRIMARY KEY (key))", Ok("")),
+    ("ALTER TABLE kv ADD fulltext TEXT", Ok("")),
+    ("ALTER TABLE kv ADD projection INT", Ok("")),
+    ("CREATE INDEX ix_kv_index ON kv (index)", Ok("")),
+    ("INSERT INTO kv (key, value, index, spatial, fulltext) VALUES ('a', 'b', 1, 2.5, 'c')", Ok("")),
+    ("UPDATE kv SET index = index + 1 WHERE key = 'a'", Ok("")),
+    ("SELECT key, value, index, spatial, fulltext FROM kv", Ok("a,b,2,2.5,c")),
+    ("ALTER TABLE kv DROP projection", Ok("")),
+    ("CREATE TABLE like_kv (LIKE kv, partition INT)", Ok("")),
+    ("CREATE TABLE words (top INT, sort INT, cluster INT, view INT, interval INT, exclude INT)", Ok("")),
+    ("INSERT INTO words (top, sort, cluster, view, interval, exclude) VALUES (1, 2, 3, 4, 5, 6)", Ok("")),
+    ("SELECT top, sort + 1, cluster, view, interval, exclude FROM words WHERE interval > 1", Ok("1,3,3,4,5,6")),
+    ("SELECT TOP 1 max(interval), INTERVAL '1' DAY > INTERVAL '1' HOUR, FROM words", Ok("5,true")),
+];
+
+const WILDCARDS: Steps = &[
+    ("CREATE SCHEMA s", Ok("")),
+    ("CREATE TABLE t (id INT, n INT)", Ok("")),
+    ("CREATE TABLE s.t (id INT, n INT)", Ok("")),
+    ("INSERT INTO t VALUES (1, 10)", Ok("")),
+    ("INSERT INTO s.t SELECT t.* FROM public.t UNION ALL SELECT 2, 20", Ok("")),
+    ("SELECT public.t.* FROM t", Ok("1,10")),
+    ("SELECT T.* FROM s.t ORDER BY id DESC", Ok("2,20,1,10")),
+    ("SELECT count(t.*) FROM ancho.s.t", Ok("2")),
+    ("SELECT t.* FROM s.t JOIN public.t AS u USING (id)", Ok("1,10")),
+    ("SELECT q.n FROM (SELECT t.* FROM s.t) q JOIN t USING (id)", Ok("10")),
+    ("SELECT t.* EXCLUDE (n) FROM public.t", Ok("1")),
+    ("SELECT t.* FROM public.t, s.t", Err("ambiguous")),
+    ("SELECT s.t.* FROM t", Err("qualifier")),
+    ("SET search_path = s", Ok("")),
+    ("CREATE VIEW v AS SELECT t.* FROM t WHERE id = 2", Ok("")),
+    ("SELECT v.* FROM v", Ok("2,20")),
+    ("RESET search_path", Ok("")),
+    ("SELECT * REPLACE (n + 1 AS N) FROM t", Ok("1,11")),
+    ("SELECT * REPLACE (2 AS Big) FROM (SELECT 1 AS \"Big\") q", Ok("2")),
+    ("SELECT * REPLACE (n + 1 AS m) FROM t", Err("column m of REPLACE")),
+];
+
+const MERGE_SCOPES: Steps = &[
+    ("CREATE TABLE m (id INT, n INT, list INT[])", Ok("")),
+    (
+        "MERGE INTO m USING (SELECT 1 AS id) s ON m.id = s.id WHEN NOT MATCHED THEN INSERT (id, n) VALUES (id, 5)",
+        Ok(""),
+    ),
+    (
+        "MERGE INTO m USING (VALUES (2, 20, ARRAY[1]), (3, 30, ARRAY[1])) s (id, n, list) ON m.id = s.id \
+         WHEN NOT MATCHED AND n < 30 THEN INSERT (id, n) VALUES (id, n + list[1] + s.list[1] + (SELECT max(n) FROM t)) \
+         WHEN NOT MATCHED BY SOURCE AND id = 1 THEN UPDATE SET n = n + 1",
+        Ok(""),
+    ),
+    ("SELECT id, n FROM m ORDER BY id", Ok("1,6,2,32")),
+    ("MERGE INTO m USING t ON false WHEN NOT MATCHED THEN INSERT (id) VALUES (m.id)", Err("no row there")),
+    ("MERGE INTO m USING t ON false WHEN NOT MATCHED THEN INSERT (list) VALUES (list)", Err("t.list")),
+    ("MERGE INTO m USING t ON false WHEN NOT MATCHED BY SOURCE THEN UPDATE SET n = t.n", Err("no row there")),
+    ("MERGE INTO m USING t ON m.id = t.id WHEN MATCHED THEN UPDATE SET n = n", Err("mbiguous")),
+];
+
+/// `t` has the row (1, 10).
+const REFUSED: &[(&str, ErrorKind)] = &[
+    ("DROP TEMPORARY TABLE t", ErrorKind::NotFound),
+    ("DROP TEMPORARY TABLE t CASCADE", ErrorKind::NotFound),
+    ("DROP TEMPORARY TABLE public.t", ErrorKind::Unsupported),
+    ("DROP TABLE t ON other", ErrorKind::Unsupported),
+    ("DELETE FROM t (2)", ErrorKind::Unsupported),
+    ("WITH gone AS (DELETE FROM m RETURNING *) DELETE FROM t", ErrorKind::Unsupported),
+    ("UPDATE t SET m.n = 0 FROM m", ErrorKind::Unsupported),
+    ("MERGE INTO t USING m ON m.id = t.id WHEN MATCHED THEN UPDATE SET m.n = 0", ErrorKind::Unsupported),
+    ("CREATE TEMP SCHEMA x", ErrorKind::Unsupported),
+    ("CREATE TABLE x (a INT PRIMARY KEY, b INT PRIMARY KEY)", ErrorKind::Invalid),
+    ("CREATE TABLE x (a INT, KEY by_a (a))", ErrorKind::Invalid),
+    ("CREATE TABLE x (a INT, PRIMARY KEY (a) NOT ENFORCED)", ErrorKind::Unsupported),
+    ("CREATE TABLE x (a INT, PRIMARY KEY (a) DEFERRABLE INITIALLY DEFERRED)", ErrorKind::Unsupported),
+    ("CREATE TABLE x (a INT) WITH (replicas = 2) OPTIONS (indexes = 'a')", ErrorKind::Unsupported),
+    ("CREATE TABLE x AS SELECT quantile_cont(n, 0.5 ORDER BY id) FROM t", ErrorKind::Unsupported),
+];
+
+const KEPT: Steps = &[
+    ("DROP TEMPORARY TABLE IF EXISTS t", Ok("")),
+    ("CREATE TEMP TABLE t (a INT)", Ok("")),
+    ("DROP TEMPORARY TABLE t", Ok("")),
+    ("UPDATE t AS x SET x.n = n + 1", Ok("")),
+    ("SELECT * FROM t", Ok("1,11")),
+    ("CREATE TABLE options (a INT PRIMARY KEY, PRIMARY KEY (a)) WITH (replicas = 1)", Ok("")),
+];
+
+#[test]
+fn clauses_have_their_effect_or_are_refused() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let cluster = ClusterBuilder::default().executors(1).start().await?;
+        let client = cluster.client()?;
+        check(&client, &[KEYWORDS_AS_COLUMNS, WILDCARDS, MERGE_SCOPES].concat()).await?;
+        for (sql, kind) in REFUSED {
+            let outcome = client.update(sql).await;
+            ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == *kind), "{sql}: {outcome:?}");
+        }
+        check(&client, KEPT).await?;
+        ensure!(client.query("DELETE FROM s.t WHERE id = 2 RETURNING s.t.*").await?.rows() == 1);
+        ensure!(client.query("SHOW FUNCTIONS LIKE 'it''s'").await?.rows() == 0);
+        // The query of `COPY` is read like any other.
+        let query = "SELECT * FROM t WHERE id IS DISTINCT FROM 2 AND n < 1_000";
+        let file = cluster.dir().join("t.csv");
+        ensure!(client.update(&format!("-- export\nCOPY/**/({query}) TO '{}'", file.display())).await? == 1);
+        cluster.stop().await
+    });
+}
