@@ -46,7 +46,7 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
         let (old, next) = (binary()?, next_binary()?);
         let mut cluster = ProcessBuilder::default().executors(2).start().await?;
         let client = cluster.client(0)?;
-        ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": 2, "to": 2}));
+        ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": 3, "to": 3}));
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(4, k))").await?;
         client.update("INSERT INTO t SELECT value FROM generate_series(1, 100)").await?;
 
@@ -59,11 +59,11 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
         cluster.wait_executors_ready().await?;
         let client = cluster.client(0)?;
         let status = act(&client, "ancho.upgrade_status").await?;
-        let behind = status["nodes"].as_array().into_iter().flatten().find(|node| node["max"] == 2);
+        let behind = status["nodes"].as_array().into_iter().flatten().find(|node| node["max"] == 3);
         let behind = behind.and_then(|node| node["id"].as_str()).with_context(|| status.to_string())?;
         ensure!(status["can_finalize_to"].is_null(), "{status}");
         let blocked = act(&client, "ancho.upgrade_finalize").await.err().context("it was finalized")?.to_string();
-        ensure!(blocked.contains(behind) && blocked.contains("versions 1 to 2"), "{blocked}");
+        ensure!(blocked.contains(behind) && blocked.contains("versions 1 to 3"), "{blocked}");
 
         cluster.stop_executor(1).await?;
         wait_up(&client, 1).await?;
@@ -77,9 +77,9 @@ fn an_old_binary_blocks_finalizing_and_is_refused_afterwards() {
         wait_up(&client, 2).await?;
         cluster.stop_executor(1).await?;
         wait_up(&client, 1).await?;
-        ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": 2, "to": 3}));
+        ensure!(act(&client, "ancho.upgrade_finalize").await? == json!({"from": 3, "to": 4}));
         cluster.set_executor_binary(1, &old);
-        let refusal = "supports cluster versions 1 to 2, but the cluster is at version 3";
+        let refusal = "supports cluster versions 1 to 3, but the cluster is at version 4";
         cluster.start_executor(1)?;
         wait_logged(&cluster, "executor-2", refusal).await?;
         let deadline = tokio::time::Instant::now() + LIMIT;
