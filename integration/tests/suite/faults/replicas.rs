@@ -48,7 +48,8 @@ fn a_promise_of_two_copies_is_kept_or_the_write_is_refused() {
         let _turn = turns::shared().await?;
         // A copy that the scrub repairs is not replaced, and keeps its old versions.
         let builder = cluster_of(2).executor_flags("--no-scrub");
-        let mut cluster = builder.partition_wait(Duration::from_secs(3)).start().await?;
+        // One query may find the two corrupt copies one after the other, and needs a third attempt then.
+        let mut cluster = builder.partition_wait(Duration::from_secs(10)).start().await?;
         let client = cluster.client(0)?;
         let sum = async || anyhow::Ok(single_integer(&client.query("SELECT sum(k) FROM t").await?)?);
         client.update("CREATE TABLE t (k BIGINT) PARTITION BY (bucket(2, k))").await?;
