@@ -142,7 +142,7 @@ macro_rules! table_options {
 }
 
 table_options! {
-    /// executors that hold each partition
+    /// executors that hold each partition; the schedulers' `--default-replicas` changes the default
     replicas: usize = 1;
     REPLICAS, General, Allowed, Custom("1 to 9", durability::parse_replicas);
 

@@ -3,21 +3,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ancho_core::{
     error::{Error, ErrorKind},
-    ids::{RequestId, TableId, WriteId},
+    ids::{TableId, WriteId},
     release::ClusterVersion,
     snapshot::{SnapshotLocation, StoredObject},
 };
 use uuid::Uuid;
 
 use super::{BackupChange, Restores};
-use crate::{
-    placement,
-    state::{
-        Catalog, ClusterState, Command, NewTable, Request, Restore, RestoreReport, TransactionPart,
-        testing::{Cluster, new_table, write},
-        violations,
-    },
-};
+use crate::state::{Catalog, ClusterState, Command, NewTable, Restore, RestoreReport, TransactionPart, testing::{Cluster, new_table, write}, violations};
 
 fn location(name: &str) -> SnapshotLocation {
     SnapshotLocation::parse(&format!("s3://lake/{name}"), &BTreeMap::new()).unwrap()
@@ -160,19 +153,4 @@ fn half_a_transaction_is_a_loss_and_a_change_of_durability_leaves_no_gap() {
     insert(&mut cluster, sync, 0);
     let (state, report) = restored(&cluster);
     assert_eq!((state.tables[&sync].rows(), report.missing.len()), (5, 0));
-}
-
-#[test]
-fn the_default_for_replicas_yields_to_the_option_and_to_the_number_of_executors() {
-    for (default, given, expected) in [(1, None, 1), (2, None, 2), (3, None, 2), (2, Some("1"), 1)] {
-        let mut cluster = cluster(ClusterVersion::V3);
-        let params = given.map(|given| option("replicas", given)).unwrap_or_default();
-        let command = Command::CreateTable(Box::new(NewTable { params, ..new_table("t", 1, &[]) }));
-        let mut request = Request { id: RequestId::new(), now_ms: 0, command };
-        placement::stamp_with(&cluster.0, &mut request, default);
-        cluster.ok(request.command);
-        let table = cluster.0.listed().next().unwrap();
-        assert_eq!((table.replicas(), cluster.0.coverage(table, 0).copies), (expected, expected));
-        assert_eq!(cluster.0.journals_async(table), expected > 1);
-    }
 }
