@@ -20,7 +20,7 @@ use ancho_common::{
 use ancho_control::{
     archive::{self, Name},
     raft::{MAX_MESSAGE_BYTES, submit::propose},
-    state::{Catalog, ClusterState, Command, Liveness, Restore, RestoreReport},
+    state::{Catalog, ClusterState, Command, Liveness, Restore, RestoreReport, Table},
 };
 use ancho_proto::v1::{InventoryRequest, recovery_client::RecoveryClient};
 use futures::future::join_all;
@@ -328,12 +328,16 @@ fn tables(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
     listed.collect()
 }
 
+fn reloads(state: &ClusterState, table: &Table) -> bool {
+    table.is_reloadable() && !(state.is_copy() && table.is_streamed())
+}
+
 fn missing(state: &ClusterState, report: &RestoreReport) -> Vec<Value> {
     let listed = report.missing.iter().filter_map(|(id, why)| {
         let (table, partition) = state.find_partition(*id)?;
         Some(json!({
             "table": table.name.to_string(), "partition": id, "key": partition.key.display(), "rows": partition.rows,
-            "why": why, "reloads": table.is_reloadable() && !(state.is_copy() && table.is_streamed()),
+            "why": why, "reloads": reloads(state, table),
         }))
     });
     listed.collect()

@@ -202,7 +202,7 @@ impl Writer {
         if is_halted(&state, table) {
             state = self.node.linearizable().await?;
         }
-        state.tables.get(&table).ok_or_else(replaced)?;
+        state.check_owns_source(&state.tables.get(&table).ok_or_else(replaced)?.name.table)?;
         // The copy waits for an empty backlog, which new writes would keep it from.
         if is_halted(&state, table) {
             return Err(Error::unavailable(format!(

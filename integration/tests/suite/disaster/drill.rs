@@ -52,6 +52,11 @@ fn a_copy_writes_only_to_the_locations_that_it_is_given() {
             client.update(&format!("CREATE SNAPSHOT OF {table}")).await?;
         }
         client.update("DROP TABLE gone").await?;
+        // A dataset that is reloaded does not turn a location that is left behind into a loss.
+        std::fs::write(at("rows.csv"), "k,v\n1,2\n")?;
+        let source = format!("from: '{}', params: {{file_format: csv}}", url(&at("rows.csv")));
+        client.apply(&format!("datasets: [{{name: loaded, {source}, acceleration: {{mode: file}}}}]")).await?;
+        create(&client, "unwritten", &format!(" WITH {}", located("a/unused"))).await?;
         original.stop().await?;
         recursively("cp", &at("a"), &at("b"))?;
         recursively("cp", &at("a"), &at("before"))?;
@@ -62,7 +67,9 @@ fn a_copy_writes_only_to_the_locations_that_it_is_given() {
         ensure!(report["applied"] == false && report["losses"].to_string().contains("--relocate"), "{report}");
         let (old, new) = (url(&at("a/own")), url(&at("b/own")));
         let report = restore(&client, json!({"from": from, "relocate": {old: new}})).await?;
-        ensure!(report["applied"] == true && report["missing"] == json!([]), "{report}");
+        let missing = report["missing"].as_array().map(Vec::as_slice);
+        ensure!(matches!(missing, Some([only]) if only["table"] == "loaded" && only["reloads"] == true), "{report}");
+        ensure!(report["applied"] == true && report["notes"].to_string().contains("a/unused"), "{report}");
         ensure!(report["unreached"] == json!({}), "the original's executor was asked: {report}");
         client.update("UNDROP TABLE gone").await?;
         for (table, _) in tables {
@@ -117,7 +124,7 @@ mod full {
             for (name, mode) in datasets {
                 let create = format!("CREATE TABLE {name} (id int PRIMARY KEY); INSERT INTO {name} VALUES (1)");
                 postgres.execute(&create).await?;
-                first.apply(&spec(&postgres, name, mode, "params: {durability: object_store},")).await?;
+                first.apply(&spec(&postgres, name, mode, "durability: object_store,")).await?;
             }
             // A file that is being written may vanish under `cp`.
             wait_until("a copy", DEADLINE, || async { recursively("cp", &store.join("."), &copied).map(Some) }).await?;

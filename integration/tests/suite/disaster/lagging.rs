@@ -156,9 +156,10 @@ mod full {
             lose_disk(&mut cluster)?;
             unblock(&store)?;
             cluster.start_executor(0)?;
-            cluster.wait_executors_ready().await?;
-            let lost = wait_until("the loss", PATIENCE, || async {
-                Ok(client.status().await?["unserved"][0]["partition"].as_u64())
+            let lost = wait_until("the loss, and the new executor", PATIENCE, || async {
+                let status = client.status().await?;
+                let is_up = status["executors"].as_array().into_iter().flatten().any(|e| e["state"] == "up");
+                Ok(status["unserved"][0]["partition"].as_u64().filter(|_| is_up))
             })
             .await?;
             client.action("ancho.recover", json!({"partition": lost, "accept_loss": true}).to_string()).await?;

@@ -8,7 +8,7 @@ use ancho_common::{
 };
 use ancho_control::state::{Catalog, ClusterState, Relocation, RestoreReport};
 
-use super::{STATE_FOLDER, Wanted};
+use super::{STATE_FOLDER, Wanted, reloads};
 use crate::{context::QueryEngine, files::Use};
 
 /// Checks the flags, and the locations that they name.
@@ -65,8 +65,10 @@ pub(super) fn relocation(
 
 /// Says what the restored cluster does without.
 pub(super) fn explain(relocation: &Relocation, restored: &ClusterState, report: &mut RestoreReport) {
+    let is_complete =
+        report.missing.keys().filter_map(|id| restored.find_partition(*id)).all(|(table, _)| reloads(restored, table));
     // The restored catalog no longer names these locations, so a second restore could not add them.
-    let lines = if report.missing.is_empty() { &mut report.notes } else { &mut report.losses };
+    let lines = if is_complete { &mut report.notes } else { &mut report.losses };
     lines.extend(relocation.left().map(|url| {
         format!("the snapshots and journals in {url} are not used; copy them too, and add --relocate {url}=COPY")
     }));
