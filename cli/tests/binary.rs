@@ -87,6 +87,23 @@ fn write(dir: &Path, name: &str, content: &str) -> PathBuf {
 }
 
 #[test]
+fn the_store_of_a_stopped_cluster_has_its_last_commits() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let store = format!("file://{}/store", dir.path().display());
+    let spec = write(dir.path(), "spec.yaml", &format!("runtime: {{state: {{location: '{store}'}}}}"));
+    let original = Cluster::up("1");
+    original.sql("csv", "CREATE TABLE t (k INT)");
+    good(&["apply", "--url", &original.url(), "-f", spec.to_str().expect("a UTF-8 path")]);
+    original.sql("csv", "INSERT INTO t VALUES (1); INSERT INTO t VALUES (2); INSERT INTO t VALUES (3)");
+    let stopped = good(&["down", "--data-dir", original.path()]);
+    assert!(!stopped.contains("warning"), "{stopped}");
+
+    let restored = Cluster::up("1");
+    good(&["cluster", "restore", "--url", &restored.url(), "--from", &store, "--copy"]);
+    assert_eq!(restored.sql("csv", "SELECT count(*) AS n FROM t"), "n\n3\n");
+}
+
+#[test]
 fn wrong_usage_ends_with_2_and_failures_with_1() {
     assert!(bad(2, &["sql", "--format", "xml"]).contains("xml"));
     assert!(bad(2, &["executor", "--data-dir", "/tmp/x"]).contains("--scheduler-address"));

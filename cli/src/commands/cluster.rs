@@ -186,8 +186,8 @@ async fn status(args: StatusArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     print(&serde_json::from_slice(&reply).context("read the cluster's answer")?, &mut out)?;
-    protection::print(&reply, &mut out)?;
     disks::print(&reply, &mut out)?;
+    protection::print(&reply, &mut out)?;
     let problems: ExecutorProblems = serde_json::from_slice(&reply).context("read the cluster's answer")?;
     for line in problems.lines() {
         writeln!(out, "{line}")?;

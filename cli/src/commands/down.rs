@@ -1,7 +1,10 @@
 //! `ancho down`: stops what `ancho up` started.
 use std::{io::Write, path::PathBuf};
 
-use crate::local::{self, How};
+use crate::{
+    local::{self, How},
+    output::escaped,
+};
 
 /// What to stop.
 #[derive(Debug, clap::Args)]
@@ -19,6 +22,7 @@ pub struct Args {
 /// # Errors
 /// A process could not be stopped.
 pub async fn run(args: Args) -> anyhow::Result<()> {
+    let behind = if args.kill { Vec::new() } else { local::wait_for_journals(&args.data_dir).await };
     let stopped = local::down(&args.data_dir, args.kill).await?;
     let mut out = std::io::stdout().lock();
     if stopped.is_empty() {
@@ -36,6 +40,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
                 writeln!(out, "{name} still runs: {reason}")?;
             }
         }
+    }
+    if !behind.is_empty() {
+        let tables = behind.join(", ");
+        writeln!(out, "warning: the object store lacks the last commits of {} until the next start", escaped(&tables))?;
     }
     anyhow::ensure!(left == 0, "{left} of {} processes could not be stopped", stopped.len());
     Ok(())

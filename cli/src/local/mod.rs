@@ -18,6 +18,7 @@
 //! The processes are this same binary unless another was chosen, each in a session of its own, so they outlive the terminal.
 pub mod file;
 mod health;
+mod journals;
 mod launch;
 mod logs;
 mod membership;
@@ -38,7 +39,7 @@ pub use self::{
     start::{Started, UpOptions, up},
     stop::{How, Stopped, down, down_some},
 };
-pub(crate) use self::{start::up_with, upgrade::upgrade};
+pub(crate) use self::{journals::wait_for_journals, start::up_with, upgrade::upgrade};
 
 /// Why a cluster did not start: with the end of the log of the process that is to blame.
 #[derive(Debug)]
