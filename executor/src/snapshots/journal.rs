@@ -54,6 +54,12 @@ struct Checkpoint {
     begun: Instant,
 }
 
+impl Checkpoint {
+    fn is_old_at(&self, version: u64) -> bool {
+        version >= self.version + CHECKPOINT_EVERY
+    }
+}
+
 impl Known {
     /// The checkpoint, if replaying from it brings all files whose rows the write deletes.
     fn suiting(&self, write: &StagedManifest, least_version: u64) -> Option<Arc<Checkpoint>> {
@@ -92,8 +98,8 @@ impl Uploader {
         )
         .await?;
         self.known(|known| known.written.extend(manifest.files.iter().map(|file| (file.id, Instant::now()))));
-        if manifest.version >= checkpoint.version + CHECKPOINT_EVERY {
-            self.checkpoint_soon();
+        if checkpoint.is_old_at(manifest.version) {
+            self.checkpoint_soon(manifest.version);
         }
         Ok(proto::JournalReply {
             checkpoint: Some((&checkpoint.manifest).into()),
@@ -119,8 +125,12 @@ impl Uploader {
         }
     }
 
-    fn checkpoint_soon(self) {
+    fn checkpoint_soon(self, version: u64) {
         let Ok(one) = Arc::clone(&self.journal.making).try_lock_owned() else { return };
+        // The one that an earlier write asked for may have been finished during this write's upload.
+        if self.known(|known| known.checkpoint.as_ref().is_some_and(|newest| !newest.is_old_at(version))) {
+            return;
+        }
         tokio::spawn(async move {
             if let Err(error) = self.checkpoint().await {
                 tracing::warn!(folder = self.folder, %error, "a journal grows until a checkpoint can be made");

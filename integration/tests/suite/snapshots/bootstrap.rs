@@ -45,11 +45,18 @@ fn n04_n20_what_is_damaged_is_passed_over_and_the_journal_leads_on_from_somethin
         }
         // No snapshot, and a journal that has been trimmed to its second checkpoint.
         create("trimmed", "fallback").await?;
-        for _ in 0..40 {
+        let stored = || -> anyhow::Result<Vec<String>> {
+            Ok(files(&journals("trimmed"))?.into_keys().filter(|name| name.ends_with(".cayenne")).collect())
+        };
+        for written in 0..40 {
+            // It is made in the background, and only a later write commits it.
+            if written == 35 {
+                wait_until("a second checkpoint", PATIENCE, || async { Ok((stored()?.len() > 1).then_some(())) })
+                    .await?;
+            }
             client.update("INSERT INTO trimmed VALUES (125)").await?;
         }
-        let checkpoints: Vec<_> =
-            files(&journals("trimmed"))?.into_keys().filter(|name| name.ends_with(".cayenne")).collect();
+        let checkpoints = stored()?;
         ensure!(checkpoints.len() == 2, "{checkpoints:?}");
         damage(&journals("trimmed"), &checkpoints[1], Damage::Cut)?;
 
