@@ -56,7 +56,7 @@ pub(crate) async fn check_on_short_paths(cluster: &Processes, ledger: &mut Ledge
 }
 
 /// Deletes a directory in which a process may still make files.
-fn delete(dir: &Path) -> anyhow::Result<()> {
+pub(crate) fn delete(dir: &Path) -> anyhow::Result<()> {
     anyhow::ensure!((0..100).any(|_| fs::remove_dir_all(dir).is_ok()), "{} cannot be deleted", dir.display());
     Ok(())
 }

@@ -231,7 +231,7 @@ fn nobody_waits_for_an_executor_that_has_lost_its_directory() {
         let retention = "retention_period: 2d, retention_check_enabled: true, retention_check_interval: 1s";
         client.apply(&spec(dir, "d", retention).replace("name:", "time_column: day, name:")).await?;
         wait_for_rows(&client, 20, "d").await?;
-        fs::remove_dir_all(cluster.executor_dir(1))?;
+        crate::faults::delete(cluster.executor_dir(1))?;
         wait_for_rows(&client, 1, "system.executors WHERE state = 'down'").await?;
         wait_for_rows(&client, 100, "t WHERE k % 1 = 0").await?;
         wait_for_rows(&client, 20, "d WHERE k % 1 = 0").await?;
