@@ -102,7 +102,7 @@ pub(super) async fn files_of(store: &SnapshotStore, manifest: &StoredObject) -> 
     files_in(&manifest.key, &store.read_checked(manifest).await?)
 }
 
-fn files_in(key: &str, json: &[u8]) -> Result<Vec<File>> {
+pub(super) fn files_in(key: &str, json: &[u8]) -> Result<Vec<File>> {
     #[derive(Deserialize)]
     struct Versioned {
         #[serde(default)]

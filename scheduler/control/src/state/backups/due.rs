@@ -64,7 +64,8 @@ impl ClusterState {
         let changed = manifests.into_iter().filter_map(|(id, manifest)| {
             let mut partition = table.partitions.get(&id)?.clone();
             // Epoch 0, so that a checkpoint which a later write brings for the same version supersedes it.
-            let checkpoint = Checkpoint { version: partition.version, epoch: 0, generation: 0, manifest };
+            // The revision orders the checkpoints that backups have of one version.
+            let checkpoint = Checkpoint { version: partition.version, epoch: 0, generation: self.revision, manifest };
             let journal = Journal { location: location.clone(), checkpoint, entries: Vec::new(), former: None };
             partition.journal = Some(Arc::new(journal));
             partition.commits = partition.commits.last().copied().into_iter().collect();

@@ -138,6 +138,14 @@ fn is_same_commit(a: &Partition, b: &Partition) -> bool {
     a.version == b.version && write(a) == write(b)
 }
 
+/// Whether a backup has a checkpoint of the same commit that was begun no earlier. A purge may have removed the other.
+fn is_overtaken(uploaded: &Partition, recorded: &Partition) -> bool {
+    let Some(new) = uploaded.journal.as_ref().filter(|_| is_same_commit(uploaded, recorded)) else { return false };
+    recorded.journal_at(&new.location).is_some_and(|old| {
+        old.entries.is_empty() && old.checkpoint.epoch == 0 && old.checkpoint.generation >= new.checkpoint.generation
+    })
+}
+
 #[doc(hidden)]
 impl ClusterState {
     /// Where backups go, if the cluster keeps any.
@@ -257,6 +265,9 @@ impl ClusterState {
         let id = table.id;
         let former = self.backup(id).map(|backup| backup.partitions.clone()).unwrap_or_default();
         for (partition, stored) in std::mem::replace(&mut table.partitions, former) {
+            if table.partitions.get(&partition).is_some_and(|recorded| is_overtaken(&stored, recorded)) {
+                continue;
+            }
             if let Some(live) = self.tables.get_mut(&id)
                 && live.partitions.get(&partition).is_some_and(|own| is_same_commit(own, &stored))
             {

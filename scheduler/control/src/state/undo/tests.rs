@@ -73,12 +73,15 @@ fn the_checkpoints_of_a_purge_are_recorded_although_the_journal_has_advanced() {
     let mut cluster = cluster(ClusterVersion::V3);
     let table = cluster.create(new_table("t", 2, &["a"]));
     let ids = [0, 1].map(|position| cluster.partition(table, position).id);
-    let [slow, later] = [(0..2, "renewed"), (0..1, "later")].map(|(written, key)| {
-        cluster.ok(write(table, WriteId::new(), written.map(|position| cluster.part(table, position, 5)).collect()));
-        let uploaded = ids.map(|id| (id, StoredObject::of(key.into(), b"{}"))).into();
+    let upload = |cluster: &Cluster, count: usize, key: &str| {
+        let uploaded = ids[..count].iter().map(|id| (*id, StoredObject::of(key.into(), b"{}"))).collect();
         cluster.0.new_backup(&cluster.0.tables[&table], &location(), uploaded, 100)
-    });
-    for new in [later, slow] {
+    };
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5), cluster.part(table, 1, 5)]));
+    cluster.ok(Command::Backups(Box::new(BackupChange::Record(vec![upload(&cluster, 2, "first")]))));
+    let [overtaken, renewed] = ["overtaken", "renewed"].map(|key| upload(&cluster, 2, key));
+    cluster.ok(write(table, WriteId::new(), vec![cluster.part(table, 0, 5)]));
+    for new in [upload(&cluster, 1, "later"), renewed, overtaken] {
         cluster.ok(Command::Backups(Box::new(BackupChange::Record(vec![cluster.0.rebase_backup(new)]))));
     }
     let backup = cluster.0.backup(table).unwrap();
