@@ -57,6 +57,7 @@ pub(super) fn among(
     objects.iter().filter(is_unused).map(|object| object.key.to_owned()).collect()
 }
 
+/// Also of a dropped table: after `UNDROP`, an owner that was down serves the copy that it still has.
 fn partition(state: &ClusterState, table: TableId, id: PartitionId) -> Option<&Partition> {
-    state.tables.get(&table)?.partitions.get(&id)
+    state.live_or_dropped(table)?.partitions.get(&id)
 }

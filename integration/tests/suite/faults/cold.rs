@@ -345,6 +345,40 @@ mod full {
     }
 
     #[test]
+    fn a_dropped_table_comes_back_with_its_cold_files_and_without_them() {
+        run(async {
+            let _turn = turns::shared().await?;
+            let mut lake = with_catalog().await?;
+            let client = lake.cluster.client(0)?;
+            let objects = lake.objects().await?;
+            lake.cluster.kill_executor(0)?;
+            client.update("DROP TABLE t").await?;
+            // A clean-up runs while the owner is down, as the orphan of another partition shows.
+            let table = objects[0].rsplitn(3, '/').nth(2).unwrap_or_default();
+            lake.wait_for_cleanup(&format!("{table}/999/file")).await?;
+            lake.cluster.start_executor(0)?;
+            lake.cluster.wait_executors_ready().await?;
+            client.update("UNDROP TABLE t").await?;
+            check_rows(&client, 0, 10_000).await?;
+            ensure!(client.update("DELETE FROM t WHERE k < 100").await? == 100);
+
+            client.update("DROP TABLE t").await?;
+            lake.cluster.kill_executor(0)?;
+            fs::remove_dir_all(lake.cluster.executor_dir(0).join("partitions"))?;
+            lake.cluster.start_executor(0)?;
+            wait_until("the cold files are deleted", PATIENCE, || async {
+                Ok(lake.objects().await?.is_empty().then_some(()))
+            })
+            .await?;
+            client.update("UNDROP TABLE t").await?;
+            check_rows(&client, 0, 9_900).await?;
+            client.update("RESTORE TABLE t TO VERSION 1").await?;
+            check_rows(&client, 0, 10_000).await?;
+            lake.cluster.stop().await
+        });
+    }
+
+    #[test]
     fn the_files_of_an_owner_that_is_down_are_kept() {
         run(async {
             let _turn = turns::shared().await?;
