@@ -365,7 +365,7 @@ pub(crate) fn is_command(sql: &str) -> bool {
     let text = without_comments(sql);
     let first = text.split_whitespace().next().unwrap_or_default();
     TransactionWord::of(sql).is_some()
-        || ["CREATE", "ALTER", "DROP", "COMMENT", "GRANT", "REVOKE", "SET", "RESET", "USE"]
+        || ["CREATE", "ALTER", "DROP", "UNDROP", "PURGE", "COMMENT", "GRANT", "REVOKE", "SET", "RESET", "USE"]
             .iter()
             .any(|word| first.eq_ignore_ascii_case(word))
 }

@@ -17,7 +17,7 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
         Arc::new(UInt64Array::from_iter_values(all.iter().copied().map(of)))
     };
     let kept_in = |dropped: &DroppedTable| {
-        String::from(if state.tables.contains_key(&dropped.table.id) { "executors" } else { "object_store" })
+        String::from(if dropped.table.is_journaled() { "object_store" } else { "executors" })
     };
     vec![
         ("table_name", text(&|dropped| dropped.table.name.to_string())),

@@ -3,13 +3,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use ancho_common::{
     alter::{self, ColumnChange},
+    clock::now_ms,
     durability::{DURABILITY, REPLICAS},
     error::{Error, Result},
     table_options::{
         CONFLICT_DETECTION, IN_MEMORY, MEMORY_LIMIT, cold::is_of_cold_tier, is_of_snapshots, undo::UNDO_RETENTION,
     },
 };
-use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only};
+use ancho_control::state::{ClusterState, NewTable, Table, TableName, lookup::existing, read_only, undo::Point};
 use ancho_frontend::caller::Caller;
 use ancho_planner::{
     attempt::Attempt,
@@ -42,6 +43,8 @@ use crate::{
 
 /// What the former rows are called in a plan.
 const SOURCE: &str = "snapshot";
+/// How far a client's clock may be ahead.
+const CLOCK_SKEW_MS: u64 = 60_000;
 
 /// Where the rows come from.
 #[derive(Debug, Clone)]
@@ -84,7 +87,13 @@ async fn evaluate(engine: &QueryEngine, source: &Source) -> Result<Moment> {
     let attempt = engine.attempt(&engine.node().state(), PlanOptions::default())?;
     let plan = attempt.logical(query, None).await?;
     let value = attempt.session().optimize(&plan)?.expressions().pop().ok_or_else(unknown)?;
-    kind.moment(attempt.session(), &value.unalias())
+    match kind.moment(attempt.session(), &value.unalias())? {
+        // It would report success and undo nothing.
+        Moment::Point(Point::Time(at_ms)) if at_ms > now_ms() + CLOCK_SKEW_MS => {
+            Err(Error::invalid(format!("{sql} is in the future; a time without an offset is in the session's time zone")))
+        }
+        moment => Ok(moment),
+    }
 }
 
 async fn in_place(engine: &QueryEngine, name: &TableName, moment: &Moment, caller: &Caller) -> Result<u64> {
