@@ -349,13 +349,14 @@ impl QueryEngine {
         Fut: Future<Output = PlanResult<T>>,
     {
         let files = self.file_tables();
+        let fallback = &crate::snapshot::past::StoreFallback::default();
         until_served(&self.node, self.patience.partition_wait, |state, options| {
             let state = self.seen(state);
-            let attempt = self.attempt_with(&state, options, Arc::clone(&files));
+            let attempt = self.attempt_with(&state, options, Arc::clone(&files)).inspect(|next| fallback.prepare(next));
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
             async move {
-                let outcome = Box::pin(work(state, attempt?)).await;
+                let outcome = Box::pin(work(state, attempt?)).await.inspect_err(|failure| fallback.note(&failure.error));
                 outcome.map_err(|failure| self.after_failure(failure))
             }
         })

@@ -3,13 +3,16 @@ use ancho_common::error::ErrorKind::{self, AlreadyExists, Invalid, NotFound};
 use ancho_integration::{
     Client,
     client::sorted_rows,
-    cluster::in_process::{Cluster, ClusterBuilder},
+    cluster::{
+        in_process::{Cluster, ClusterBuilder},
+        processes::ProcessBuilder,
+    },
     run, turns, wait_until,
 };
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::{PATIENCE, contents, files, fill, wait_for_rows};
+use super::{PATIENCE, contents, files, fill, wait_for_rows, wipe};
 
 async fn with_store(executors: usize) -> Result<(Cluster, Client)> {
     let cluster = ClusterBuilder::default().executors(executors).partition_wait(PATIENCE).start().await?;
@@ -86,6 +89,7 @@ fn dropped_tables_and_former_versions_come_back_from_the_store_alone() {
         refused(&client, "RESTORE TABLE s.t TO TIMESTAMP now() - INTERVAL '1 hour'", NotFound).await?;
         refused(&client, "RESTORE TABLE s.t TO VERSION 1 AS old", AlreadyExists).await?;
         refused(&client, "RESTORE TABLE s.t TO VERSION 'one'", Invalid).await?;
+        refused(&client, "RESTORE TABLE s.t TO TIMESTAMP now() + INTERVAL '1 hour'", Invalid).await?;
         client.update("PURGE HISTORY OF s.t").await?;
         refused(&client, "RESTORE TABLE s.t TO VERSION 1", NotFound).await?;
         cluster.stop().await
@@ -135,6 +139,26 @@ fn the_history_of_an_asynchronous_journal_survives_the_cluster_and_can_be_purged
         refused(&client, "RESTORE TABLE p TO VERSION 1", NotFound).await?;
         client.update(&format!("RESTORE TABLE t TO TIMESTAMP '{at}'")).await?;
         assert_eq!(contents(&client, "t").await?, rows);
+        cluster.stop().await
+    });
+}
+
+#[test]
+fn a_recent_version_that_its_owner_has_lost_is_read_from_the_store() {
+    run(async {
+        let _turn = turns::shared().await?;
+        let store = tempfile::tempdir()?;
+        let mut cluster = ProcessBuilder::default().executors(1).start().await?;
+        let client = cluster.client(0)?;
+        // Older than the store, so its journal is asynchronous, and a restore replays no former version.
+        fill(&client, "t", 100, "").await?;
+        client.apply(&format!("runtime:\n  state:\n    location: file://{}\n", store.path().display())).await?;
+        wait_for_rows(&client, 4, "system.partitions WHERE journaled").await?;
+        client.update("DELETE FROM t WHERE k > 1").await?;
+        wait_for_rows(&client, 4, "system.partitions WHERE journaled").await?;
+        wipe(&mut cluster, 0).await?;
+        assert_eq!(text(&client, "SELECT sum(k) FROM t FOR VERSION AS OF 1").await?, "5050");
+        assert_eq!(client.update("RESTORE TABLE t TO VERSION 1").await?, 100);
         cluster.stop().await
     });
 }

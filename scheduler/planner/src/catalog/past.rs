@@ -1,7 +1,10 @@
 //! Former states of tables that only an object store has.
 //!
 //! A table function cannot wait for a store. It notes what it needs and fails; that is fetched, and planning starts again.
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use ancho_common::{
     error::{Error, Result},
@@ -50,6 +53,7 @@ pub trait PastOpener: std::fmt::Debug + Send + Sync {
 pub struct PastTables {
     opener: Box<dyn PastOpener>,
     state: Arc<ClusterState>,
+    preferred: AtomicBool,
     wanted: Mutex<Option<Lookup>>,
     found: Mutex<Vec<(Lookup, Result<Past>)>>,
 }
@@ -58,7 +62,18 @@ impl PastTables {
     /// With nothing looked up yet.
     #[must_use]
     pub fn new(opener: Box<dyn PastOpener>, state: Arc<ClusterState>) -> Self {
-        Self { opener, state, wanted: Mutex::default(), found: Mutex::default() }
+        Self { opener, state, preferred: AtomicBool::new(false), wanted: Mutex::default(), found: Mutex::default() }
+    }
+
+    /// Has a session read from the store also those former versions that executors should still have.
+    pub fn prefer(session: &SessionState) {
+        if let Some(tables) = session.config().get_extension::<Self>() {
+            tables.preferred.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn is_preferred(session: &dyn Session) -> bool {
+        session.config().get_extension::<Self>().is_some_and(|tables| tables.preferred.load(Ordering::Relaxed))
     }
 
     /// What was found. The first call fails, and has [`Self::fetch`] look it up.

@@ -214,8 +214,15 @@ fn at_point(session: &dyn Session, topology: &Topology, table: &Arc<Table>, poin
     if topology.state.tables.contains_key(&table.id) {
         let held = on_executors(&topology.state, table, point);
         let is_ahead = matches!(point, Point::Version(version) if version > table.version);
-        if held.is_ok() || is_ahead || !topology.state.keeps_history(table) {
+        if is_ahead || !topology.state.keeps_history(table) {
             return held;
+        }
+        if let Ok(held) = held {
+            if held.version == table.version || !PastTables::is_preferred(session) {
+                return Ok(held);
+            }
+            let same = Lookup::History(table.id, Point::Version(held.version));
+            return Ok(PastTables::get(session, same).unwrap_or(held));
         }
     }
     PastTables::get(session, Lookup::History(table.id, point))
