@@ -148,7 +148,7 @@ fn references(statement: &DfStatement) -> Result<Vec<TableName>> {
 
 fn to_read(name: TableName) -> Need {
     if name.schema == SYSTEM_SCHEMA
-        && system::NAMES.contains(&name.table.as_str())
+        && system::names().any(|table| table == name.table)
         && let Some(role) = role_for_system_table(&name.table)
     {
         return Need::Role(role, "this system table");

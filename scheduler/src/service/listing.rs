@@ -38,7 +38,7 @@ impl QueryEngine {
             columns: with_remarks(&view.columns.0, Some(&view.comments)),
             primary_key: Vec::new(),
         }));
-        for name in system::NAMES {
+        for name in system::names() {
             tables.push(TableInfo {
                 catalog: CATALOG.into(),
                 schema: SYSTEM_SCHEMA.into(),

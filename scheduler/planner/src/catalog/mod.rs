@@ -236,7 +236,7 @@ struct SystemSchema {
 #[async_trait]
 impl SchemaProvider for SystemSchema {
     fn table_names(&self) -> Vec<String> {
-        system::NAMES.iter().map(ToString::to_string).collect()
+        system::names().map(str::to_owned).collect()
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
@@ -249,7 +249,7 @@ impl SchemaProvider for SystemSchema {
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        system::NAMES.contains(&name)
+        system::names().any(|table| table == name)
     }
 }
 

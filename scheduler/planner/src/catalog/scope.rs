@@ -104,7 +104,7 @@ impl Scope {
 
 fn contains(state: &ClusterState, schema: &str, table: &str) -> bool {
     match schema {
-        SYSTEM_SCHEMA => system::NAMES.contains(&table),
+        SYSTEM_SCHEMA => system::names().any(|name| name == table),
         INFORMATION_SCHEMA => INFORMATION_SCHEMA_TABLES.contains(&table),
         _ => state.has_relation(&TableName { schema: schema.to_owned(), table: table.to_owned() }),
     }

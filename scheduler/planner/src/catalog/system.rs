@@ -25,13 +25,19 @@ use super::{
 
 pub(super) const LOADS: &str = "loads";
 
-/// Names of the tables.
-pub const NAMES: [&str; 22] = [
+/// Names of all tables.
+#[doc(hidden)]
+pub fn names() -> impl Iterator<Item = &'static str> {
+    let mut all = [&NAMES[..], &[disks::NAME, "dropped_tables"][..]].concat();
+    all.sort_unstable();
+    all.into_iter()
+}
+
+/// Names of the tables of cluster version 2. The length is part of its type, so later ones are only in `names()`.
+pub const NAMES: [&str; 20] = [
     "api_keys",
     clustering::NAME,
     "comments",
-    "dropped_tables",
-    disks::NAME,
     "executors",
     "grants",
     "leases",
