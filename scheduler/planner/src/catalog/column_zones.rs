@@ -1,70 +1,65 @@
 //! Columns that were stored with another zone than UTC, in a session in UTC.
 //!
-//! Other sessions relabel such columns as they read them. Here they keep their type, so that results and copies have it,
-//! and only the expressions that depend on a zone compute in UTC.
-use std::{collections::BTreeSet, mem, sync::Arc};
+//! Other sessions relabel such columns as they read them. Here they keep their zone, in which they are extracted and
+//! truncated. But a string, date or plain timestamp that meets one is in UTC, unless it meets a truncated value, which it
+//! would never equal.
+use std::mem;
 
-use ancho_common::{
-    calendar::instants::is_utc,
-    expressions::{changed, columns_of},
-};
+use ancho_common::{calendar::instants::is_utc, expressions::columns_of};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        DFSchema,
-        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
+        Column, DFSchema,
+        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, Operator, TryCast, cast},
+    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, cast, expr_rewriter::NamePreserver},
 };
 
 use super::time_zone::UTC;
 
-/// Functions that read the local time of an instant.
-#[rustfmt::skip]
-const LOCAL: [&str; 17] = [
-    "date_bin", "date_diff", "date_format", "date_part", "date_sub", "date_trunc", "datediff", "datesub", "day", "hour",
-    "last_day", "month", "strftime", "to_char", "to_date", "to_time", "year",
-];
+/// Most expressions and operators that are searched for the truncation behind a value.
+const MAX_STEPS: usize = 100;
 
 /// Rewrites a plan whose types are coerced. No expression changes its type.
-pub(super) fn compute_in_utc(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let (mut has_zones, mut stored) = (false, BTreeSet::new());
+pub(super) fn read_literals_in_utc(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut has_zones = false;
     plan.apply_with_subqueries(|node| {
-        for zone in node.schema().fields().iter().filter_map(|field| other_zone(field.data_type())) {
-            has_zones = true;
-            // A zone that only the statement names, as in `from_unixtime(n, zone)`, is meant.
-            if matches!(node, LogicalPlan::TableScan(_)) {
-                stored.insert(Arc::clone(zone));
-            }
-        }
+        has_zones |= node.schema().fields().iter().any(|field| has_other_zone(field.data_type()));
         Ok(TreeNodeRecursion::Continue)
     })?;
-    if !has_zones {
-        return Ok(plan);
-    }
-    let rewritten = plan.transform_up_with_subqueries(|node| {
-        let schema = columns_of(&node)?;
-        changed(node, |mut expr| {
-            let is_changed = read_in_utc(&mut expr, &schema).or_else(|| relabel(&mut expr, &schema, &stored)).is_some();
-            Transformed::new_transformed(expr, is_changed)
-        })
-    });
-    rewritten.data()
+    if has_zones { plan.transform_up_with_subqueries(of_node).data() } else { Ok(plan) }
 }
 
-fn other_zone(data_type: &DataType) -> Option<&Arc<str>> {
-    match data_type {
-        DataType::Timestamp(_, zone) if !is_utc(zone.as_deref()) => zone.as_ref(),
-        _ => None,
-    }
+fn of_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let (schema, names) = (columns_of(&node)?, NamePreserver::new(&node));
+    let rewrite = |expr: Expr| -> Result<Transformed<Expr>> {
+        let name = names.save(&expr);
+        let changed = expr.transform_down(|mut part| {
+            if keeps_zone(&part, &node, &schema) {
+                return Ok(Transformed::new(part, false, TreeNodeRecursion::Jump));
+            }
+            let is_changed = read_in_utc(&mut part, &schema).is_some();
+            Ok(Transformed::new_transformed(part, is_changed))
+        })?;
+        Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
+    };
+    // A grouping set cannot have an alias; its members can.
+    node.clone().map_expressions(|expr| match expr {
+        Expr::GroupingSet(_) => expr.map_children(rewrite),
+        other => rewrite(other),
+    })
+}
+
+fn has_other_zone(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Timestamp(_, zone) if !is_utc(zone.as_deref()))
 }
 
 /// The same type in UTC, if it has another zone.
 fn in_utc(data_type: &DataType) -> Option<DataType> {
     match data_type {
         DataType::List(item) => Some(DataType::new_list(in_utc(item.data_type())?, true)),
-        DataType::Timestamp(unit, _) => other_zone(data_type).map(|_| DataType::Timestamp(*unit, Some(UTC.into()))),
+        DataType::Timestamp(unit, _) => has_other_zone(data_type).then(|| DataType::Timestamp(*unit, Some(UTC.into()))),
         _ => None,
     }
 }
@@ -80,38 +75,54 @@ fn read_in_utc(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
     Some(())
 }
 
-/// Gives UTC to the operands of an expression that reads their local time.
-fn relabel(expr: &mut Expr, schema: &DFSchema, stored: &BTreeSet<Arc<str>>) -> Option<()> {
-    local_operands(expr)?;
-    let result = expr.get_type(schema).ok()?;
-    let mut is_changed = false;
-    for operand in local_operands(expr)? {
-        if let Ok(own) = operand.get_type(schema)
-            && other_zone(&own).is_some_and(|zone| stored.contains(zone))
-            && let Some(utc) = in_utc(&own)
-        {
-            *operand = cast(mem::take(operand), utc);
-            is_changed = true;
-        }
+/// Whether it is a truncated value with another zone, or compares one.
+fn keeps_zone(expr: &Expr, node: &LogicalPlan, schema: &DFSchema) -> bool {
+    let is_local = |value: &Expr| {
+        truncation_has_zone(value, node) == Some(true) && value.get_type(schema).is_ok_and(|own| has_other_zone(&own))
+    };
+    match expr {
+        Expr::BinaryExpr(pair) => is_local(&pair.left) || is_local(&pair.right),
+        Expr::Between(between) => is_local(&between.expr),
+        Expr::InList(list) => is_local(&list.expr),
+        Expr::Cast(_) | Expr::ScalarFunction(_) => is_local(expr),
+        _ => false,
     }
-    if is_changed && other_zone(&result).is_some() {
-        *expr = cast(mem::take(expr), result);
-    }
-    is_changed.then_some(())
 }
 
-fn local_operands(expr: &mut Expr) -> Option<Vec<&mut Expr>> {
-    use DataType::{Date32, Date64, Time32, Time64};
-    match expr {
-        Expr::ScalarFunction(call) if LOCAL.contains(&call.name()) => Some(call.args.iter_mut().collect()),
-        Expr::BinaryExpr(pair) if matches!(pair.op, Operator::Plus | Operator::Minus) => {
-            Some(vec![pair.left.as_mut(), pair.right.as_mut()])
+/// If a value of `node` comes from truncating a timestamp, whether that has another zone.
+fn truncation_has_zone<'a>(mut value: &'a Expr, mut node: &'a LogicalPlan) -> Option<bool> {
+    let has_zone = |timestamp: &Expr, node: &LogicalPlan| {
+        let schema = columns_of(node).ok()?;
+        Some(has_other_zone(&timestamp.get_type(&schema).ok()?))
+    };
+    for _ in 0..MAX_STEPS {
+        match value {
+            Expr::ScalarFunction(call) if matches!(call.name(), "date_trunc" | "date_bin") => {
+                return has_zone(call.args.get(1)?, node);
+            }
+            Expr::Cast(Cast { expr, .. }) => value = expr.as_ref(),
+            Expr::Alias(alias) => value = alias.expr.as_ref(),
+            Expr::BinaryExpr(pair) if pair.op.is_numerical_operators() => value = pair.left.as_ref(),
+            Expr::Column(column) => (value, node) = definition(column.clone(), node)?,
+            _ => return None,
         }
-        Expr::Cast(Cast { expr, field }) | Expr::TryCast(TryCast { expr, field })
-            if matches!(field.data_type(), Date32 | Date64 | Time32(_) | Time64(_)) =>
-        {
-            Some(vec![expr.as_mut()])
-        }
-        _ => None,
     }
+    None
+}
+
+/// The expression that computes a column which `node` reads, and its operator.
+fn definition(mut column: Column, mut node: &LogicalPlan) -> Option<(&Expr, &LogicalPlan)> {
+    for _ in 0..MAX_STEPS {
+        node = node.inputs().into_iter().find(|input| input.schema().has_column(&column))?;
+        let index = node.schema().maybe_index_of_column(&column)?;
+        match node {
+            LogicalPlan::Projection(projection) => return Some((projection.expr.get(index)?, node)),
+            LogicalPlan::Aggregate(aggregate) => return Some((aggregate.group_expr.get(index)?, node)),
+            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+                column = Column::from(node.inputs().first()?.schema().qualified_field(index));
+            }
+            _ => {}
+        }
+    }
+    None
 }

@@ -175,7 +175,7 @@ impl AnalyzerRule for LocalCasts {
 
     fn analyze(&self, plan: LogicalPlan, options: &ConfigOptions) -> DfResult<LogicalPlan> {
         let Some(zone) = options.execution.time_zone.as_deref().filter(|zone| *zone != UTC) else {
-            return column_zones::compute_in_utc(plan);
+            return column_zones::read_literals_in_utc(plan);
         };
         let rewritten = plan.transform_up_with_subqueries(|node| {
             let schema = columns_of(&node)?;

@@ -72,6 +72,9 @@ fn safe_key(mut offsets: Vec<Offset<'_>>, schema: &DFSchema) -> Option<(Expr, Ex
             in_common_type(key.clone(), lit(ScalarValue::Int64(None)))
         }
         _ if key_type.is_integer() => in_common_type(key.clone(), lit(ScalarValue::Decimal128(None, 38, 0))),
+        DataType::Timestamp(TimeUnit::Nanosecond, zone) if offsets.iter().any(spans_centuries) => {
+            cast(key.clone(), DataType::Timestamp(TimeUnit::Microsecond, zone))
+        }
         DataType::Date32 | DataType::Date64 | DataType::Timestamp(..) => {
             let are_in_range = offsets.iter().filter_map(bound_of).map(Expr::is_not_null).reduce(Expr::and)?;
             Expr::Case(Case::new(None, vec![(Box::new(are_in_range), Box::new(key.clone()))], None))
@@ -79,6 +82,11 @@ fn safe_key(mut offsets: Vec<Offset<'_>>, schema: &DFSchema) -> Option<(Expr, Ex
         _ => return None,
     };
     Some((key, new))
+}
+
+/// Whether it is 200 years or more, which leaves the range of nanoseconds from ordinary times.
+fn spans_centuries(offset: &Offset<'_>) -> bool {
+    parse_interval_month_day_nano(offset.text).is_ok_and(|span| span.months >= 2400 || span.days >= 73_000)
 }
 
 /// The bound of a frame over dates or timestamps, by arithmetic that fails if it overflows.
