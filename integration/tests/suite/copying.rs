@@ -227,7 +227,8 @@ fn other_programs_find_the_types_of_exported_parquet() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let client = cluster.client()?;
-        let path = |name: &str| cluster.dir().join(name).display().to_string();
+        std::fs::create_dir_all(cluster.dir().join("files"))?;
+        let path = |name: &str| cluster.dir().join("files").join(name).display().to_string();
         let copy = |rows: &str, name: &str| format!("COPY ({rows}) TO 'file://{}'", path(name));
         client.update("CREATE TABLE t (whole TIMESTAMP(0))").await?;
         client.update("INSERT INTO t VALUES ('2024-01-02 03:04:05')").await?;

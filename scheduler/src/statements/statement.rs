@@ -177,7 +177,11 @@ impl Statement {
         }
         match sql {
             Sql::CreateTable(mut create) => {
-                super::constraints::options::check(&create.columns)?;
+                let checked = super::constraints::options::check(&create.columns);
+                // They are checked again if the table does not exist.
+                if !create.if_not_exists {
+                    checked?;
+                }
                 if let Some(query) = &mut create.query {
                     if create.columns.is_empty() {
                         passes::run_on_result(query);

@@ -16,6 +16,8 @@ pub mod compiled;
 pub mod date_formats;
 pub mod dates;
 pub mod excluding;
+#[doc(hidden)]
+pub mod identity_value;
 pub mod json;
 pub mod marker;
 mod operator_checks;
@@ -62,6 +64,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         version::function(),
         parse_time::function(),
         operator_checks::whole_number(),
+        identity_value::function(),
     ];
     let all = operators::Operation::ALL
         .into_iter()

@@ -68,6 +68,16 @@ impl ReadTextForms {
             Expr::TryCast(TryCast { expr, field }) => (expr.as_mut(), field.data_type(), Mode::Lenient),
             _ => return Ok(false),
         };
+        if let (Expr::ScalarFunction(list), DataType::List(item), Mode::Strict) = (&mut *operand, to, mode)
+            && list.name() == "make_array"
+            && item.data_type().is_binary()
+        {
+            for element in &mut list.args {
+                *element = datafusion::logical_expr::cast(std::mem::take(element), item.data_type().clone());
+                self.read_operand(element, schema)?;
+            }
+            return Ok(true);
+        }
         if !literals::has_text_form(to) || !operand.get_type(schema).is_ok_and(|from| is_string(&from)) {
             return Ok(false);
         }

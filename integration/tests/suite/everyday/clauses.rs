@@ -44,6 +44,8 @@ const WILDCARDS: Steps = &[
     ("SELECT * REPLACE (n + 1 AS N) FROM t", Ok("1,11")),
     ("SELECT * REPLACE (2 AS Big) FROM (SELECT 1 AS \"Big\") q", Ok("2")),
     ("SELECT * REPLACE (n + 1 AS m) FROM t", Err("column m of REPLACE")),
+    ("WITH a AS (SELECT 1), q AS (SELECT * REPLACE (1 AS m) FROM t) SELECT * FROM q x", Err("column m of REPLACE")),
+    ("WITH unused AS (SELECT * REPLACE (1 AS n) FROM t), q AS (SELECT 2) SELECT * FROM q", Ok("2")),
 ];
 
 const MERGE_SCOPES: Steps = &[
@@ -59,10 +61,19 @@ const MERGE_SCOPES: Steps = &[
         Ok(""),
     ),
     ("SELECT id, n FROM m ORDER BY id", Ok("1,6,2,32")),
-    ("MERGE INTO m USING t ON false WHEN NOT MATCHED THEN INSERT (id) VALUES (m.id)", Err("no row there")),
+    ("MERGE INTO m USING t ON false WHEN NOT MATCHED AND m.id IS NULL THEN INSERT (id) VALUES (n)", Ok("")),
     ("MERGE INTO m USING t ON false WHEN NOT MATCHED THEN INSERT (list) VALUES (list)", Err("t.list")),
-    ("MERGE INTO m USING t ON false WHEN NOT MATCHED BY SOURCE THEN UPDATE SET n = t.n", Err("no row there")),
+    ("SELECT id FROM m ORDER BY id", Ok("1,2,10")),
     ("MERGE INTO m USING t ON m.id = t.id WHEN MATCHED THEN UPDATE SET n = n", Err("mbiguous")),
+];
+
+const MERGED_LITERALS: Steps = &[
+    (r#"CREATE TABLE l (id INT PRIMARY KEY, b BYTEA, ts ARROW('Timestamp(ms, "America/Denver")'))"#, Ok("")),
+    (r"MERGE INTO l USING t ON false WHEN NOT MATCHED THEN INSERT VALUES (1, '\x01', '2024-07-01 12:00:00')", Ok("")),
+    ("SELECT encode(b, 'hex'), ts = '2024-07-01 12:00:00Z' FROM l", Ok("01,true")),
+    (r"INSERT INTO l (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET b = '\x02', ts = '2024-07-02 12:00:00'", Ok("")),
+    ("SELECT encode(b, 'hex'), ts = '2024-07-02 12:00:00Z' FROM l", Ok("02,true")),
+    (r"SELECT encode((ARRAY['\x41', NULL]::BYTEA[])[1], 'hex')", Ok("41")),
 ];
 
 /// `t` has the row (1, 10).
@@ -70,21 +81,18 @@ const REFUSED: &[(&str, ErrorKind)] = &[
     ("DROP TEMPORARY TABLE t", ErrorKind::NotFound),
     ("DROP TEMPORARY TABLE t CASCADE", ErrorKind::NotFound),
     ("DROP TEMPORARY TABLE public.t", ErrorKind::Unsupported),
-    ("DROP TABLE t ON other", ErrorKind::Unsupported),
+    ("CREATE TABLE IF NOT EXISTS x (a TEXT COLLATE NOCASE)", ErrorKind::Unsupported),
     ("DELETE FROM t (2)", ErrorKind::Unsupported),
     ("WITH gone AS (DELETE FROM m RETURNING *) DELETE FROM t", ErrorKind::Unsupported),
     ("UPDATE t SET m.n = 0 FROM m", ErrorKind::Unsupported),
     ("MERGE INTO t USING m ON m.id = t.id WHEN MATCHED THEN UPDATE SET m.n = 0", ErrorKind::Unsupported),
-    ("CREATE TEMP SCHEMA x", ErrorKind::Unsupported),
     ("CREATE TABLE x (a INT PRIMARY KEY, b INT PRIMARY KEY)", ErrorKind::Invalid),
-    ("CREATE TABLE x (a INT, KEY by_a (a))", ErrorKind::Invalid),
-    ("CREATE TABLE x (a INT, PRIMARY KEY (a) NOT ENFORCED)", ErrorKind::Unsupported),
-    ("CREATE TABLE x (a INT, PRIMARY KEY (a) DEFERRABLE INITIALLY DEFERRED)", ErrorKind::Unsupported),
-    ("CREATE TABLE x (a INT) WITH (replicas = 2) OPTIONS (indexes = 'a')", ErrorKind::Unsupported),
+    ("CREATE TABLE x (a INT, KEY by_a (a))", ErrorKind::Unsupported),
     ("CREATE TABLE x AS SELECT quantile_cont(n, 0.5 ORDER BY id) FROM t", ErrorKind::Unsupported),
 ];
 
 const KEPT: Steps = &[
+    ("CREATE TABLE IF NOT EXISTS t (a TEXT COLLATE NOCASE, b TIMESTAMP ON UPDATE now())", Ok("")),
     ("DROP TEMPORARY TABLE IF EXISTS t", Ok("")),
     ("CREATE TEMP TABLE t (a INT)", Ok("")),
     ("DROP TEMPORARY TABLE t", Ok("")),
@@ -99,7 +107,7 @@ fn clauses_have_their_effect_or_are_refused() {
         let _turn = turns::shared().await?;
         let cluster = ClusterBuilder::default().executors(1).start().await?;
         let client = cluster.client()?;
-        check(&client, &[KEYWORDS_AS_COLUMNS, WILDCARDS, MERGE_SCOPES].concat()).await?;
+        check(&client, &[KEYWORDS_AS_COLUMNS, WILDCARDS, MERGE_SCOPES, MERGED_LITERALS].concat()).await?;
         for (sql, kind) in REFUSED {
             let outcome = client.update(sql).await;
             ensure!(outcome.as_ref().is_err_and(|failure| failure.kind() == *kind), "{sql}: {outcome:?}");
@@ -109,7 +117,8 @@ fn clauses_have_their_effect_or_are_refused() {
         ensure!(client.query("SHOW FUNCTIONS LIKE 'it''s'").await?.rows() == 0);
         // The query of `COPY` is read like any other.
         let query = "SELECT * FROM t WHERE id IS DISTINCT FROM 2 AND n < 1_000";
-        let file = cluster.dir().join("t.csv");
+        std::fs::create_dir_all(cluster.dir().join("files"))?;
+        let file = cluster.dir().join("files/t.csv");
         ensure!(client.update(&format!("-- export\nCOPY/**/({query}) TO '{}'", file.display())).await? == 1);
         cluster.stop().await
     });

@@ -45,6 +45,11 @@ const AS_IN_POSTGRES: &[(&str, &str)] = &[
     ("ALTER TABLE g ALTER COLUMN b DROP EXPRESSION", "0"),
     ("INSERT INTO g VALUES (DEFAULT, 1, 1), (100, 2, 2), (DEFAULT, 3, 3) RETURNING id, b", "100 2, 20 1, 25 3"),
     ("INSERT INTO g (id) VALUES (NULL)", "!23502 id"),
+    ("INSERT INTO g (id) VALUES (DEFAULT), (nullif(1, 1))", "!23502 id"),
+    ("INSERT INTO g (id) SELECT nullif(b, 2) FROM g", "!23502 id"),
+    ("UPDATE g SET id = nullif(b, 2)", "!23502 id"),
+    ("UPDATE g SET id = nullif(b, 2) WHERE b = 3 RETURNING id", "3"),
+    ("MERGE INTO g USING (SELECT NULL::INT k) s ON id = k WHEN NOT MATCHED THEN INSERT (id) VALUES (k)", "!23502 id"),
     ("ALTER TABLE g ALTER COLUMN id DROP IDENTITY", "0"),
     ("INSERT INTO g (b) VALUES (1)", "!23502 id"),
     ("ALTER TABLE g ALTER id ADD GENERATED ALWAYS AS IDENTITY (START 4 MAXVALUE 5 CYCLE INCREMENT -2 MINVALUE 1)", "0"),
@@ -92,6 +97,8 @@ const KEYS: &[(&str, &str)] = &[
         "CREATE TABLE my (\n  n INT UNSIGNED NOT NULL AUTO_INCREMENT,\n  odd INT GENERATED ALWAYS AS (n % 2) STORED\n)\n\
          PARTITION BY (odd);\nCOMMENT ON COLUMN my.n IS 'it''s'",
     ),
+    ("CREATE TABLE zero (n INT IDENTITY(0, 1))", "0"),
+    ("INSERT INTO zero DEFAULT VALUES RETURNING n", "0"),
     ("CREATE TABLE strict (a INT NOT NULL) AS SELECT NULL", "!23502 NULL"),
     ("CREATE TABLE twin (LIKE my INCLUDING IDENTITY)", "0"),
     ("INSERT INTO twin DEFAULT VALUES RETURNING *", "1 NULL"),
@@ -107,6 +114,12 @@ fn statements_compute_and_protect_the_columns() {
         let definition = outcome(&client, "SHOW CREATE TABLE g").await?;
         let insert = "INSERT INTO g (b) VALUES (1), (2), (3) RETURNING b, id";
         check(&client, &[("DROP TABLE g", "0"), (&definition, "0"), (insert, "1 4, 2 2, 3 5")]).await?;
+        for sql in ["INSERT INTO zero VALUES ($1)", "UPDATE zero SET n = $1"] {
+            client.update_bound(sql, values()?).await?;
+            let null = RecordBatch::try_from_iter([("n", Arc::new(Int32Array::new_null(1)) as ArrayRef)])?;
+            let refused = client.update_bound(sql, null).await;
+            ensure!(refused.as_ref().is_err_and(|failure| failure.error.sqlstate() == "23502"), "{sql}: {refused:?}");
+        }
         cluster.stop().await
     });
 }

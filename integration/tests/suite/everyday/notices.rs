@@ -11,6 +11,19 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("CREATE TABLE IF NOT EXISTS a (k INT, CONSTRAINT pk PRIMARY KEY (k))", "the name of a primary key"),
     ("CREATE TABLE IF NOT EXISTS a (k INT, PRIMARY KEY (k DESC))", "an order or operator class in a primary key"),
     ("CREATE TABLE IF NOT EXISTS a (k INT, PRIMARY KEY (k) DEFERRABLE)", "DEFERRABLE"),
+    ("CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) INITIALLY DEFERRED)", "INITIALLY DEFERRED"),
+    (
+        "CREATE OR REPLACE TABLE c (k INT, PRIMARY KEY (k) NOT ENFORCED)",
+        "a row replaces another with its primary key; NOT ENFORCED",
+    ),
+    ("CREATE OR REPLACE TABLE c (s TEXT COLLATE \"de_DE\")", "COLLATE \"de_DE\" on column s"),
+    ("CREATE OR REPLACE TABLE c (k INT GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME public.c_k))", "SEQUENCE NAME"),
+    (
+        "CREATE OR REPLACE TABLE c (k INT) WITH (replicas = 2) OPTIONS (indexes = 'k')",
+        "each list of table options but the last",
+    ),
+    ("DROP TABLE IF EXISTS c ON other", "ON after DROP"),
+    ("CREATE TEMP SCHEMA IF NOT EXISTS x", "TEMP"),
     ("CREATE OR ALTER TABLE IF NOT EXISTS a (k INT)", "OR ALTER"),
     ("CREATE OR REPLACE VIEW v AS SELECT k FROM t WITH (NOLOCK)", "a table hint"),
     ("DROP VIEW IF EXISTS w PURGE", "PURGE"),
@@ -48,7 +61,7 @@ fn clients_are_told_what_had_no_effect() {
                 ensure!(notices == [format!("{clause} has no effect")], "{sql}: {notices:?} {body}");
             }
         }
-        for sql in ["SELECT * FROM v", "BEGIN; DELETE FROM t; ROLLBACK", "BEGIN; CREATE TABLE b (k INT); COMMIT"] {
+        for sql in ["DROP SCHEMA x PURGE", "SELECT * FROM v", "BEGIN; DELETE FROM t; ROLLBACK", "BEGIN; CREATE TABLE b (k INT); COMMIT"] {
             let (notices, body) = post(&http, &url, sql).await?;
             ensure!(notices.is_empty() && body["code"].is_null(), "{sql}: {notices:?} {body}");
         }

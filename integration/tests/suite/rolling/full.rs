@@ -25,6 +25,8 @@ const DEFINITIONS: &[&str] = &[
     "GRANT SELECT ON {s}.total TO {s}",
     "CREATE TABLE {s}.dropped AS SELECT 1 AS k",
     "DROP TABLE {s}.dropped",
+    "CREATE TABLE {s}.numbered (k INT AUTO_INCREMENT PRIMARY KEY)",
+    "INSERT INTO {s}.numbered VALUES (1)",
 ];
 
 /// Adds the objects of a round, and reads those of all rounds so far, each as its user.

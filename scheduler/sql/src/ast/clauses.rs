@@ -160,7 +160,7 @@ fn of_select(select: &mut Select) -> Result<()> {
     ])?;
     ignore(&[
         (!select.optimizer_hints.is_empty(), OPTIMIZER_HINT),
-        (!select.distribute_by.is_empty(), "DISTRIBUTE BY"),
+        (!mem::take(&mut select.distribute_by).is_empty(), "DISTRIBUTE BY"),
     ]);
     select.from.iter().for_each(of_joins);
     if select.flavor == SelectFlavor::FromFirstNoSelect {

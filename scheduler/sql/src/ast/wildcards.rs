@@ -21,11 +21,18 @@ use datafusion::{
 
 use super::{clauses::flow, duplicate_columns::MARK};
 
+/// A column that `REPLACE` names.
+pub(crate) struct Replaced {
+    column: String,
+    /// The `WITH` queries around it that the plan lacks, as it does those that are not used.
+    ctes: Vec<String>,
+}
+
 /// Spells each qualifier as its table is spelled in `FROM`. Returns the columns that `REPLACE` names.
 ///
 /// # Errors
 /// A qualifier fits tables of several schemas.
-pub(crate) fn resolve(sql: &mut Statement, session: &SessionState) -> Result<Vec<String>> {
+pub(crate) fn resolve(sql: &mut Statement, session: &SessionState) -> Result<Vec<Replaced>> {
     let catalog = &session.config().options().catalog;
     let defaults = [catalog.default_catalog.clone(), catalog.default_schema.clone()];
     let mut visitor = Resolve { defaults, scopes: Vec::new(), pending_ctes: Vec::new(), replaced: Vec::new() };
@@ -39,16 +46,19 @@ pub(crate) fn resolve(sql: &mut Statement, session: &SessionState) -> Result<Vec
 ///
 /// # Errors
 /// No part of the plan has one of these columns.
-pub(crate) fn check_replaced(mut columns: Vec<String>, plan: &LogicalPlan) -> Result<()> {
+pub(crate) fn check_replaced(mut columns: Vec<Replaced>, plan: &LogicalPlan) -> Result<()> {
     if !columns.is_empty() {
         plan.apply_with_subqueries(|node| {
             for name in node.schema().fields().iter().filter_map(|field| field.name().split(MARK).next()) {
-                columns.retain(|column| column.as_str() != name && column.to_lowercase() != name);
+                columns.retain(|Replaced { column, .. }| column.as_str() != name && column.to_lowercase() != name);
+            }
+            if let LogicalPlan::SubqueryAlias(used) = node {
+                columns.iter_mut().for_each(|replaced| replaced.ctes.retain(|name| name != used.alias.table()));
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
     }
-    columns.first().map_or(Ok(()), |column| {
+    columns.iter().find(|replaced| replaced.ctes.is_empty()).map_or(Ok(()), |Replaced { column, .. }| {
         Err(Error::invalid(format!("column {column} of REPLACE does not exist")).with(Condition::UnknownColumn))
     })
 }
@@ -58,9 +68,9 @@ struct Resolve {
     defaults: [String; 2],
     /// The tables of each query and `SELECT` around the visited node.
     scopes: Vec<Vec<ObjectName>>,
-    /// For each query around it, how many of its `WITH` queries are not done. They are visited first.
-    pending_ctes: Vec<usize>,
-    replaced: Vec<String>,
+    /// For each query around it, its `WITH` queries that are not done, in reverse. They are visited first.
+    pending_ctes: Vec<Vec<String>>,
+    replaced: Vec<Replaced>,
 }
 
 impl Resolve {
@@ -85,9 +95,9 @@ impl Resolve {
     }
 
     fn replace(&mut self, replace: &mut ReplaceSelectItem) {
-        // A `WITH` query that is not used is missing from the plan.
-        if self.pending_ctes.iter().all(|pending| *pending == 0) {
-            self.replaced.extend(replace.items.iter().map(|item| item.column_name.value.clone()));
+        for item in &replace.items {
+            let ctes = self.pending_ctes.iter().filter_map(|pending| pending.last().cloned()).collect();
+            self.replaced.push(Replaced { column: item.column_name.value.clone(), ctes });
         }
         // `AS Name` means `name`, and has always found `"Name"`. Copies of subqueries could grow exponentially.
         let mut as_written = Vec::new();
@@ -105,7 +115,8 @@ impl VisitorMut for Resolve {
     type Break = Error;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
-        self.pending_ctes.push(query.with.as_ref().map_or(0, |with| with.cte_tables.len()));
+        let ctes = query.with.iter().flat_map(|with| with.cte_tables.iter().rev());
+        self.pending_ctes.push(ctes.map(|cte| folded(&cte.alias.name)).collect());
         // For `ORDER BY`, which is no part of the `SELECT`.
         self.scopes.push(if let SetExpr::Select(select) = query.body.as_ref() { tables(select) } else { Vec::new() });
         ControlFlow::Continue(())
@@ -115,7 +126,7 @@ impl VisitorMut for Resolve {
         self.scopes.pop();
         self.pending_ctes.pop();
         if let Some(pending) = self.pending_ctes.last_mut() {
-            *pending = pending.saturating_sub(1);
+            pending.pop();
         }
         ControlFlow::Continue(())
     }

@@ -1,8 +1,5 @@
 //! Words of `CREATE`, `ALTER` and `SHOW` that the parser would misread, or leave out of the syntax tree.
-use ancho_common::{
-    error::{Error, Result},
-    ignored::note,
-};
+use ancho_common::ignored::note;
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan},
@@ -13,13 +10,10 @@ const COLUMN_NAMES: [Keyword; 6] =
     [Keyword::KEY, Keyword::INDEX, Keyword::FULLTEXT, Keyword::SPATIAL, Keyword::PROJECTION, Keyword::PARTITION];
 
 /// The tokens of a statement, with such column names as plain words.
-///
-/// # Errors
-/// The parser would drop a clause that matters.
-pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
+pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut significant = tokens.iter_mut().map(|t| &mut t.token).filter(|t| !matches!(t, Token::Whitespace(_)));
     match significant.next().map(|first| keyword(first)) {
-        Some(Keyword::CREATE) => of_create(&mut significant.collect::<Vec<_>>())?,
+        Some(Keyword::CREATE) => of_create(&mut significant.collect::<Vec<_>>()),
         Some(Keyword::ALTER) => of_alter(&mut significant.collect::<Vec<_>>()),
         Some(Keyword::SHOW) => {
             for word in significant.map(|token| keyword(token)) {
@@ -35,7 +29,7 @@ pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSp
         _ => {}
     }
     super::column_names::unreserve(&mut tokens);
-    Ok(tokens)
+    tokens
 }
 
 pub(super) fn keyword(token: &Token) -> Keyword {
@@ -47,30 +41,31 @@ fn token_at<'a>(tokens: &'a [&mut Token], at: usize) -> &'a Token {
     tokens.get(at).map_or(&END, |token| &**token)
 }
 
-fn of_create(tokens: &mut [&mut Token]) -> Result<()> {
+fn of_create(tokens: &mut [&mut Token]) {
     use Keyword::{
         ALGORITHM, ALTER, DEFINER, GLOBAL, INDEX, LOCAL, SCHEMA, SECURITY, TABLE, TEMP, TEMPORARY, TRANSIENT, VIEW,
     };
     let Some(end) = tokens.iter().position(|token| matches!(keyword(token), TABLE | VIEW | INDEX | SCHEMA)) else {
-        return Ok(());
+        return;
     };
     let object = keyword(token_at(tokens, end));
     for modifier in tokens[..end].iter().map(|token| keyword(token)) {
         match (modifier, object) {
-            (TEMP | TEMPORARY, SCHEMA) => return Err(Error::unsupported("a temporary schema is not supported")),
             (ALTER, _) => note("OR ALTER"),
             (SECURITY, _) => note("SQL SECURITY"),
-            (TEMP | TEMPORARY, INDEX) | (LOCAL | GLOBAL | TRANSIENT | ALGORITHM | DEFINER, _) => {
+            (TEMP | TEMPORARY, INDEX | SCHEMA) | (LOCAL | GLOBAL | TRANSIENT | ALGORITHM | DEFINER, _) => {
                 note(format!("{modifier:?}"));
             }
             _ => {}
         }
     }
-    if object == TABLE { of_table(&mut tokens[end..]) } else { Ok(()) }
+    if object == TABLE {
+        of_table(&mut tokens[end..]);
+    }
 }
 
 /// `tokens` begin with `TABLE`.
-fn of_table(tokens: &mut [&mut Token]) -> Result<()> {
+fn of_table(tokens: &mut [&mut Token]) {
     let (mut depth, mut option_lists) = (0, 0);
     for at in 1..tokens.len() {
         let (before, token) = (token_at(tokens, at - 1), token_at(tokens, at));
@@ -89,9 +84,8 @@ fn of_table(tokens: &mut [&mut Token]) -> Result<()> {
     }
     // The parser keeps only the last list.
     if option_lists > 1 {
-        return Err(Error::unsupported("more than one list of table options is not supported; write one WITH (…)"));
+        note("each list of table options but the last");
     }
-    Ok(())
 }
 
 fn of_alter(tokens: &mut [&mut Token]) {

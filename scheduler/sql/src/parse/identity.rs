@@ -2,7 +2,7 @@
 //!
 //! | written | parsed as |
 //! |---|---|
-//! | sequence options in any order | the parser's order |
+//! | sequence options in any order | the parser's order, without `SEQUENCE NAME` |
 //! | `(a) OVERRIDING SYSTEM VALUE` | `(a, SYSTEM_VALUE)` |
 //! | `ALTER COLUMN a RESTART WITH 5` | `ALTER COLUMN a SET DEFAULT "ALTERATION restart with 5"` |
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
@@ -48,6 +48,7 @@ fn sort_options(words: &mut [&mut Token]) {
         return;
     }
     let end = rest.iter().position(|token| matches!(token, Token::LParen | Token::RParen)).unwrap_or(0);
+    drop_name(&mut rest[..end]);
     let (mut ranked, mut rank) = (Vec::new(), 0);
     for (at, token) in rest[..end].iter().enumerate() {
         let name = &rest[at + usize::from(is(token, &["no"]))];
@@ -58,6 +59,15 @@ fn sort_options(words: &mut [&mut Token]) {
     for (place, (_, token)) in rest.iter_mut().zip(ranked) {
         **place = token;
     }
+}
+
+/// Takes out the `SEQUENCE NAME s.n` that `pg_dump` writes.
+fn drop_name(options: &mut [&mut Token]) {
+    let is_name = |words: &[&mut Token]| is(words[0], &["sequence"]) && is(words[1], &["name"]);
+    let Some(at) = options.windows(3).position(is_name) else { return };
+    let qualifiers = options[at + 3..].iter().step_by(2).take_while(|token| ***token == Token::Period).count();
+    options.iter_mut().skip(at).take(3 + 2 * qualifiers).for_each(|token| **token = BLANK);
+    crate::ignored::note("SEQUENCE NAME");
 }
 
 fn list_overriding(words: &mut [&mut Token]) {
@@ -104,6 +114,10 @@ mod tests {
             (
                 "CREATE TABLE t (a INT GENERATED ALWAYS AS IDENTITY (NO CYCLE START WITH -5 NO MINVALUE INCREMENT -1))",
                 "INCREMENT -1 NO MINVALUE START WITH -5 NO CYCLE",
+            ),
+            (
+                "ALTER TABLE t ALTER a ADD GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME s.cycle START 3 INCREMENT BY 2)",
+                "INCREMENT BY 2 START 3",
             ),
             ("INSERT INTO t (a) OVERRIDING SYSTEM VALUE VALUES (1)", "(a, __ancho_overriding_system) VALUES"),
             ("INSERT INTO t OVERRIDING USER VALUE SELECT 1", "(__ancho_overriding_user) SELECT"),

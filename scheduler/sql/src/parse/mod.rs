@@ -60,7 +60,7 @@ pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<
         parse(
             &mut DFParserBuilder::new(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens(
                 dialect, sql,
-            )?)?)))
+            )?))))
             .with_dialect(dialect)
             .with_recursion_limit(RECURSION_LIMIT)
             .build()?,

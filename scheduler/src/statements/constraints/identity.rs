@@ -156,6 +156,7 @@ impl Alteration {
         generation.identities.insert(column.to_owned(), identity);
         if let Some(restart) = restart {
             let next = if let Restart::At(value) = restart { value } else { sequence.start };
+            Identity { start: Some(next), ..identity }.sequence(field)?;
             change.restarts.insert(column.to_owned(), next);
         }
         change.unverified.extend(table.skips_given_values(column, &identity).then(|| column.to_owned()));

@@ -26,6 +26,13 @@ pub(crate) fn check(columns: &[ColumnDef]) -> Result<()> {
     columns.iter().try_for_each(|column| Declarations::default().take_from(&mut column.clone()))
 }
 
+/// Whether it is a `SERIAL` or has a generation expression.
+pub(crate) fn is_computed(column: &ColumnDef) -> bool {
+    let is_expression =
+        |given: &ColumnOptionDef| matches!(given.option, ColumnOption::Generated { generation_expr: Some(_), .. });
+    serial(&column.data_type).is_some() || column.options.iter().any(is_expression)
+}
+
 /// The columns that have a `COMMENT`, with its text.
 pub(super) fn comments(columns: &[ColumnDef]) -> Vec<(String, String)> {
     let text = |option: &ColumnOptionDef| match &option.option {
@@ -104,6 +111,9 @@ impl Declarations {
                         &format!("start {} increment {}", given.seed, given.increment),
                     )?;
                 }
+                // This form has no MINVALUE and MAXVALUE, so they give way to its start.
+                declared.min = declared.start.filter(|start| declared.increment > 0 && *start < 1);
+                declared.max = declared.start.filter(|start| declared.increment < 0 && *start > -1);
                 self.identities.push((own, declared));
             }
             ColumnOption::DialectSpecific(_) => match option.to_string().as_str() {
@@ -119,13 +129,15 @@ impl Declarations {
             // It is set once the column exists.
             ColumnOption::Comment(_) => {}
             ColumnOption::Collation(collation) if compares_bytes(collation) => {}
-            ColumnOption::Collation(_) => {
+            ColumnOption::Collation(collation) if ignores_case(collation) => {
                 return refused(
                     "strings compare by their bytes; for another order, use a generated column such as lower(…)",
                 );
             }
             ColumnOption::CharacterSet(set) if last_part(set).starts_with("utf8") => {}
             ColumnOption::CharacterSet(_)
+            | ColumnOption::Collation(_)
+            | ColumnOption::Invisible
             | ColumnOption::Options(_)
             | ColumnOption::Tags(_)
             | ColumnOption::Srid(_) => {
@@ -133,13 +145,17 @@ impl Declarations {
             }
             // This is what happens anyway.
             ColumnOption::OnConflict(action) if *action == if is_key { Keyword::REPLACE } else { Keyword::ABORT } => {}
+            // The statement fails in any case.
+            ColumnOption::OnConflict(Keyword::FAIL | Keyword::ROLLBACK) if !is_key => {
+                note(format!("{option} on column {column}"));
+            }
             ColumnOption::OnConflict(_) => return refused("write ON CONFLICT in the INSERT"),
             ColumnOption::OnUpdate(_) => return refused("set the column in the UPDATE"),
             ColumnOption::ForeignKey(_) => return refused("there are no foreign keys"),
             ColumnOption::Materialized(_) | ColumnOption::Alias(_) | ColumnOption::Ephemeral(_) => {
                 return refused("write GENERATED ALWAYS AS (…) STORED");
             }
-            ColumnOption::Policy(_) | ColumnOption::Invisible => return refused("hide the column with a view"),
+            ColumnOption::Policy(_) => return refused("hide the column with a view"),
         }
         Ok(())
     }
@@ -153,6 +169,12 @@ fn compares_bytes(collation: &ObjectName) -> bool {
     let name = last_part(collation);
     name.ends_with("_bin")
         || ["c", "posix", "default", "binary", "ucs_basic", "c.utf8", "c.utf-8", "pg_c_utf8"].contains(&name.as_str())
+}
+
+/// Whether it makes different strings equal. Other collations only sort them differently.
+fn ignores_case(collation: &ObjectName) -> bool {
+    let marks = ["nocase", "noaccent", "rtrim", "ci", "ai", "insensitive", "level1", "level2"];
+    collation.to_string().to_lowercase().split(|c: char| !c.is_alphanumeric()).any(|part| marks.contains(&part))
 }
 
 /// The type of a `SERIAL` column.
@@ -175,13 +197,14 @@ mod tests {
     fn options_that_would_change_results_are_refused() {
         for (option, state) in [
             ("COLLATE NOCASE", Some("0A000")),
-            ("COLLATE \"de_DE\"", Some("0A000")),
+            ("COLLATE utf8mb4_general_ci", Some("0A000")),
+            ("COLLATE \"de_DE\"", None),
             ("ON UPDATE CURRENT_TIMESTAMP", Some("0A000")),
             ("REFERENCES u (k)", Some("0A000")),
             ("MATERIALIZED 1", Some("0A000")),
             ("ALIAS 1", Some("0A000")),
             ("EPHEMERAL 1", Some("0A000")),
-            ("INVISIBLE", Some("0A000")),
+            ("INVISIBLE", None),
             ("UNIQUE ON CONFLICT IGNORE", Some("0A000")),
             ("DEFAULT 1 AUTO_INCREMENT", Some("42601")),
             ("GENERATED ALWAYS AS (1) STORED DEFAULT 1", Some("42601")),

@@ -1,20 +1,28 @@
 //! What statements may write to identity and generated columns. The writer computes their values.
 use std::sync::Arc;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    functions::identity_value,
+};
 use ancho_control::state::{Generation, IdentityKind, Table};
 use ancho_sql::parse::identity::{SYSTEM_VALUE, USER_VALUE};
+use arrow::datatypes::Field;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode},
     execution::SessionState,
     logical_expr::{
-        Expr, LogicalPlan, Projection,
+        Expr, LogicalPlan, Projection, cast, lit,
         sqlparser::ast::{Expr as SqlExpr, ObjectName, Value},
     },
 };
 
+use super::merge::typed;
 use crate::{
-    statements::constraints::defaults,
+    statements::{
+        constraints::{defaults, text},
+        show_create::literal,
+    },
     write::{generated, in_columns},
 };
 
@@ -60,17 +68,50 @@ pub(super) fn check_value(
         return Err(Error::invalid(format!("column {column} is a generated column; leave it out or write DEFAULT")));
     }
     match (generation.identities.get(column).map(|identity| identity.kind), insert) {
-        (None, _) | (Some(IdentityKind::AutoIncrement), Some(_)) => Ok(()),
         (Some(IdentityKind::Always), None | Some(Overriding::Nothing)) => Err(Error::invalid(format!(
             "column {column} is GENERATED ALWAYS AS IDENTITY; leave it out or write DEFAULT{}",
             if insert.is_some() { ", or add OVERRIDING SYSTEM VALUE" } else { "" }
         ))),
-        _ if matches!(value, Some(SqlExpr::Value(value)) if value.value == Value::Null) => {
-            let text = format!("NULL in the identity column {column}; write DEFAULT for its next value");
-            Err(Error::invalid(text).with(Condition::NotNull))
-        }
         _ => Ok(()),
     }
+}
+
+/// Whether NULL is an error in this column, though the writer would number the row.
+pub(super) fn refuses_null(generation: &Generation, column: &str, insert: Option<Overriding>) -> bool {
+    generation.identities.get(column).is_some_and(|identity| {
+        insert.is_none_or(|clause| clause != Overriding::User && identity.kind != IdentityKind::AutoIncrement)
+    })
+}
+
+/// A value for a column, after [`check_value`], in a form that fails if it turns out to be such a NULL.
+pub(super) fn checked(
+    generation: &Generation,
+    column: &Field,
+    value: &SqlExpr,
+    insert: Option<Overriding>,
+) -> Result<SqlExpr> {
+    check_value(generation, column.name(), Some(value), insert)?;
+    let is_number = matches!(value, SqlExpr::Value(value) if matches!(value.value, Value::Number(..)));
+    if is_number || defaults::is_keyword(value) || !refuses_null(generation, column.name(), insert) {
+        return Ok(value.clone());
+    }
+    let (check, to) = (identity_value::function(), column.data_type());
+    text::parse(&format!("arrow_cast({}({}, {}), '{to}')", check.name(), typed(value, to), literal(column.name())))
+}
+
+/// `rows`, which has the table's columns, with that check of these columns.
+pub(super) fn without_nulls(table: &Table, rows: LogicalPlan, columns: &[String]) -> Result<LogicalPlan> {
+    if columns.is_empty() {
+        return Ok(rows);
+    }
+    let mut values: Vec<Expr> = rows.schema().columns().into_iter().map(Expr::Column).collect();
+    for (value, field) in values.iter_mut().zip(table.schema.0.fields()) {
+        if columns.contains(field.name()) {
+            let checked = identity_value::function().call(vec![value.clone(), lit(field.name().as_str())]);
+            *value = cast(checked, field.data_type().clone()).alias(field.name());
+        }
+    }
+    Ok(LogicalPlan::Projection(Projection::try_new(values, Arc::new(rows))?))
 }
 
 /// `rows`, which has the table's columns, with its generated columns computed: a conflict clause may read them.

@@ -7,7 +7,7 @@ use ancho_common::{
     error::{Error, Result},
     walk::Walk,
 };
-use ancho_control::state::{ClusterState, Generation, Table};
+use ancho_control::state::{ClusterState, Table};
 use ancho_planner::{
     attempt::Attempt,
     catalog::{federation::writable, object_name},
@@ -29,7 +29,7 @@ use datafusion::{
 
 use super::{
     check_clauses,
-    generated::{Overriding, check_value},
+    generated::{Overriding, check_value, checked, refuses_null, without_nulls},
     quoted, returning,
     run::Write,
     target::Target,
@@ -219,18 +219,19 @@ pub(crate) async fn plan_apart(
         _ => return Err(Error::internal("an INSERT was parsed as something else").into()),
     };
     let (upsert, items, alias) = (Upsert::take(insert), insert.returning.take(), insert.table_alias.take());
-    let overriding = Overriding::take(&mut insert.columns);
+    let (overriding, mut unchecked) = (Overriding::take(&mut insert.columns), Vec::new());
     if let TableObject::TableName(name) = &insert.table
         && let Some(table) = object_name(name).ok().and_then(|name| state.table(&name))
         && table.generates()
     {
-        check_values(insert, &given_columns(table, &insert.columns), &table.generation()?, overriding)?;
+        unchecked = check_values(insert, table, overriding, parameters)?;
     }
     resolve_defaults(insert, state)?;
     let listed = insert.columns.clone();
     let named: Vec<String> = insert.columns.iter().filter_map(column_name).collect();
 
     let (table, mut rows, kind) = inserted(state, attempt.logical(statement, parameters).await?)?;
+    rows = without_nulls(&table, rows, &unchecked)?;
     let (mut given, generation) = (given_columns(&table, &listed), table.generation()?);
     given.retain(|column| !overriding.ignores(&generation, column));
     if given.len() < table.schema.0.fields().len() {
@@ -259,22 +260,40 @@ fn given_columns(table: &Table, listed: &[ObjectName]) -> Vec<String> {
     }
 }
 
-/// Refuses values that identity and generated columns do not take.
-fn check_values(insert: &Insert, given: &[String], generation: &Generation, overriding: Overriding) -> Result<()> {
-    let Some(mut body) = insert.source.as_ref().map(|source| source.body.as_ref()) else { return Ok(()) };
-    while let SetExpr::Query(inner) = body {
-        body = inner.body.as_ref();
-    }
+/// Refuses values that identity and generated columns do not take. Returns the columns in which a query must give no NULL.
+fn check_values(
+    insert: &mut Insert,
+    table: &Table,
+    overriding: Overriding,
+    parameters: Option<&RecordBatch>,
+) -> Result<Vec<String>> {
+    let (mut given, generation) = (given_columns(table, &insert.columns), table.generation()?);
+    let Some(source) = &mut insert.source else { return Ok(Vec::new()) };
+    let Some(values) = list_of(source.body.as_mut()) else {
+        given.iter().try_for_each(|column| check_value(&generation, column, None, Some(overriding)))?;
+        given.retain(|column| refuses_null(&generation, column, Some(overriding)));
+        return Ok(given);
+    };
+    // Otherwise parameters stay bare, so that they get the column's type and the statement a template.
+    let binds_null = parameters.is_some_and(|bound| bound.columns().iter().any(|values| values.is_nullable()));
     for (position, column) in given.iter().enumerate().filter(|(_, column)| generation.has(column)) {
-        let SetExpr::Values(values) = body else {
-            check_value(generation, column, None, Some(overriding))?;
-            continue;
-        };
-        for value in values.rows.iter().filter_map(|row| row.content.get(position)) {
-            check_value(generation, column, Some(value), Some(overriding))?;
+        let field = table.schema.0.field_with_name(column)?;
+        for value in values.rows.iter_mut().filter_map(|row| row.content.get_mut(position)) {
+            let new = checked(&generation, field, value, Some(overriding))?;
+            if binds_null || !matches!(&*value, SqlExpr::Value(bare) if matches!(bare.value, Value::Placeholder(_))) {
+                *value = new;
+            }
         }
     }
-    Ok(())
+    Ok(Vec::new())
+}
+
+fn list_of(body: &mut SetExpr) -> Option<&mut datafusion::logical_expr::sqlparser::ast::Values> {
+    match body {
+        SetExpr::Query(inner) => list_of(inner.body.as_mut()),
+        SetExpr::Values(values) => Some(values),
+        _ => None,
+    }
 }
 
 /// Replaces `DEFAULT VALUES` and the keyword `DEFAULT` in a list of values.

@@ -14,7 +14,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 
 use super::{
     assigned, check_clauses, column_index,
-    generated::{Overriding, check_value},
+    generated::{Overriding, checked},
     merge_keys, quoted,
     target::Target,
 };
@@ -54,7 +54,7 @@ pub(super) fn check(merge: &Merge) -> Result<()> {
 /// whether there is a new one.
 pub(super) fn query(merge: &Merge, table: &Table) -> Result<Box<Query>> {
     let target = Target::of(&merge.table, table)?;
-    let merge = &super::merge_scope::resolved(merge, &target.alias, table)?;
+    let merge = &super::merge_scope::resolved(merge, &target.alias, table);
     let clauses = merge.clauses.iter().map(|clause| Clause::of(clause, table)).collect::<Result<Vec<_>>>()?;
     let clause = case(clauses.iter().enumerate().map(|(i, c)| (c.condition(&target), (i + 1).to_string())), "0");
     let mut columns = Vec::new();
@@ -158,8 +158,8 @@ fn inserted(insert: &MergeInsertExpr, table: &Table) -> Result<Vec<Option<SqlExp
     let mut new: Vec<Option<SqlExpr>> = vec![None; columns];
     for (index, value) in indices.into_iter().zip(&row.content) {
         let name = table.schema.0.field(index).name();
-        check_value(&generation, name, Some(value), Some(overriding))?;
-        if !overriding.ignores(&generation, name) && new[index].replace(value.clone()).is_some() {
+        let value = checked(&generation, table.schema.0.field(index), value, Some(overriding))?;
+        if !overriding.ignores(&generation, name) && new[index].replace(value).is_some() {
             return Err(Error::invalid(format!("column {} is given twice", table.schema.0.field(index).name())));
         }
     }
@@ -179,6 +179,14 @@ pub(super) fn typed(value: &SqlExpr, data_type: &DataType) -> String {
     if data_type.is_nested() || matches!(data_type, DataType::Dictionary(..)) {
         return format!("({value})");
     }
+    // `arrow_cast` would take a string for its own bytes, or for a time in the column's zone.
+    let value = match data_type {
+        DataType::Timestamp(unit, Some(zone)) if &**zone != "+00:00" => {
+            format!("arrow_cast({value}, '{}')", DataType::Timestamp(*unit, Some("+00:00".into())))
+        }
+        binary if binary.is_binary() => format!("CAST({value} AS BYTEA)"),
+        _ => value,
+    };
     format!("arrow_cast({value}, '{}')", data_type.to_string().replace('\'', "''"))
 }
 

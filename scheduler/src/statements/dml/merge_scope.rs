@@ -1,12 +1,8 @@
-//! Which table the columns in a clause of `MERGE` belong to. `NOT MATCHED` sees only the source, and `NOT MATCHED BY
-//! SOURCE` only the target, but both are computed over the join.
+//! Which table a bare column in a clause of `MERGE` belongs to: the source under `NOT MATCHED`, and the target under `NOT
+//! MATCHED BY SOURCE`. Both are computed over the join, where the name may be ambiguous.
 use std::{collections::HashSet, ops::ControlFlow, ptr};
 
-use ancho_common::{
-    dialect::folded,
-    error::{Condition, Error, Result},
-    walk::Walk,
-};
+use ancho_common::{dialect::folded, walk::Walk};
 use ancho_control::state::Table;
 use datafusion::logical_expr::sqlparser::ast::{
     AccessExpr, Expr, Ident, Merge, MergeAction, MergeClauseKind, MergeInsertKind, Query, SetExpr, TableFactor,
@@ -16,7 +12,7 @@ use datafusion::logical_expr::sqlparser::ast::{
 use crate::statements::constraints::defaults;
 
 /// The statement with the visible table before the columns of these clauses.
-pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Result<Merge> {
+pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Merge {
     let source = match &merge.source {
         TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
             Some(&alias.name)
@@ -25,10 +21,9 @@ pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Result<M
         _ => None,
     };
     let mut resolved = merge.clone();
-    let Some(source) = source else { return Ok(resolved) };
+    let Some(source) = source else { return resolved };
     for clause in &mut resolved.clauses {
-        let kind = clause.clause_kind;
-        let (visible, hidden) = match kind {
+        let (visible, hidden) = match clause.clause_kind {
             MergeClauseKind::Matched => continue,
             MergeClauseKind::NotMatched | MergeClauseKind::NotMatchedByTarget => (source, target),
             MergeClauseKind::NotMatchedBySource => (target, source),
@@ -44,17 +39,14 @@ pub(super) fn resolved(merge: &Merge, target: &Ident, table: &Table) -> Result<M
             MergeAction::Delete { .. } => {}
         }
         for expr in expressions.into_iter().filter(|expr| !defaults::is_keyword(expr)) {
-            let mut scope = Scope { kind, visible, hidden, table, subqueries: Vec::new(), no_columns: HashSet::new() };
-            if let ControlFlow::Break(error) = expr.walk_mut(&mut scope) {
-                return Err(error);
-            }
+            let mut scope = Scope { visible, hidden, table, subqueries: Vec::new(), no_columns: HashSet::new() };
+            let _ = expr.walk_mut(&mut scope);
         }
     }
-    Ok(resolved)
+    resolved
 }
 
 struct Scope<'a> {
-    kind: MergeClauseKind,
     visible: &'a Ident,
     hidden: &'a Ident,
     table: &'a Table,
@@ -69,51 +61,45 @@ impl Scope<'_> {
         self.table.schema.0.column_with_name(&folded(name)).is_some()
     }
 
-    /// Whether the name before a dot is the visible table. The hidden one is an error.
-    fn is_table(&self, name: &Ident) -> ControlFlow<Error, bool> {
-        let is_visible = folded(name) == folded(self.visible);
-        if !is_visible && folded(name) == folded(self.hidden) {
-            let text = format!("WHEN {} cannot use the columns of {name}: it has no row there", self.kind);
-            return ControlFlow::Break(Error::invalid(text).with(Condition::UnknownColumn));
-        }
-        ControlFlow::Continue(is_visible)
+    /// Whether the name before a dot is a struct column, not a table.
+    fn is_struct(&self, name: &Ident) -> bool {
+        self.is_target_column(name) && ![self.visible, self.hidden].map(folded).contains(&folded(name))
     }
 }
 
 impl VisitorMut for Scope<'_> {
-    type Break = Error;
+    type Break = ();
 
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         self.subqueries.push(!matches!(query.body.as_ref(), SetExpr::Select(select) if select.from.is_empty()));
         ControlFlow::Continue(())
     }
 
-    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<Error> {
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
         self.subqueries.pop();
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if self.subqueries.contains(&true) || self.no_columns.contains(&ptr::from_ref::<Expr>(expr)) {
             return ControlFlow::Continue(());
         }
         match expr {
             Expr::Identifier(name)
-                if self.kind == MergeClauseKind::NotMatchedBySource || self.is_target_column(name) =>
+                if self.is_target_column(name) =>
             {
                 *expr = Expr::CompoundIdentifier(vec![self.visible.clone(), name.clone()]);
             }
             Expr::CompoundIdentifier(parts) => {
                 if let Some(first) = parts.first()
-                    && !self.is_table(first)?
-                    && self.is_target_column(first)
+                    && self.is_struct(first)
                 {
                     parts.insert(0, self.visible.clone());
                 }
             }
             Expr::CompoundFieldAccess { root, access_chain } => {
                 if let (Expr::Identifier(first), Some(AccessExpr::Dot(_))) = (&**root, access_chain.first())
-                    && (self.is_table(first)? || !self.is_target_column(first))
+                    && !self.is_struct(first)
                 {
                     self.no_columns.insert(ptr::from_ref::<Expr>(root));
                 }

@@ -332,8 +332,8 @@ fn assign(values: &mut [Option<SqlExpr>], name: &ObjectName, value: &SqlExpr, ta
             table.name
         )));
     }
-    generated::check_value(&table.generation()?, table.schema.0.field(index).name(), Some(value), None)?;
-    let value = if defaults::is_keyword(value) { defaults::of_column(table, index)? } else { value.clone() };
+    let value = generated::checked(&table.generation()?, table.schema.0.field(index), value, None)?;
+    let value = if defaults::is_keyword(&value) { defaults::of_column(table, index)? } else { value };
     match values[index].replace(value) {
         None => Ok(()),
         Some(_) => {

@@ -19,7 +19,10 @@ use datafusion::{
 };
 use parking_lot::RwLock;
 
-use super::run::Write;
+use super::{
+    generated::{Overriding, refuses_null},
+    run::Write,
+};
 use crate::{
     statements::prepare::parameter_schema,
     write::{
@@ -78,6 +81,8 @@ pub(crate) struct RowTemplate {
     cells: Vec<Vec<Cell>>,
     /// The type of the column that each parameter goes into.
     targets: Vec<DataType>,
+    /// The parameters of identity columns that refuse NULL.
+    identities: Vec<usize>,
     constants: Constants,
     casts: RwLock<Vec<KnownCast>>,
 }
@@ -89,6 +94,7 @@ impl RowTemplate {
             return None;
         }
         let schema = input_schema(&write.table).ok()?;
+        let (generation, mut identities) = (write.table.generation().ok()?, Vec::new());
         let parameters = parameter_schema(&write.rows).ok()?;
         let mut targets: Vec<Option<DataType>> = vec![None; parameters.fields().len()];
         let (mut cells, mut constants, mut reads_clock) = (Vec::new(), Vec::new(), false);
@@ -98,6 +104,9 @@ impl RowTemplate {
                 row.push(if let Expr::Placeholder(parameter) = &value {
                     let index = parameter.id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?;
                     *targets.get_mut(index)? = Some(field.data_type().clone());
+                    if refuses_null(&generation, field.name(), Some(Overriding::Nothing)) {
+                        identities.push(index);
+                    }
                     Cell::Parameter(index)
                 } else {
                     reads_clock |= constant_reads_clock(&value)?;
@@ -122,7 +131,7 @@ impl RowTemplate {
             }
         };
         let (table, targets) = (write.table.name.clone(), targets.into_iter().collect::<Option<_>>()?);
-        Some(Self { table, parameters, schema, cells, targets, constants, casts: RwLock::default() })
+        Some(Self { table, parameters, schema, cells, targets, identities, constants, casts: RwLock::default() })
     }
 
     /// Whether a client's values can be the first parameters. In a list of several rows, the ordinary path looks for a
@@ -145,7 +154,7 @@ impl RowTemplate {
         runs: usize,
         session: Option<&SessionState>,
     ) -> Result<RecordBatch, Miss> {
-        if values.len() != self.targets.len() {
+        if values.len() != self.targets.len() || self.identities.iter().any(|index| values[*index].is_nullable()) {
             return Err(Miss::Unfit);
         }
         let constants = match &self.constants {

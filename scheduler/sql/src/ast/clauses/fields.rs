@@ -29,7 +29,7 @@ classified! {
             diststyle distkey sortkey backup;
     }
     ColumnDef { used: name data_type options; }
-    PrimaryKeyConstraint { used: columns; refused: characteristics; notice: name index_name index_type index_options; }
+    PrimaryKeyConstraint { used: columns; notice: characteristics name index_name index_type index_options; }
     UniqueConstraint {
         used: name index_name columns;
         refused: index_type index_options characteristics nulls_distinct;
@@ -61,7 +61,7 @@ classified! {
     }
     AlterTableOperation::DropConstraint { used: if_exists name drop_behavior; }
     AlterColumnOperation::SetDataType { used: data_type; refused: using; spelling: had_set; }
-    Statement::Drop { used: object_type if_exists names cascade restrict purge temporary; refused: table; }
+    Statement::Drop { used: object_type if_exists names cascade restrict purge temporary; notice: table; }
     Insert {
         used: or ignore table table_alias columns overwrite source on returning;
         refused: assignments partitioned after_columns output replace_into priority insert_alias settings format_clause

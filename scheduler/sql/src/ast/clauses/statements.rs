@@ -29,11 +29,11 @@ const TEMPORARY_SCHEMAS: [&str; 2] = ["pg_temp", "temp"];
 pub fn resolve_drop(statement: &mut DfStatement) -> Result<()> {
     let DfStatement::Statement(sql) = statement else { return Ok(()) };
     let Statement::Drop { object_type, names, purge, temporary, table, .. } = sql.as_mut() else { return Ok(()) };
-    refuse(&[
-        (table.is_some(), "DROP … ON"),
-        (*temporary && *object_type == ObjectType::Schema, "DROP TEMPORARY SCHEMA"),
-    ])?;
-    ignore(&[(*purge && matches!(object_type, ObjectType::View | ObjectType::Index), "PURGE")]);
+    ignore(&[
+        (table.is_some(), "ON after DROP"),
+        (*object_type == ObjectType::Schema && mem::take(temporary), "TEMPORARY"),
+        (*purge && matches!(object_type, ObjectType::View | ObjectType::Index), "PURGE"),
+    ]);
     if !mem::take(temporary) {
         return Ok(());
     }
@@ -54,13 +54,13 @@ pub(super) fn of_statement(statement: &mut Statement) -> Result<()> {
             create.columns.iter().for_each(|column| note_modifiers(&column.data_type));
             for option in create.columns.iter().flat_map(|column| &column.options) {
                 if let ColumnOption::PrimaryKey(key) = &option.option {
-                    check_enforced(key)?;
+                    of_primary_key(key);
                     ignore(&[(option.name.is_some(), KEY_NAME)]);
                 }
             }
             for constraint in &create.constraints {
                 if let TableConstraint::PrimaryKey(key) = constraint {
-                    of_primary_key(key)?;
+                    of_primary_key(key);
                 }
             }
         }
@@ -118,20 +118,15 @@ pub(super) fn of_statement(statement: &mut Statement) -> Result<()> {
     Ok(())
 }
 
-/// A row would replace one that is meant to stay beside it.
-fn check_enforced(key: &PrimaryKeyConstraint) -> Result<()> {
-    let Some(ConstraintCharacteristics { deferrable: _, initially, enforced }) = &key.characteristics else {
-        return Ok(());
-    };
-    refuse(&[
-        (*enforced == Some(false), "a primary key that is NOT ENFORCED"),
-        (*initially == Some(DeferrableInitial::Deferred), "a primary key that is INITIALLY DEFERRED"),
-    ])
-}
-
-fn of_primary_key(key: &PrimaryKeyConstraint) -> Result<()> {
+fn of_primary_key(key: &PrimaryKeyConstraint) {
     let PrimaryKeyConstraint { name, index_name, index_type, columns, index_options, characteristics } = key;
-    check_enforced(key)?;
+    if let Some(ConstraintCharacteristics { deferrable, initially, enforced }) = characteristics {
+        ignore(&[
+            (*deferrable == Some(true), "DEFERRABLE"),
+            (*initially == Some(DeferrableInitial::Deferred), "INITIALLY DEFERRED"),
+            (*enforced == Some(false), "a row replaces another with its primary key; NOT ENFORCED"),
+        ]);
+    }
     let has_options = |key: &IndexColumn| {
         key.operator_class.is_some()
             || key.column.options != OrderByOptions::default()
@@ -139,11 +134,9 @@ fn of_primary_key(key: &PrimaryKeyConstraint) -> Result<()> {
     };
     ignore(&[
         (name.is_some() || index_name.is_some(), KEY_NAME),
-        (characteristics.as_ref().is_some_and(|given| given.deferrable == Some(true)), "DEFERRABLE"),
         (index_type.is_some() || !index_options.is_empty(), "an index option of a primary key"),
         (columns.iter().any(has_options), "an order or operator class in a primary key"),
     ]);
-    Ok(())
 }
 
 /// Returns the names that the changed table goes by.
