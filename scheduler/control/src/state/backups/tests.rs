@@ -101,7 +101,8 @@ fn coverage_promises_only_what_the_stored_catalog_has() {
     cluster.ok(Command::SetSnapshotLocation { location: location("other") });
     assert_eq!((coverage(&cluster, 0).0, cluster.0.due_backups().len()), (Restores::Nothing, 1));
 
-    let params = option("durability", "local");
+    let mut params = cluster.0.tables[&table].params.clone();
+    params.extend(option("durability", "local"));
     cluster.ok(Command::SetParams { table, schema_version: 0, params, definition: None });
     assert!(cluster.0.due_backups().is_empty() && cluster.0.has_needless_backups());
     cluster.ok(Command::Backups(Box::new(BackupChange::Prune)));
