@@ -39,6 +39,7 @@ pub mod group_top_n;
 pub mod host;
 pub mod join_filters;
 mod keep_alive;
+mod local_plan;
 pub mod memory_settings;
 pub mod pace;
 pub mod pacing;
@@ -50,7 +51,8 @@ pub mod running;
 pub mod salt;
 pub mod scan;
 pub mod session;
-mod small_batches;
+#[doc(hidden)]
+pub mod small_batches;
 pub mod snapshot_scan;
 pub mod source_scan;
 pub mod stable_scan;

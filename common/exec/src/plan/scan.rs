@@ -41,12 +41,12 @@ use datafusion::{
 };
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use tokio::sync::OnceCell;
 
 use super::{
     aggregate_scan::{AggregateScan, Candidate},
     host::{HostExtension, LocalAggregate, LocalScan, ScanHost, ScanPartition},
     join_filters::{IndexLookup, ScanFilter},
+    local_plan::LocalPlan,
     pacing::pace,
 };
 use crate::operators::{BLOCK_SCAN, Switches};
@@ -130,7 +130,7 @@ pub struct CayenneScanExec {
     host: Option<Arc<dyn ScanHost>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
-    local: Arc<OnceCell<Arc<dyn ExecutionPlan>>>,
+    local: Arc<LocalPlan>,
     /// Streams that were read to their end.
     ended: Arc<AtomicUsize>,
     /// Added by the joins above, where the task runs. They do not travel.
@@ -430,7 +430,7 @@ impl CayenneScanExec {
     }
 
     /// The storage engine's plan once it is opened, and how many streams have ended.
-    pub(super) fn progress(&self) -> (Option<&Arc<dyn ExecutionPlan>>, usize) {
+    pub(super) fn progress(&self) -> (Option<Arc<dyn ExecutionPlan>>, usize) {
         (self.local.get(), self.ended.load(Ordering::Relaxed))
     }
 
@@ -604,7 +604,7 @@ impl ExecutionPlan for CayenneScanExec {
         }
         let figures = Figures::of_source(&self.metrics, stream);
         let request = self.request(variant, &context);
-        let local = Arc::clone(&self.local);
+        let local = self.local.cell(&context);
         let filters = self.join_filters.lock().clone();
         let lookups = self.index_lookups.lock().clone();
         let cached = context.session_config().get_extension::<Switches>().is_none_or(|on| on.is_on(BLOCK_SCAN));

@@ -88,7 +88,7 @@ impl Summary {
 fn scanned(scan: &CayenneScanExec, returned: u64) -> u64 {
     let (engine, ended) = scan.progress();
     let mut leaves = Vec::new();
-    let mut open = Vec::from_iter(engine);
+    let mut open = Vec::from_iter(engine.as_ref());
     while let Some(node) = open.pop() {
         let children = node.children();
         if children.is_empty() {

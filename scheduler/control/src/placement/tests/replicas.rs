@@ -43,6 +43,24 @@ impl Cluster {
     }
 }
 
+/// The size of a partition includes its deleted rows, so a copy may need far less.
+#[test]
+fn a_partition_that_seems_too_large_is_still_drained_and_replicated() {
+    let mut cluster = Cluster::with_executors(&["a"]);
+    let table = cluster.table_with("t", 1, ("replicas", "1"));
+    let part = StagedPart { bytes: 1 << 40, ..cluster.part(table, 0, 5) };
+    cluster.ok(write(table, WriteId::new(), vec![part]));
+    cluster.ok(register("b", "1"));
+    cluster.0.rooms.insert(id("b"), 1 << 20);
+    cluster.ok(Command::SetDraining { executor: id("a"), draining: true });
+    assert_eq!(placement::moves::due(&cluster.0, &PlacementPolicy::default()).moves.len(), 1);
+
+    let stored = std::sync::Arc::make_mut(cluster.0.tables.get_mut(&table).unwrap());
+    stored.params.insert("replicas".into(), "2".into());
+    let repair = placement::replicas::repair(&cluster.0, &PlacementPolicy::default());
+    assert!(matches!(repair, Some(Command::StartMoves { .. })), "{repair:?}");
+}
+
 #[test]
 fn a_commit_needs_every_follower_in_its_running_process() {
     let mut cluster = Cluster::with_executors(&["a", "b"]);
