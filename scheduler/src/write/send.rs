@@ -7,6 +7,7 @@ use ancho_common::{
     plan::{
         changes::WriteForm,
         router::{RowRouter, SentRows, UnsentRows},
+        small_batches::always_concatenated,
         write::{WriteTarget, decode_sent},
     },
 };
@@ -213,6 +214,10 @@ impl Writer {
         caller: &Caller,
     ) -> Result<Routed> {
         let goes_ahead = delivery.ahead || !self.owners_prepare();
+        // Each batch draws its identity values through the log.
+        if guard.as_ref().is_some_and(|guard| guard.generator.is_some()) {
+            rows = always_concatenated(rows);
+        }
         let routed = async {
             while let Some(batch) = rows.try_next().await? {
                 let changes = target.form.split(&batch)?;

@@ -1,6 +1,6 @@
-//! Concatenates the small batches that selective scans give, for a consumer that needs all rows and no order.
+//! Concatenates the small batches that selective scans and cross joins give, for a consumer that needs all rows.
 use arrow::{
-    array::{AsArray, RecordBatch},
+    array::{ArrayRef, AsArray, RecordBatch},
     compute::concat_batches,
     datatypes::DataType,
 };
@@ -13,16 +13,23 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 /// A batch of so many rows is not small.
 const ROWS: usize = 4096;
-/// Nor is one whose long strings have so many bytes.
+/// Nor is one whose long strings and nested values have so many bytes.
 const STRING_BYTES: usize = 256 << 10;
 
 /// The same rows in fewer batches, if their types are cheap to concatenate.
 pub(super) fn concatenated(rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    let all_cheap = rows.schema().fields().iter().all(|field| is_cheap(field.data_type()));
+    if all_cheap { always_concatenated(rows) } else { rows }
+}
+
+fn is_cheap(of: &DataType) -> bool {
+    of.is_primitive() || matches!(of, DataType::Boolean | DataType::Utf8View)
+}
+
+/// The same rows in the same order and in fewer batches, whatever their types.
+#[must_use]
+pub fn always_concatenated(rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
     let schema = rows.schema();
-    let cheap = |of: &DataType| of.is_primitive() || matches!(of, DataType::Boolean | DataType::Utf8View);
-    if !schema.fields().iter().all(|field| cheap(field.data_type())) {
-        return rows;
-    }
     let groups = stream::unfold(rows.fuse(), |mut rows| async move {
         let batches = match next_group(&mut rows).await {
             Ok(batches) if batches.is_empty() => return None,
@@ -60,17 +67,33 @@ async fn next_group(input: &mut stream::Fuse<SendableRecordBatchStream>) -> Resu
 }
 
 fn string_bytes(batch: &RecordBatch) -> usize {
-    let strings = batch.columns().iter().filter_map(|column| column.as_string_view_opt());
-    strings.map(|strings| strings.total_buffer_bytes_used()).sum()
+    let bytes = |column: &ArrayRef| match column.as_string_view_opt() {
+        Some(strings) => strings.total_buffer_bytes_used(),
+        None if is_cheap(column.data_type()) => 0,
+        None => column.to_data().get_slice_memory_size().unwrap_or(STRING_BYTES),
+    };
+    batch.columns().iter().map(bytes).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{ArrayRef, StringViewArray};
+    use arrow::array::{StringArray, StringViewArray};
 
     use super::*;
+
+    #[tokio::test]
+    async fn other_types_are_concatenated_on_request_and_in_order() {
+        let batch = |texts: Vec<&str>| {
+            RecordBatch::try_from_iter([("s", Arc::new(StringArray::from(texts)) as ArrayRef)]).unwrap()
+        };
+        let large = batch(vec!["x".repeat(STRING_BYTES).as_str()]);
+        let input: Vec<Result<RecordBatch>> = vec![Ok(batch(vec!["b"])), Ok(batch(vec!["a"])), Ok(large.clone())];
+        let rows = RecordBatchStreamAdapter::new(large.schema(), stream::iter(input));
+        let output: Vec<RecordBatch> = always_concatenated(Box::pin(rows)).try_collect().await.unwrap();
+        assert_eq!(output, [batch(vec!["b", "a"]), large]);
+    }
 
     /// The rows of the batches that come of batches with so many strings of such a length.
     async fn sizes(input: &[(usize, usize)]) -> Vec<usize> {
