@@ -58,11 +58,11 @@ pub(super) async fn adopt(node: &RaftNode, table: &Table) -> Result<()> {
     record(node, &subscriber, &dataset.spec()?).await
 }
 
-/// Keeps the subscription of a halted stream from making the source's own writes fail.
+/// Keeps the subscription of a halted or failing stream from making the source's own writes fail.
 pub(super) async fn guard(dataset: Arc<Streamed>, subscriber: String) {
     let mut backoff = pauses(FIRST_PAUSE, LONGEST_PAUSE);
     while let Err(error) = dataset.source.guard(&subscriber).await {
-        tracing::warn!(dataset = dataset.spec.name, subscriber, %error, "cannot check the subscription of a halted stream");
+        tracing::warn!(dataset = dataset.spec.name, subscriber, %error, "cannot check the subscription of a stopped stream");
         sleep(backoff.next().unwrap_or(LONGEST_PAUSE)).await;
     }
 }

@@ -62,7 +62,7 @@ struct Supervisor {
     groups: BTreeMap<GroupKey, RunningGroup>,
     copies: BTreeMap<TableId, AbortOnDropHandle<()>>,
     copy_turns: Arc<Semaphore>,
-    /// For halted streams. One that has ended is not needed again.
+    /// For streams that are halted or failing. One that has ended is not needed again.
     guards: BTreeMap<TableId, AbortOnDropHandle<()>>,
     deliveries: Vec<(Arc<Streamed>, AbortOnDropHandle<()>)>,
     releases: BTreeMap<String, AbortOnDropHandle<()>>,
@@ -110,11 +110,14 @@ impl Supervisor {
         for (key, dataset) in self.known.values().filter_map(|known| known.streamed.as_ref()) {
             let name = &dataset.spec.name;
             let halt = Checkpoint::of(state, dataset.table).map(|checkpoint| checkpoint.halt);
-            if matches!(halt, Some(Some(_))) {
+            // A stream that cannot be opened does not watch its table either.
+            if matches!(halt, Some(Some(_))) || state.troubles.contains_key(name) {
                 self.guards.entry(dataset.table).or_insert_with(|| {
                     let subscriber = subscription::name(&state.cluster_id, dataset.table);
                     AbortOnDropHandle::new(tokio::spawn(subscription::guard(Arc::clone(dataset), subscriber)))
                 });
+            } else {
+                self.guards.remove(&dataset.table);
             }
             match halt {
                 Some(None) => groups.entry(key.clone()).or_default().push(Arc::clone(dataset)),

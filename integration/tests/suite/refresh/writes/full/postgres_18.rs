@@ -83,7 +83,7 @@ fn a_publication_that_comes_to_block_writes_is_dropped() {
             ("keyless", "ALTER TABLE @ DROP CONSTRAINT @_pkey".to_owned()),
             ("anonymous", "ALTER TABLE @ REPLICA IDENTITY NOTHING; INSERT INTO @ VALUES (2, 1)".to_owned()),
             ("computed", format!("ALTER TABLE @ ADD {VIRTUAL}; {FULL}")),
-            // Its stream halts before the publication does harm.
+            // Its stream halts, or cannot be opened, before the publication does harm.
             ("gone", "ALTER TABLE @ RENAME TO renamed; ALTER TABLE renamed REPLICA IDENTITY NOTHING".to_owned()),
         ];
         for (table, ddl) in &cases {
