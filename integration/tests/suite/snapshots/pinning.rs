@@ -181,7 +181,7 @@ fn a_table_goes_back_to_a_snapshot_at_once() {
         client.update("ALTER TABLE t DROP COLUMN s").await?;
         let refused = client.update(&format!("RESTORE TABLE t FROM SNAPSHOT '{first}'")).await;
         let told = |f: &ancho_integration::Failure| {
-            f.kind() == ErrorKind::Invalid && f.error.message.contains("has a column s that table t does not have")
+            f.kind() == ErrorKind::Invalid && f.error.message.contains("have a column s that table t does not have")
         };
         ensure!(refused.as_ref().is_err_and(told), "{refused:?}");
 
