@@ -19,7 +19,8 @@ struct Listed {
 /// The cluster does not list its tables.
 pub(crate) async fn table(connection: &mut Connection, written: &str) -> anyhow::Result<TableReference> {
     let (exact, parsed) = (TableReference::bare(written), TableReference::parse_str(written));
-    if exact == parsed {
+    // What is no SQL name is parsed as one word, but may still be a table in a schema.
+    if exact == parsed && !written.contains('.') {
         return Ok(exact);
     }
     // Unlike the Flight SQL listing, this one includes datasets that wait for their first snapshot.
