@@ -35,7 +35,10 @@ fn every_command_has_a_sample_that_keeps_its_encoding_and_version() -> anyhow::R
             ensure!(encoded == sample, "version {version} has\n{sample}\nwhich is now written as\n{encoded}");
             let since = command.since();
             let raises = matches!(command, Command::RaiseClusterVersion { to } if to == version);
-            ensure!(since == version || raises, "a sample of version {version} needs version {since}: {sample}");
+            // From this version on, the older command keeps the table.
+            let has_new_effect = version == ClusterVersion::V3 && matches!(command, Command::DropTable { .. });
+            let expected = if has_new_effect { ClusterVersion::V1 } else { version };
+            ensure!(since == expected || raises, "a sample of version {version} needs version {since}: {sample}");
             sampled.insert(name(&sample).to_owned());
         }
     }

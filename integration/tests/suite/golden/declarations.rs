@@ -36,6 +36,8 @@ const FORMATS: &[(&str, &[&str])] = &[
         "node_calls",
         &[
             "common/core/src/cold_tier",
+            "common/core/src/disk.rs",
+            "common/core/src/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
             "common/exec/src/plan/profile",
             "scheduler/frontend/src/http/queries",
