@@ -68,6 +68,8 @@ fn safe_key(mut offsets: Vec<Offset<'_>>, schema: &DFSchema) -> Option<(Expr, Ex
     });
     let new = match key_type {
         _ if offsets.is_empty() => return None,
+        // The planner reports it.
+        _ if key_type.is_integer() && offsets.iter().any(|offset| offset.text.parse::<f64>().is_err()) => return None,
         _ if is_narrow && offsets.iter().all(|offset| offset.text.parse::<u32>().is_ok()) => {
             in_common_type(key.clone(), lit(ScalarValue::Int64(None)))
         }
