@@ -42,31 +42,37 @@ fn applies_to(name: &TableName, dataset: Option<&Dataset>, params: &BTreeMap<Str
 
 #[cfg(test)]
 mod tests {
-use ancho_core::{ids::RequestId, snapshot::SnapshotLocation};
+    use ancho_core::{ids::RequestId, snapshot::SnapshotLocation};
 
-use super::*;
-use crate::{placement, state::{NewTable, Request, testing::{Cluster, new_table}}};
+    use super::*;
+    use crate::{
+        placement,
+        state::{
+            NewTable, Request,
+            testing::{Cluster, new_table},
+        },
+    };
 
-#[test]
-fn the_default_for_replicas_yields_to_the_option_and_to_the_number_of_executors() {
-    let (v2, v3) = (ClusterVersion::V2, ClusterVersion::V3);
-    for (version, default, given, expected) in
-        [(v3, 1, None, 1), (v3, 2, None, 2), (v3, 3, None, 2), (v3, 2, Some("1"), 1), (v2, 2, None, 1)]
-    {
-        let mut cluster = Cluster::with_executors(&["a", "b"]);
-cluster.ok(Command::InitCluster { cluster_id: "one".into() });
-cluster.ok(Command::RaiseClusterVersion { to: version });
-cluster.ok(Command::BeginTimeline { id: uuid::Uuid::new_v4() });
-let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
-cluster.ok(Command::SetSnapshotLocation { location });
-        let params = BTreeMap::from_iter(given.map(|given| (REPLICAS.to_owned(), given.to_owned())));
-        let command = Command::CreateTable(Box::new(NewTable { params, ..new_table("t", 1, &[]) }));
-        let mut request = Request { id: RequestId::new(), now_ms: 0, command };
-        placement::stamp_with(&cluster.0, &mut request, default);
-        cluster.ok(request.command);
-        let table = cluster.0.listed().next().unwrap();
-        assert_eq!((table.replicas(), cluster.0.coverage(table, 0).copies), (expected, expected));
-        assert_eq!(cluster.0.journals_async(table), expected > 1);
+    #[test]
+    fn the_default_for_replicas_yields_to_the_option_and_to_the_number_of_executors() {
+        let (v2, v3) = (ClusterVersion::V2, ClusterVersion::V3);
+        for (version, default, given, expected) in
+            [(v3, 1, None, 1), (v3, 2, None, 2), (v3, 3, None, 2), (v3, 2, Some("1"), 1), (v2, 2, None, 1)]
+        {
+            let mut cluster = Cluster::with_executors(&["a", "b"]);
+            cluster.ok(Command::InitCluster { cluster_id: "one".into() });
+            cluster.ok(Command::RaiseClusterVersion { to: version });
+            cluster.ok(Command::BeginTimeline { id: uuid::Uuid::new_v4() });
+            let location = SnapshotLocation::parse("s3://lake/state", &BTreeMap::new()).unwrap();
+            cluster.ok(Command::SetSnapshotLocation { location });
+            let params = BTreeMap::from_iter(given.map(|given| (REPLICAS.to_owned(), given.to_owned())));
+            let command = Command::CreateTable(Box::new(NewTable { params, ..new_table("t", 1, &[]) }));
+            let mut request = Request { id: RequestId::new(), now_ms: 0, command };
+            placement::stamp_with(&cluster.0, &mut request, default);
+            cluster.ok(request.command);
+            let table = cluster.0.listed().next().unwrap();
+            assert_eq!((table.replicas(), cluster.0.coverage(table, 0).copies), (expected, expected));
+            assert_eq!(cluster.0.journals_async(table), expected > 1);
+        }
     }
-}
 }

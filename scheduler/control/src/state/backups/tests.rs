@@ -10,7 +10,11 @@ use ancho_core::{
 use uuid::Uuid;
 
 use super::{BackupChange, Restores};
-use crate::state::{Catalog, ClusterState, Command, NewTable, Restore, RestoreReport, TransactionPart, testing::{Cluster, new_table, write}, violations};
+use crate::state::{
+    Catalog, ClusterState, Command, NewTable, Restore, RestoreReport, TransactionPart,
+    testing::{Cluster, new_table, write},
+    violations,
+};
 
 fn location(name: &str) -> SnapshotLocation {
     SnapshotLocation::parse(&format!("s3://lake/{name}"), &BTreeMap::new()).unwrap()
