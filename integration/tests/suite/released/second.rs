@@ -34,6 +34,8 @@ fn users_have_their_credentials_and_grants(fixture: &Fixture) -> anyhow::Result<
     let path = |name: &str| fixture.dir().join(name).display().to_string();
     let (password, key) = (path("password"), path("api-key"));
     let query = |login: &[&str], sql| fixture.ancho(&[&["sql", "--format", "csv", "-c", sql], login].concat());
+    // The file has the whole row that `CREATE API KEY` returned.
+    fixture.write("api-key", std::fs::read_to_string(&key)?.split(',').next().context("no key")?)?;
     fixture.write("password", "the password of ann")?;
     for login in [&["--user", "ann", "--password-file", &password][..], &["--token-file", &key]] {
         ensure!(query(login, "SELECT count(*) AS n FROM shop.ranked, shop.totals")?.lines().eq(["n", "40"]));
@@ -127,26 +129,9 @@ mod full {
             }
             fixture.ancho(&["down", "--kill"])?;
             lose_all_nodes_and_restore(fixture)?;
+            fixture.replay("rows.txt")?;
             fixture.replay("shop_rows.txt")?;
             fixture.replay("shop_changes.txt")
-        });
-    }
-
-    #[test]
-    fn after_finalizing_the_store_alone_gives_back_every_table() {
-        with_fixture(|fixture| {
-            fixture.up()?;
-            finalize(fixture)?;
-            let caught_up = || {
-                let printed = fixture.ancho(&["cluster", "status"]);
-                std::future::ready(printed.map(|text| (!text.contains("NO ROWS")).then_some(())))
-            };
-            let waiting = ancho_integration::wait_until("the journals", std::time::Duration::from_secs(90), caught_up);
-            tokio::runtime::Handle::current().block_on(waiting)?;
-            fixture.ancho(&["down"])?;
-            lose_all_nodes_and_restore(fixture)?;
-            fixture.replay("rows.txt")?;
-            fixture.replay("shop_rows.txt")
         });
     }
 
