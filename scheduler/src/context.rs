@@ -356,7 +356,8 @@ impl QueryEngine {
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
             async move {
-                let outcome = Box::pin(work(state, attempt?)).await.inspect_err(|failure| fallback.note(&failure.error));
+                let outcome =
+                    Box::pin(work(state, attempt?)).await.inspect_err(|failure| fallback.note(&failure.error));
                 outcome.map_err(|failure| self.after_failure(failure))
             }
         })

@@ -85,9 +85,7 @@ impl VisitorMut for Scope<'_> {
             return ControlFlow::Continue(());
         }
         match expr {
-            Expr::Identifier(name)
-                if self.is_target_column(name) =>
-            {
+            Expr::Identifier(name) if self.is_target_column(name) => {
                 *expr = Expr::CompoundIdentifier(vec![self.visible.clone(), name.clone()]);
             }
             Expr::CompoundIdentifier(parts) => {

@@ -89,9 +89,9 @@ async fn evaluate(engine: &QueryEngine, source: &Source) -> Result<Moment> {
     let value = attempt.session().optimize(&plan)?.expressions().pop().ok_or_else(unknown)?;
     match kind.moment(attempt.session(), &value.unalias())? {
         // It would report success and undo nothing.
-        Moment::Point(Point::Time(at_ms)) if at_ms > now_ms() + CLOCK_SKEW_MS => {
-            Err(Error::invalid(format!("{sql} is in the future; a time without an offset is in the session's time zone")))
-        }
+        Moment::Point(Point::Time(at_ms)) if at_ms > now_ms() + CLOCK_SKEW_MS => Err(Error::invalid(format!(
+            "{sql} is in the future; a time without an offset is in the session's time zone"
+        ))),
         moment => Ok(moment),
     }
 }
