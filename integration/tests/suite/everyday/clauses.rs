@@ -44,8 +44,8 @@ const WILDCARDS: Steps = &[
     ("SELECT * REPLACE (n + 1 AS N) FROM t", Ok("1,11")),
     ("SELECT * REPLACE (2 AS Big) FROM (SELECT 1 AS \"Big\") q", Ok("2")),
     ("SELECT * REPLACE (n + 1 AS m) FROM t", Err("column m of REPLACE")),
-    ("WITH a AS (SELECT 1), q AS (SELECT * REPLACE (1 AS m) FROM t) SELECT * FROM q x", Err("column m of REPLACE")),
-    ("WITH unused AS (SELECT * REPLACE (1 AS n) FROM t), q AS (SELECT 2) SELECT * FROM q", Ok("2")),
+    ("SELECT * FROM (WITH q AS (SELECT * REPLACE (1 AS m) FROM t) SELECT * FROM q x) y", Err("column m of REPLACE")),
+    ("SELECT * FROM (WITH unused AS (SELECT * REPLACE (1 AS n) FROM t), q AS (SELECT 2) SELECT * FROM q) y", Ok("2")),
 ];
 
 const MERGE_SCOPES: Steps = &[
@@ -88,7 +88,7 @@ const REFUSED: &[(&str, ErrorKind)] = &[
     ("MERGE INTO t USING m ON m.id = t.id WHEN MATCHED THEN UPDATE SET m.n = 0", ErrorKind::Unsupported),
     ("CREATE TABLE x (a INT PRIMARY KEY, b INT PRIMARY KEY)", ErrorKind::Invalid),
     ("CREATE TABLE x (a INT, KEY by_a (a))", ErrorKind::Unsupported),
-    ("CREATE TABLE x AS SELECT quantile_cont(n, 0.5 ORDER BY id) FROM t", ErrorKind::Unsupported),
+    ("CREATE TABLE x AS SELECT quantile_cont(n, 0.5 ORDER BY id DESC) FROM t", ErrorKind::Unsupported),
 ];
 
 const KEPT: Steps = &[
@@ -98,6 +98,7 @@ const KEPT: Steps = &[
     ("DROP TEMPORARY TABLE t", Ok("")),
     ("UPDATE t AS x SET x.n = n + 1", Ok("")),
     ("SELECT * FROM t", Ok("1,11")),
+    ("SELECT quantile_cont(n, 0.5 ORDER BY id) = 11 FROM t", Ok("true")),
     ("CREATE TABLE options (a INT PRIMARY KEY, PRIMARY KEY (a)) WITH (replicas = 1)", Ok("")),
 ];
 

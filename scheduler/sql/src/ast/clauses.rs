@@ -290,20 +290,25 @@ fn is_same(a: &Expr, b: &Expr) -> bool {
     }
 }
 
-fn of_arguments(call: &Function, name: &str) -> Result<()> {
-    let FunctionArguments::List(list) = &call.args else { return Ok(()) };
-    let mut treats_nulls = call.null_treatment.is_some();
+fn of_arguments(call: &mut Function, name: &str) -> Result<()> {
+    let FunctionArguments::List(list) = &mut call.args else { return Ok(()) };
+    let (mut treats_nulls, mut has_other_order) = (call.null_treatment.is_some(), false);
     for clause in &list.clauses {
         match (clause, list.args.as_slice()) {
             (FunctionArgumentClause::IgnoreOrRespectNulls(_), _) => treats_nulls = true,
             (FunctionArgumentClause::OrderBy(keys), [FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), _, ..])
                 if PERCENTILES.contains(&name) =>
             {
-                let differs = keys.iter().any(|key| !is_same(&key.expr, value));
-                refuse(&[(differs, "a percentile of one expression in the order of another")])?;
+                has_other_order = keys.iter().any(|key| !is_same(&key.expr, value));
+                let is_unclear = has_other_order && keys.iter().any(|key| key.options.asc == Some(false));
+                refuse(&[(is_unclear, "a percentile of one expression in the descending order of another")])?;
             }
             _ => {}
         }
+    }
+    if has_other_order {
+        list.clauses.retain(|clause| !matches!(clause, FunctionArgumentClause::OrderBy(_)));
+        note(format!("ORDER BY another expression in {name}"));
     }
     if treats_nulls && call.over.is_some() && !TREAT_NULLS.contains(&name) {
         note(format!("IGNORE NULLS or RESPECT NULLS of {name}"));
@@ -311,7 +316,7 @@ fn of_arguments(call: &Function, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn of_call(call: &Function) -> Result<()> {
+fn of_call(call: &mut Function) -> Result<()> {
     refuse(&[
         (call.parameters != FunctionArguments::None, "a call with two lists of arguments"),
         (matches!(call.args, FunctionArguments::Subquery(_)), "a query as the list of arguments"),
