@@ -86,6 +86,10 @@ impl QueryEngine {
                 let write = Box::pin(dml::insert::plan(&attempt, &state, statement, None, false)).await?;
                 Box::pin(write.announce(&attempt)).await?
             }
+            // The definition matters only if the table is missing when it runs.
+            Statement::CreateTable(create) if create.if_not_exists && create.query.is_none() => {
+                (Arc::clone(&none), none)
+            }
             Statement::CreateTable(create) => {
                 let create = like::expanded(create.as_ref().clone(), &state)?;
                 let request = ddl::create_request(attempt.session(), create, None).await?;

@@ -61,7 +61,13 @@ fn clients_are_told_what_had_no_effect() {
                 ensure!(notices == [format!("{clause} has no effect")], "{sql}: {notices:?} {body}");
             }
         }
-        for sql in ["DROP SCHEMA x PURGE", "SELECT * FROM v", "BEGIN; DELETE FROM t; ROLLBACK", "BEGIN; CREATE TABLE b (k INT); COMMIT"] {
+        for sql in [
+            "DROP SCHEMA x PURGE",
+            "CREATE TABLE IF NOT EXISTS t (s TEXT COLLATE NOCASE)",
+            "SELECT * FROM v",
+            "BEGIN; DELETE FROM t; ROLLBACK",
+            "BEGIN; CREATE TABLE b (k INT); COMMIT",
+        ] {
             let (notices, body) = post(&http, &url, sql).await?;
             ensure!(notices.is_empty() && body["code"].is_null(), "{sql}: {notices:?} {body}");
         }
