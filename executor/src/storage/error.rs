@@ -72,10 +72,16 @@ pub(crate) fn failure_as(table: &str, error: DataFusionError, told: impl FnOnce(
     match error {
         DataFusionError::External(source) => match source.downcast::<cayenne::Error>() {
             Ok(storage) => told(from_storage(&format!("reading table {table}"), *storage)).into(),
+            // The file was valid when it was verified after the read, so it may have been repaired in between.
+            Err(source) if is_io(&*source) => told(Error::internal(format!("reading table {table}: {source}"))).into(),
             Err(source) => DataFusionError::External(source),
         },
         other => other,
     }
+}
+
+fn is_io(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source()).any(|cause| cause.is::<std::io::Error>())
 }
 
 /// What the rows of a statement break, told without where they were to be stored.
@@ -111,6 +117,16 @@ mod tests {
     use std::{io, sync::Arc};
 
     use super::*;
+
+    #[test]
+    fn a_failed_read_of_a_repaired_file_can_be_made_retryable() {
+        let kind = |cause: DataFusionError| {
+            let error = DataFusionError::External(Box::new(cause));
+            Error::from(failure_as("t", error, |error| Error::unavailable(error.message))).kind
+        };
+        assert_eq!(kind(DataFusionError::IoError(io::ErrorKind::InvalidData.into())), ErrorKind::Unavailable);
+        assert_ne!(kind(DataFusionError::Execution("a bad value".into())), ErrorKind::Unavailable);
+    }
 
     #[test]
     fn a_lack_of_descriptors_is_retryable_and_names_the_limit() {
