@@ -16,9 +16,8 @@ pub(super) fn columns(state: &ClusterState) -> Vec<(&'static str, ArrayRef)> {
     let number = |of: &dyn Fn(&DroppedTable) -> u64| -> ArrayRef {
         Arc::new(UInt64Array::from_iter_values(all.iter().copied().map(of)))
     };
-    let kept_in = |dropped: &DroppedTable| {
-        String::from(if dropped.table.is_journaled() { "object_store" } else { "executors" })
-    };
+    let kept_in =
+        |dropped: &DroppedTable| String::from(if dropped.table.is_journaled() { "object_store" } else { "executors" });
     vec![
         ("table_name", text(&|dropped| dropped.table.name.to_string())),
         ("table_id", number(&|dropped| dropped.table.id.0)),
