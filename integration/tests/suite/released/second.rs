@@ -55,10 +55,10 @@ fn rows_users_and_constraints_are_kept_before_and_after_finalizing() {
         fixture.replay("shop_rows.txt")?;
         finalize(fixture)?;
         users_have_their_credentials_and_grants(fixture)?;
-        fails_with(fixture.sql("UPDATE shop.orders SET amount = 0"), "check constraint")?;
+        fails_with(fixture.sql("UPDATE shop.orders SET amount = 0"), "SQLSTATE 23514")?;
         fails_with(
             fixture.sql("UPDATE shop.orders SET code = '00000000-0000-4000-8000-000000000001'"),
-            "unique constraint",
+            "SQLSTATE 23505",
         )?;
         let definition = fixture.sql("SHOW CREATE TABLE shop.orders")?;
         ensure!(definition.contains("One row for each order") && definition.contains("by_kind"), "{definition}");
