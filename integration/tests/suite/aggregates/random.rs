@@ -119,8 +119,11 @@ fn every_version_agrees_with_a_model() {
             before.check(&pinned, "t").await.context("a pinned snapshot")?;
             pinned.roll_back().await?;
             before.check(&client, &format!("t FOR VERSION AS OF {version}")).await.context("time travel")?;
+            // Not at the end: a full run can outlast the version's retention.
+            if step == 11 {
+                check(&client, &query("t FOR VERSION AS OF 1"), true).await?;
+            }
         }
-        check(&client, &query("t FOR VERSION AS OF 1"), true).await?;
 
         let drained = cluster.executors()[1].id().0.clone();
         client.action("ancho.drain", format!(r#"{{"executor":"{drained}"}}"#)).await?;
