@@ -146,8 +146,7 @@ impl Request<'_> {
 
 /// Otherwise its table only has the columns, and queries read the source.
 pub(super) fn stores_rows(spec: &DatasetSpec) -> bool {
-    let options = spec.refresh();
-    options.accelerated && options.caching.is_none()
+    spec.refresh().stores_rows()
 }
 
 /// Its table has the rows that statements write, or that it had before.

@@ -115,6 +115,15 @@ pub struct RefreshOptions {
     pub s3_queue_url: Option<String>,
 }
 
+impl RefreshOptions {
+    /// Whether the dataset's table holds its rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stores_rows(&self) -> bool {
+        self.accelerated && self.caching.is_none()
+    }
+}
+
 impl DatasetSpec {
     /// When and how it is refreshed.
     #[must_use]

@@ -31,9 +31,7 @@ pub(super) fn fill(state: &ClusterState, command: &mut Command, default: usize) 
 
 /// Whether it is a user's table with rows on disk.
 fn applies_to(name: &TableName, dataset: Option<&Dataset>, params: &BTreeMap<String, String>) -> bool {
-    let stores_rows = |dataset: &Dataset| {
-        dataset.spec().is_ok_and(|spec| spec.refresh().accelerated && spec.refresh().caching.is_none())
-    };
+    let stores_rows = |dataset: &Dataset| dataset.spec().is_ok_and(|spec| spec.refresh().stores_rows());
     !name.is_temporary()
         && !is_internal_schema(&name.schema)
         && !params.contains_key(IN_MEMORY)

@@ -29,7 +29,7 @@ impl Policy {
     pub fn of(spec: &DatasetSpec) -> Self {
         let options = spec.refresh();
         let is_mirror = spec.source.is_published();
-        let stores_rows = options.accelerated && options.caching.is_none();
+        let stores_rows = options.stores_rows();
         let is_disabled = spec.acceleration.refresh_mode == "disabled";
         let is_refreshed = stores_rows && !is_disabled && !spec.is_streamed() && !is_mirror;
         let (interval_ms, cron) = match options.schedule.as_ref().filter(|_| is_refreshed) {

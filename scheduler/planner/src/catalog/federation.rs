@@ -86,7 +86,7 @@ impl Policy {
         let is_queryable = !table.is_published_elsewhere()
             && spec.source.remote().is_none_or(|remote| remote.kind != RemoteKind::Debezium);
         Some(Self {
-            stores_rows: options.accelerated && options.caching.is_none(),
+            stores_rows: options.stores_rows(),
             is_ready_before_load: is_queryable && options.ready_state != ReadyState::OnLoad,
             falls_back: is_queryable && options.use_source_on_zero_results && !spec.follows_changes(),
             expires: options.retention_period.is_some(),
