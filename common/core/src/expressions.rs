@@ -40,10 +40,22 @@ pub fn try_changed(
     node: LogicalPlan,
     mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
 ) -> Result<Transformed<LogicalPlan>> {
+    map_keeping_names(node, |expr| expr.transform_up(&mut change))
+}
+
+/// The node with `rewrite` applied to each whole expression. They keep their names.
+///
+/// # Errors
+/// Those of `rewrite`.
+#[doc(hidden)]
+pub fn map_keeping_names(
+    node: LogicalPlan,
+    mut rewrite: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&node);
     let mut named = |expr: Expr| {
         let name = names.save(&expr);
-        let changed = expr.transform_up(&mut change)?;
+        let changed = rewrite(expr)?;
         Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
     };
     // A grouping set cannot have an alias; its members can.

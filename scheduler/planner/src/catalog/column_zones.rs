@@ -5,7 +5,10 @@
 //! would never equal.
 use std::mem;
 
-use ancho_common::{calendar::instants::is_utc, expressions::columns_of};
+use ancho_common::{
+    calendar::instants::is_utc,
+    expressions::{columns_of, map_keeping_names},
+};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -13,7 +16,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     },
     error::Result,
-    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, cast, expr_rewriter::NamePreserver},
+    logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan, cast},
 };
 
 use super::time_zone::UTC;
@@ -32,22 +35,15 @@ pub(super) fn read_literals_in_utc(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 fn of_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let (schema, names) = (columns_of(&node)?, NamePreserver::new(&node));
-    let rewrite = |expr: Expr| -> Result<Transformed<Expr>> {
-        let name = names.save(&expr);
-        let changed = expr.transform_down(|mut part| {
+    let schema = columns_of(&node)?;
+    map_keeping_names(node.clone(), |expr| {
+        expr.transform_down(|mut part| {
             if keeps_zone(&part, &node, &schema) {
                 return Ok(Transformed::new(part, false, TreeNodeRecursion::Jump));
             }
             let is_changed = read_in_utc(&mut part, &schema).is_some();
             Ok(Transformed::new_transformed(part, is_changed))
-        })?;
-        Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
-    };
-    // A grouping set cannot have an alias; its members can.
-    node.clone().map_expressions(|expr| match expr {
-        Expr::GroupingSet(_) => expr.map_children(rewrite),
-        other => rewrite(other),
+        })
     })
 }
 
