@@ -1,5 +1,8 @@
 //! `system` tables: the replicated state, and the loads of this scheduler, as rows.
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, LazyLock},
+};
 
 use ancho_common::{partition::Partitioner, redact::urls_in};
 use ancho_control::{
@@ -28,9 +31,9 @@ pub(super) const LOADS: &str = "loads";
 /// Names of all tables.
 #[doc(hidden)]
 pub fn names() -> impl Iterator<Item = &'static str> {
-    let mut all = [&NAMES[..], &[disks::NAME, "dropped_tables"][..]].concat();
-    all.sort_unstable();
-    all.into_iter()
+    static ALL: LazyLock<BTreeSet<&str>> =
+        LazyLock::new(|| NAMES.into_iter().chain([disks::NAME, "dropped_tables"]).collect());
+    ALL.iter().copied()
 }
 
 /// Names of the tables of cluster version 2. The length is part of its type, so later ones are only in `names()`.
