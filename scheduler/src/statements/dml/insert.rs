@@ -21,7 +21,7 @@ use datafusion::{
         LogicalPlanBuilder,
         sqlparser::ast::{
             Expr as SqlExpr, FunctionArguments, Insert, ObjectName, OnConflictAction, OnInsert, Query, SetExpr,
-            SqliteOnConflict, Statement as Sql, TableObject, Value, VisitorMut, With,
+            SqliteOnConflict, Statement as Sql, TableObject, Value, Values, VisitorMut, With,
         },
     },
     sql::parser::Statement as DfStatement,
@@ -279,20 +279,23 @@ fn check_values(
     for (position, column) in given.iter().enumerate().filter(|(_, column)| generation.has(column)) {
         let field = table.schema.0.field_with_name(column)?;
         for value in values.rows.iter_mut().filter_map(|row| row.content.get_mut(position)) {
-            let new = checked(&generation, field, value, Some(overriding))?;
             if binds_null || !matches!(&*value, SqlExpr::Value(bare) if matches!(bare.value, Value::Placeholder(_))) {
-                *value = new;
+                *value = checked(&generation, field, value, Some(overriding))?;
+            } else {
+                check_value(&generation, column, Some(value), Some(overriding))?;
             }
         }
     }
     Ok(Vec::new())
 }
 
-fn list_of(body: &mut SetExpr) -> Option<&mut datafusion::logical_expr::sqlparser::ast::Values> {
-    match body {
-        SetExpr::Query(inner) => list_of(inner.body.as_mut()),
-        SetExpr::Values(values) => Some(values),
-        _ => None,
+fn list_of(mut body: &mut SetExpr) -> Option<&mut Values> {
+    loop {
+        match body {
+            SetExpr::Query(inner) => body = inner.body.as_mut(),
+            SetExpr::Values(values) => return Some(values),
+            _ => return None,
+        }
     }
 }
 
@@ -305,14 +308,7 @@ fn resolve_defaults(insert: &mut Insert, state: &ClusterState) -> Result<()> {
         insert.columns = vec![ObjectName::from(vec![quoted(table.schema.0.field(0).name())])];
         insert.source = Some(parse_query("VALUES (DEFAULT)")?);
     }
-    let Some(mut body) = insert.source.as_mut().map(|source| source.body.as_mut()) else { return Ok(()) };
-    let values = loop {
-        match body {
-            SetExpr::Query(inner) => body = inner.body.as_mut(),
-            SetExpr::Values(values) => break values,
-            _ => return Ok(()),
-        }
-    };
+    let Some(values) = insert.source.as_mut().and_then(|source| list_of(&mut source.body)) else { return Ok(()) };
     if !values.rows.iter().flat_map(|row| &row.content).any(defaults::is_keyword) {
         return Ok(());
     }
