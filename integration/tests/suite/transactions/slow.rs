@@ -13,7 +13,7 @@ use ancho_integration::{
     wait::wait_until,
 };
 use anyhow::{Context, ensure};
-use axum::Router;
+use axum::{Router, routing::get};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},
@@ -38,13 +38,15 @@ impl Gate {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let spec = format!("datasets:\n  - name: gate\n    from: http://{}/gate\n", listener.local_addr()?);
         let (arrived, requests) = mpsc::channel(8);
-        let routes: Router = Router::new().fallback(move || async move {
+        let held = get(move || async move {
             let (release, released) = oneshot::channel::<()>();
             if arrived.send(release).await.is_ok() {
                 let _ = released.await;
             }
             "ok"
         });
+        // Only this path: nodes of other tests may still call the port's former user.
+        let routes: Router = Router::new().route("/gate", held);
         tokio::spawn(axum::serve(listener, routes).into_future());
         client.apply(&spec).await?;
         run_all(client, &["CREATE TABLE t (k BIGINT)", INSERT, "CREATE TABLE copied (n BIGINT)"]).await?;
@@ -54,6 +56,16 @@ impl Gate {
     /// The next run of a statement, which waits until the result is dropped.
     async fn next_run(&mut self) -> anyhow::Result<oneshot::Sender<()>> {
         timeout(Duration::from_secs(30), self.0.recv()).await.context("no further run")?.context("the API has ended")
+    }
+
+    /// Waits for a statement, and answers it if a transient failure makes it read again.
+    async fn finish<T>(&mut self, mut statement: JoinHandle<T>) -> anyhow::Result<T> {
+        loop {
+            tokio::select! {
+                outcome = &mut statement => return Ok(outcome?),
+                Some(_) = self.0.recv() => {}
+            }
+        }
     }
 }
 
@@ -195,14 +207,14 @@ fn a_slow_transaction_commits_when_its_client_runs_it_again() {
         client.update(QUICK).await?;
         sleep(Duration::from_secs(3)).await;
         drop(held);
-        refused(slow.await?.and(first.commit().await), ErrorKind::Conflict, "")?;
+        refused(gate.finish(slow).await?.and(first.commit().await), ErrorKind::Conflict, "")?;
 
         let second = client.begin().await?;
         let (slow, held) = (begin(second.clone(), SLOW), gate.next_run().await?);
         let waiting = begin(cluster.client()?, QUICK);
         sleep(Duration::from_secs(1)).await;
         drop(held);
-        ensure!(slow.await?? == 1);
+        ensure!(gate.finish(slow).await?? == 1);
         second.commit().await?;
         ensure!(waiting.await?? == 1 && number(&client, "SELECT k FROM t").await? == 13);
         cluster.stop().await
