@@ -1,7 +1,7 @@
 //! Connectors for databases, change streams, lake tables and HTTP endpoints.
 //!
-//! A connector is a module with `open` and `read`, and with `changes` if it has a change stream. Errors of kind
-//! `Unavailable` are transient; rejected credentials and certificates are `Invalid`.
+//! A connector is a module with an entry in `connector`. Errors of kind `Unavailable` are transient; rejected
+//! credentials and certificates are `Invalid`.
 pub mod changes;
 #[doc(hidden)]
 pub mod comparison;
@@ -35,6 +35,7 @@ use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 
@@ -48,27 +49,67 @@ pub const READER: SourceReader = SourceReader(|remote, split, schema, batch_rows
     stream::once(async move { read(&remote, split, schema, batch_rows).await }).try_flatten().boxed()
 });
 
+/// What a source can do; the functions of the same names describe the fields.
+struct Connector {
+    open: fn(&Remote) -> BoxFuture<'_, Result<SourceTableRef>>,
+    read: fn(&Remote, Bytes, SchemaRef, usize) -> BoxFuture<'_, Result<Batches>>,
+    changes: fn(&Remote) -> Result<Arc<dyn ChangeSource>>,
+    writer: fn(&Remote) -> BoxFuture<'_, Result<Box<dyn writes::SourceWriter>>>,
+}
+
+const UNSUPPORTED: Connector = Connector {
+    open: |remote| Box::pin(async move { Err(not_built(remote)) }),
+    read: |remote, _, _, _| Box::pin(async move { Err(not_built(remote)) }),
+    changes: |remote| Err(Error::unsupported(format!("`refresh_mode: changes` is not supported for {}", remote.from))),
+    writer: |to| Box::pin(async move { Err(Error::unsupported(format!("writes to {} are not supported", to.from))) }),
+};
+
+/// All connectors.
+fn connector(remote: &Remote) -> Result<Connector> {
+    macro_rules! readable {
+        ($module:ident) => {
+            Connector {
+                open: |remote| Box::pin($module::open(remote)),
+                read: |remote, split, schema, batch_rows| Box::pin($module::read(remote, split, schema, batch_rows)),
+                ..UNSUPPORTED
+            }
+        };
+    }
+    match remote.kind {
+        #[cfg(feature = "postgres")]
+        RemoteKind::Postgres => Ok(Connector {
+            changes: postgres::replication::changes,
+            writer: |remote| Box::pin(postgres::write::open(remote)),
+            ..readable!(postgres)
+        }),
+        #[cfg(feature = "mysql")]
+        RemoteKind::Mysql => Ok(readable!(mysql)),
+        #[cfg(feature = "kafka")]
+        RemoteKind::Debezium => {
+            Ok(Connector { open: |remote| Box::pin(debezium::open(remote)), changes: debezium::changes, ..UNSUPPORTED })
+        }
+        #[cfg(feature = "delta")]
+        RemoteKind::DeltaLake => Ok(readable!(delta)),
+        #[cfg(feature = "iceberg")]
+        RemoteKind::Iceberg => Ok(readable!(iceberg)),
+        RemoteKind::Http => Ok(readable!(http)),
+        #[cfg(not(all(
+            feature = "postgres",
+            feature = "mysql",
+            feature = "kafka",
+            feature = "delta",
+            feature = "iceberg"
+        )))]
+        _ => Err(not_built(remote)),
+    }
+}
+
 /// The source as it is now.
 ///
 /// # Errors
 /// `NotFound` if the table does not exist; `Unsupported` if this build lacks the connector.
 pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
-    let opened = match remote.kind {
-        #[cfg(feature = "postgres")]
-        RemoteKind::Postgres => postgres::open(remote).await,
-        #[cfg(feature = "mysql")]
-        RemoteKind::Mysql => mysql::open(remote).await,
-        #[cfg(feature = "kafka")]
-        RemoteKind::Debezium => debezium::open(remote).await,
-        #[cfg(feature = "delta")]
-        RemoteKind::DeltaLake => delta::open(remote).await,
-        #[cfg(feature = "iceberg")]
-        RemoteKind::Iceberg => iceberg::open(remote).await,
-        RemoteKind::Http => http::open(remote).await,
-        #[allow(unreachable_patterns, reason = "it depends on the features")]
-        _ => Err(not_built(remote)),
-    };
-    opened.map_err(source_error)
+    (connector(remote).map_err(source_error)?.open)(remote).await.map_err(source_error)
 }
 
 /// Reads one of [`table::SourceTable::splits`]. The batches have exactly `schema`, the projected columns.
@@ -76,18 +117,7 @@ pub async fn open(remote: &Remote) -> Result<SourceTableRef> {
 /// # Errors
 /// The source cannot be reached, or no longer has the state that the split names.
 pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: usize) -> Result<Batches> {
-    match remote.kind {
-        #[cfg(feature = "postgres")]
-        RemoteKind::Postgres => postgres::read(remote, split, schema, batch_rows).await,
-        #[cfg(feature = "mysql")]
-        RemoteKind::Mysql => mysql::read(remote, split, schema, batch_rows).await,
-        #[cfg(feature = "delta")]
-        RemoteKind::DeltaLake => delta::read(remote, split, schema, batch_rows).await,
-        #[cfg(feature = "iceberg")]
-        RemoteKind::Iceberg => iceberg::read(remote, split, schema, batch_rows).await,
-        RemoteKind::Http => http::read(remote, split, schema, batch_rows).await,
-        _ => Err(not_built(remote)),
-    }
+    (connector(remote)?.read)(remote, split, schema, batch_rows).await
 }
 
 /// The change log of a source. It does not contact the source.
@@ -95,15 +125,7 @@ pub async fn read(remote: &Remote, split: Bytes, schema: SchemaRef, batch_rows: 
 /// # Errors
 /// `Unsupported` for a source without one.
 pub fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
-    match remote.kind {
-        #[cfg(feature = "postgres")]
-        RemoteKind::Postgres => postgres::replication::changes(remote),
-        #[cfg(feature = "kafka")]
-        RemoteKind::Debezium => debezium::changes(remote),
-        #[allow(unreachable_patterns, reason = "it depends on the features")]
-        RemoteKind::Postgres | RemoteKind::Debezium => Err(not_built(remote)),
-        _ => Err(Error::unsupported(format!("`refresh_mode: changes` is not supported for {}", remote.from))),
-    }
+    (connector(remote)?.changes)(remote)
 }
 
 /// A connection for writing to a source table.
@@ -111,13 +133,7 @@ pub fn changes(remote: &Remote) -> Result<Arc<dyn ChangeSource>> {
 /// # Errors
 /// The source cannot be reached, lacks the table, or takes no writes.
 pub async fn writer(remote: &Remote) -> Result<Box<dyn writes::SourceWriter>> {
-    match remote.kind {
-        #[cfg(feature = "postgres")]
-        RemoteKind::Postgres => Box::pin(postgres::write::open(remote)).await,
-        #[allow(unreachable_patterns, reason = "it depends on the features")]
-        RemoteKind::Postgres => Err(not_built(remote)),
-        _ => Err(Error::unsupported(format!("writes to {} are not supported", remote.from))),
-    }
+    (connector(remote)?.writer)(remote).await
 }
 
 fn not_built(remote: &Remote) -> Error {
