@@ -105,7 +105,7 @@ fn an_owner_that_returns_saves_what_its_successor_cannot_restore() {
         client.update("CREATE SNAPSHOT OF t").await?;
         damage(store.path(), ".vortex", Damage::Flipped)?;
         cluster.stop_executor(1).await?;
-        wait_for_rows(&client, 2, "system.partitions WHERE hindrance LIKE '%is lost%'").await?;
+        wait_for_rows(&client, 2, "system.partitions WHERE unavailable_reason LIKE '%is lost%'").await?;
         let refused = client.query("SELECT count(*) FROM t").await;
         ensure!(refused.as_ref().is_err_and(|f| f.kind() == ErrorKind::Corrupt), "{refused:?}");
 

@@ -188,6 +188,7 @@ fn partitions(state: &ClusterState) -> Result<RecordBatch> {
     let number = |f: &dyn Fn(&ancho_control::state::Partition) -> u64| -> ArrayRef {
         Arc::new(UInt64Array::from_iter_values(rows.iter().map(|r| f(r.1))))
     };
+    let reasons: ArrayRef = Arc::new(rows.iter().map(|r| hindrance(state, r.1)).collect::<StringArray>());
     batch(vec![
         ("table_name", text(rows.iter().map(|r| r.0.clone()).collect())),
         ("partition_id", number(&|p| p.id.0)),
@@ -199,7 +200,7 @@ fn partitions(state: &ClusterState) -> Result<RecordBatch> {
         ("rows", number(&|p| p.rows)),
         ("bytes", number(&|p| p.bytes)),
         // What keeps it from being served; NULL where it is.
-        ("hindrance", Arc::new(rows.iter().map(|r| hindrance(state, r.1)).collect::<StringArray>())),
+        ("hindrance", Arc::clone(&reasons)),
         // Owners that serve it now.
         ("replicas", number(&|p| p.owners.iter().filter_map(|id| state.serving(id, p)).count() as u64)),
         // Whether the object store has every write.
@@ -207,6 +208,7 @@ fn partitions(state: &ClusterState) -> Result<RecordBatch> {
             "journaled",
             Arc::new(rows.iter().map(|r| Some(r.1.journal.is_some())).collect::<arrow::array::BooleanArray>()),
         ),
+        ("unavailable_reason", reasons),
     ])
 }
 
