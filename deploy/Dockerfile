@@ -3,11 +3,11 @@
 
 FROM rust:1.95-bookworm AS build
 # A build dependency reads C headers with libclang.
-RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev python3 && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 ENV CARGO_TARGET_DIR=/target
-RUN cargo build --locked --workspace --bin ancho --release
+RUN cargo build --locked --workspace --bin ancho --release && python3 deploy/licenses.py >THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
 # Certificates for S3; curl for health checks; the time zone database for columns with named zones.
@@ -16,6 +16,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 # A new volume takes its owner from the directory that it is mounted on.
 RUN install -d -o ancho -g ancho /etc/ancho/ca /etc/ancho/tls /etc/ancho/auth
 COPY --from=build /target/release/ancho /usr/local/bin/ancho
+COPY --from=build /src/LICENSE /src/THIRD-PARTY-LICENSES /usr/local/share/doc/ancho/
 COPY deploy/init-secrets.sh /usr/local/bin/ancho-init-secrets
 USER ancho
 VOLUME /var/lib/ancho

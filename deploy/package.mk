@@ -1,7 +1,7 @@
 # Installing and packaging; the Makefile includes this file.
 #
 #   make install  the binary, systemd units, monitoring files and shell completions below PREFIX; DESTDIR stages them elsewhere
-#   make dist     the same files as an archive in DIST_DIR
+#   make dist     the same files and the third-party licenses, as an archive in DIST_DIR
 #
 # Both build the release binary first, unless BINARY names one that is built already.
 
@@ -38,6 +38,7 @@ dist: $(if $(BINARY),,release)
 	name="ancho-$$(echo "$$version" | awk 'NR == 1 { print $$2 }')-$$(uname -s | tr A-Z a-z)-$$(uname -m)"; \
 	stage="$$(mktemp -d)"; trap 'rm -rf "$$stage"' EXIT; \
 	$(call install_files,$$stage/$$name,/usr/local); \
+	python3 deploy/licenses.py >"$$stage/$$name/share/doc/ancho/THIRD-PARTY-LICENSES"; \
 	mkdir -p "$(DIST_DIR)"; cd "$(DIST_DIR)"; \
 	tar -C "$$stage" --owner=0 --group=0 --sort=name -I '$(COMPRESS)' -cf "$$name.tar.gz" "$$name"; \
 	sha256sum "$$name.tar.gz" >"$$name.tar.gz.sha256"; \

@@ -1,5 +1,6 @@
 //! What `deploy/` ships works: the archive, the installed files, the Compose file, the Helm chart, the units, the alerts.
 mod containers;
+mod full;
 mod kubernetes;
 mod loopback;
 mod monitoring;

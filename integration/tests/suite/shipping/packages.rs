@@ -58,6 +58,11 @@ fn the_demo_runs_from_the_archive() {
         output(tar.current_dir(prefix.path()).arg("--strip-components=1").arg("-xzf").arg(dist.path().join(name)))
             .await?;
         check_files(prefix.path(), "/usr/local")?;
+        let licenses = fs::read_to_string(prefix.path().join("share/doc/ancho/THIRD-PARTY-LICENSES"))?;
+        // Two crates, a NOTICE file, and the license of a bundled C library.
+        for text in ["\nopenraft ", "\nmysql_async ", "Apache DataFusion", "For Zstandard software"] {
+            ensure!(licenses.contains(text), "the third-party licenses lack {text}");
+        }
         demo_runs(prefix.path()).await
     });
 }
