@@ -1,6 +1,6 @@
 //! The columns for which Vortex's own choice of encodings wastes space, and what is chosen for them instead.
 //!
-//! All encodings here are light ones of the pinned edition (docs/decisions/0066-size-deletes-and-bootstrap.md).
+//! All encodings here are light ones of the pinned edition ("Data files" in OVERVIEW.md).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
