@@ -1,4 +1,4 @@
-"""Which errors of Ancho are refusals that docs/sql.md lists. Every other error is a difference."""
+"""Which errors of Ancho are refusals that docs/unsupported.md lists. Every other error is a difference."""
 
 import re
 from collections.abc import Callable
@@ -40,7 +40,7 @@ _DOCUMENTED: dict[str, Callable[[Query], bool]] = {
 
 
 def is_documented_refusal(statement: Node, error: str) -> bool:
-    """Whether the error has SQLSTATE 0A000, and both it and the statement are as docs/sql.md describes."""
+    """Whether the error has SQLSTATE 0A000, and both it and the statement are as docs/unsupported.md describes."""
     if "ancho[unsupported" not in error:
         return False
     correlated = [node for node in statement.walk() if isinstance(node, Query) and _is_correlated(node)]

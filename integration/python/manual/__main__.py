@@ -1,4 +1,4 @@
-"""Runs the examples of the manual, or generates docs/flags.md."""
+"""Runs the examples of the manual, or generates the pages of flags."""
 
 import argparse
 import difflib
@@ -19,24 +19,24 @@ def _arguments() -> argparse.Namespace:
     run.add_argument(
         "pages", nargs="*", metavar="PAGE", help="a path from the repository's root; by default README.md and docs/*.md"
     )
-    generate = commands.add_parser("flags", help="write docs/flags.md from the binary's --help")
-    generate.add_argument("--check", action="store_true", help="write nothing, and fail if the page is stale")
+    generate = commands.add_parser("flags", help="write the pages of flags from the binary's --help")
+    generate.add_argument("--check", action="store_true", help="write nothing, and fail if a page is stale")
     for command in (run, generate):
         command.add_argument("--binary", type=Path, required=True, help="the ancho binary")
     return parser.parse_args()
 
 
 def _flags(binary: Path, check: bool) -> bool:
-    path = REPOSITORY / "docs" / "flags.md"
-    wanted = flags.page(binary)
-    if not check:
-        path.write_text(wanted, encoding="utf-8")
-        return True
-    found = path.read_text(encoding="utf-8")
-    if found != wanted:
-        print(*difflib.unified_diff(found.splitlines(), wanted.splitlines(), n=0, lineterm=""), sep="\n")
-        print(f"docs/flags.md is stale; in integration/python, run: python3 -m manual flags --binary {binary}")
-    return found == wanted
+    current = True
+    for name, wanted in flags.pages(binary).items():
+        path = REPOSITORY / name
+        if not check:
+            path.write_text(wanted, encoding="utf-8")
+        elif (found := path.read_text(encoding="utf-8")) != wanted:
+            print(*difflib.unified_diff(found.splitlines(), wanted.splitlines(), n=0, lineterm=""), sep="\n")
+            print(f"{name} is stale; in integration/python, run: python3 -m manual flags --binary {binary}")
+            current = False
+    return current
 
 
 def main() -> int:

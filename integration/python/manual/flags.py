@@ -1,4 +1,4 @@
-"""docs/flags.md, from the `--help` of every command."""
+"""docs/flags.md and benchmarks/flags.md, from the `--help` of every command."""
 
 import re
 import subprocess
@@ -8,14 +8,23 @@ from pathlib import Path
 
 from .pages import ManualError
 
-_HEAD = """\
+_NOTE = "<!-- Generated from --help; do not edit. In integration/python, run: python3 -m manual flags --binary PATH -->"
+_HEAD = f"""\
 # Command-line reference
 
-<!-- Generated from --help; do not edit. In integration/python, run: python3 -m manual flags --binary PATH -->
+{_NOTE}
 
-Every command and flag of `ancho`. The flags under the first heading apply to all commands.
-[Configuration](configuration.md) explains the formats of sizes and durations.
+Every command and flag of `ancho`, except those of [`ancho bench`](../benchmarks/flags.md). The flags under the first
+heading apply to all commands. [Configuration](configuration.md) explains the formats of sizes and durations.
 """
+_BENCH_HEAD = f"""\
+# Benchmark flags
+
+{_NOTE}
+
+[Benchmarks](README.md) describes what each command measures. The [global flags](../docs/flags.md#ancho) apply too.
+"""
+_CONNECTION = re.compile(r"\| `(--url|--data-dir|--tls-ca|-U, --user|--password-file|--token-file) ")
 _BUILT_IN = ("-h, --help", "-V, --version")
 # An argument's name is indented by at most 6 spaces, its description by 10.
 _ARGUMENT = re.compile(r"^ {2,6}(\S.*)\n((?: {10}.*\n|\n)*)", re.MULTILINE)
@@ -53,19 +62,40 @@ def parse(text: str) -> Command:
     return Command(" ".join(about.split()), usage.strip(), [name for name in names if name != "help"], rows)
 
 
-def _sections(binary: Path, path: list[str], inherited: list[str]) -> Iterator[str]:
+def _help(binary: Path, path: list[str]) -> Command:
     # An empty environment: the help shows the values of variables, and defaults could depend on HOME.
     result = subprocess.run([*path, "--help"], executable=binary, env={}, capture_output=True, check=False)
     if result.returncode != 0:
         raise ManualError(f"{' '.join(path)} --help failed: {result.stderr.decode()}")
-    command = parse(result.stdout.decode())
+    return parse(result.stdout.decode())
+
+
+def _table(rows: list[str]) -> str:
+    return "\n".join(["| argument | default | variable | meaning |", "|---|---|---|---|", *rows, ""])
+
+
+def _sections(binary: Path, path: list[str], inherited: list[str], connection: list[str]) -> Iterator[str]:
+    command = _help(binary, path)
     yield f"{'#' * max(2, len(path))} {' '.join(path)}\n\n{command.about}.\n\n`{command.usage}`\n"
-    if rows := [row for row in command.arguments if row not in inherited]:
-        yield "\n".join(["| argument | default | variable | meaning |", "|---|---|---|---|", *rows, ""])
+    rows = [row for row in command.arguments if row not in inherited]
+    if shared := [row for row in connection if row in rows]:
+        page = "../docs/flags.md" if "bench" in path else ""
+        names = "" if shared == connection else " " + ", ".join(row.split("|")[1].strip() for row in shared)
+        yield f"Takes the [connection flags]({page}#connection-flags){names}.\n"
+    if own := [row for row in rows if row not in connection]:
+        yield _table(own)
+    if path == ["ancho"]:
+        yield f"## Connection flags\n\nFor commands that connect to a cluster.\n\n{_table(connection)}"
     for name in command.subcommands:
-        yield from _sections(binary, [*path, name], inherited + rows)
+        if name != "bench":
+            yield from _sections(binary, [*path, name], inherited + rows, connection)
 
 
-def page(binary: Path) -> str:
-    """The text of the page."""
-    return "\n".join([_HEAD, *_sections(binary, ["ancho"], [])])
+def pages(binary: Path) -> dict[str, str]:
+    """The text of each page, by its path from the repository's root."""
+    connection = [row for row in _help(binary, ["ancho", "sql"]).arguments if _CONNECTION.match(row)]
+    bench = _sections(binary, ["ancho", "bench"], _help(binary, ["ancho"]).arguments, connection)
+    return {
+        "docs/flags.md": "\n".join([_HEAD, *_sections(binary, ["ancho"], [], connection)]),
+        "benchmarks/flags.md": "\n".join([_BENCH_HEAD, *bench]),
+    }

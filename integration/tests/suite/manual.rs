@@ -20,3 +20,8 @@ fn the_page_of_flags_is_current() {
 fn the_runner_notices_a_wrong_example() {
     run(python(&["unittest", "manual.test_manual"]));
 }
+
+#[test]
+fn links_lead_somewhere() {
+    run(python(&["unittest", "manual.test_links"]));
+}
