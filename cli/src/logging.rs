@@ -63,7 +63,15 @@ fn with_aliases(filter: &str) -> String {
     }
     // Of two directives for one target the later wins: that of the more specific path, or the user's own.
     added.sort_by_key(|(length, _)| *length);
-    added.iter().map(|(_, directive)| directive.as_str()).chain([filter]).collect::<Vec<_>>().join(",")
+    let mut all = Vec::new();
+    for directive in added.iter().map(|(_, directive)| directive.as_str()).chain(filter.split(',')) {
+        // The public paths of `ancho-core` leave out the layer.
+        if let Some(rest) = directive.strip_prefix("ancho_core::") {
+            all.extend(["runtime", "store", "table", "values"].map(|layer| format!("ancho_core::{layer}::{rest}")));
+        }
+        all.push(directive.to_owned());
+    }
+    all.join(",")
 }
 
 /// Installs the subscriber of this process.
@@ -98,6 +106,10 @@ mod tests {
             ("ancho_scheduler::query::apply=debug", "ancho_scheduler::datasets::apply", true),
             ("ancho_scheduler::snapshots=debug", "ancho_scheduler::snapshot::publisher", true),
             ("ancho_scheduler::planner=debug", "ancho_planner::session", true),
+            ("ancho_core::tls=debug", "ancho_core::runtime::tls::listener", true),
+            ("ancho_core::tls=debug", "ancho_core::runtime::compute", false),
+            ("ancho_common::object_stores=debug", "ancho_core::store::object_stores::new_file", true),
+            ("ancho_core::tls=warn,ancho_common::tls=debug", "ancho_core::runtime::tls", false),
             ("ancho_common::plan=debug", "ancho_exec::plan::reports", true),
             ("ancho_scheduler::frontend=warn,ancho_scheduler=debug", "ancho_frontend::server", false),
             ("ancho_control=warn,ancho_scheduler=debug", "ancho_control::raft", false),

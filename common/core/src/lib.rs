@@ -1,61 +1,16 @@
 //! What every part of Ancho shares: IDs, errors, partitioning, table options, the cluster spec and the snapshot format.
 //!
 //! This crate has no plan nodes and knows nothing of Raft, Flight SQL or the storage engine.
-pub mod alter;
-pub mod calendar;
-pub mod clock;
-pub mod cold_tier;
-pub mod compute;
-pub mod convert;
-pub mod csv;
-pub mod dialect;
-#[doc(hidden)]
-pub mod disk;
-pub mod duration;
-pub mod error;
-pub mod expressions;
-mod fields;
-pub mod fingerprint;
-#[doc(hidden)]
-pub mod holds;
-pub mod identity;
-pub mod ids;
-#[doc(hidden)]
-pub mod ignored;
-pub mod ipc;
-pub mod limits;
-#[doc(hidden)]
-pub mod literals;
-pub mod lookup;
-pub mod machine;
-pub mod node_calls;
-#[doc(hidden)]
-pub mod notice;
-pub mod object_stores;
-pub mod otlp;
-pub mod partition;
-pub mod recorder;
-pub mod recovery;
-pub mod redact;
-pub mod release;
-pub mod row_ids;
-pub mod rpc;
-pub mod schema;
-pub mod scrub;
-pub mod snapshot;
-pub mod source;
+//! Each layer uses only those after it: `spec`, `store`, `table`, `values`, `runtime`. Other crates name a module without
+//! its layer.
+mod runtime;
 pub mod spec;
-pub mod sql_text;
-pub mod storable;
-pub mod table_options;
-pub mod text_types;
-pub mod tls;
-pub mod trace;
-pub mod walk;
+mod store;
+mod table;
+mod values;
 
-pub use ancho_types::digits;
-pub use ancho_types::key_filter;
-pub use ancho_types::measure;
-pub use ancho_types::sketch;
+pub use ancho_types::{digits, key_filter, measure, sketch};
 
-pub use self::table_options::durability;
+#[doc(hidden)]
+pub use self::{runtime::{disk, duty, notice}, store::holds, values::{ignored, literals}};
+pub use self::{runtime::{clock, compute, duration, error, fingerprint, identity, ids, machine, node_calls, otlp, recorder, redact, release, rpc, tls, trace}, store::{cold_tier, object_stores, recovery, scrub, snapshot}, table::{alter, lookup, partition, source, table_options::{self, durability}}, values::{calendar, convert, csv, dialect, expressions, ipc, limits, row_ids, schema, sql_text, storable, text_types, walk}};

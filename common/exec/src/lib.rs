@@ -1,12 +1,8 @@
-//! What schedulers and executors both run: plan nodes, SQL functions and analyzer rules.
-//!
-//! Each module uses only those after it: [`plan`], [`operators`], [`files`], [`functions`], [`exact`], [`workarounds`].
-pub mod assertion;
-pub mod exact;
-pub mod figures;
-pub mod files;
-pub mod functions;
+//! What schedulers and executors both run: [`plan`] nodes, and the [`operators`] that they use.
+mod compat;
 pub mod operators;
 pub mod plan;
-mod sealed;
-pub mod workarounds;
+
+pub use ancho_semantics::{assertion, exact, figures, functions};
+
+pub use self::compat::{files, workarounds};

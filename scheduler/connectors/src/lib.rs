@@ -1,13 +1,15 @@
 //! Reads the outside sources of datasets and of `COPY`. A new kind of source implements [`Connector`] and is added to
 //! [`connector_for`].
+mod compat;
 mod connector;
 pub mod file;
 pub mod filters;
 pub mod remote;
 
 use ancho_common::spec::SourceSpec;
+pub use ancho_files::Columns;
 
-pub use self::connector::{Columns, Connector};
+pub use self::connector::Connector;
 
 /// The connector that reads a source.
 #[must_use]

@@ -6,6 +6,7 @@ use ancho_common::{
     plan::source_scan::{SourceScan, SourceScanExec, parallelism, source_error},
     source::remote::Remote,
 };
+use ancho_files::Columns;
 use ancho_sources::table::{ScanRequest, SourceTableRef};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -19,7 +20,7 @@ use datafusion::{
 };
 use futures::future::BoxFuture;
 
-use crate::connector::{Columns, Connector};
+use crate::connector::Connector;
 
 /// `table` as DataFusion reads it. The provider and its scans keep `table` alive; hold the provider until the rows are read.
 #[must_use]

@@ -1,5 +1,5 @@
 //! Builds nodes of syntax trees.
-use ancho_common::dialect::folded;
+use ancho_core::dialect::folded;
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
     ObjectName, Value,

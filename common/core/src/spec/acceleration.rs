@@ -10,11 +10,13 @@ use super::{
     engine, expression, modes::Declared, refresh_keys::Keys, retention::Retention, settings, snapshots, stored,
 };
 use crate::{
-    duration,
-    fields::{Fields, KeyPath, Problems, kind, scalar},
-    partition::{PartitionSpec, hash::MAX_BUCKETS},
-    table_options::{TableOptions, aggregates::MAINTAINED_AGGREGATES, durability},
-    walk::walk_expressions,
+    runtime::duration,
+    table::{
+        fields::{Fields, KeyPath, Problems, kind, scalar},
+        partition::{PartitionSpec, hash::MAX_BUCKETS},
+        table_options::{TableOptions, aggregates::MAINTAINED_AGGREGATES, durability},
+    },
+    values::walk::walk_expressions,
 };
 
 /// A checked `acceleration` section. The engine is always Cayenne.

@@ -1,7 +1,7 @@
 //! `acceleration.maintained_aggregates`, which becomes the table option of that name.
 use serde_norway::Value;
 
-use crate::{
+use crate::table::{
     fields::{Fields, KeyPath, Problems, kind},
     table_options::aggregates::{
         AggregateView, Call, Function, MAINTAINED_AGGREGATES, parse_filter, parse_views, view_list,

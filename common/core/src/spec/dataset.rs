@@ -15,15 +15,16 @@ use super::{
     stored::{self, ON_SCHEMA_CHANGE, QUEUE_URL, READY_STATE, REFRESH_SQL, THREAD_POOL},
 };
 use crate::{
-    error::Error,
-    fields::{Fields, KeyPath, Problems, scalar},
-    release::ClusterVersion,
-    source::{SourceSpec, remote::RemoteKind},
-    storable::is_time_type,
-    table_options::{
-        INDEXES, SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
-        snapshots::{CREATION, TRIGGER},
+    runtime::{error::Error, release::ClusterVersion},
+    table::{
+        fields::{Fields, KeyPath, Problems, scalar},
+        source::{SourceSpec, remote::RemoteKind},
+        table_options::{
+            INDEXES, SNAPSHOTS_LOCATION, STREAMING_COMPACTION, TIME_COLUMN, check_param,
+            snapshots::{CREATION, TRIGGER},
+        },
     },
+    values::storable::is_time_type,
 };
 
 /// A declared dataset. Its serialised form is its definition: two datasets are declared alike when these are equal.
@@ -162,9 +163,9 @@ impl DatasetSpec {
         let uses_time = self.appends() || acceleration.retention.is_some() || !acceleration.primary_key.is_empty();
         self.source.remote().is_some()
             || acceleration.params.keys().any(|name| stored::is_new(name))
-            || acceleration.params.contains_key(crate::table_options::SORT_COLUMNS_ORIGIN)
-            || acceleration.params.contains_key(crate::table_options::aggregates::MAINTAINED_AGGREGATES)
-            || acceleration.params.keys().any(|name| crate::table_options::cold::is_of_cold_tier(name))
+            || acceleration.params.contains_key(crate::table::table_options::SORT_COLUMNS_ORIGIN)
+            || acceleration.params.contains_key(crate::table::table_options::aggregates::MAINTAINED_AGGREGATES)
+            || acceleration.params.keys().any(|name| crate::table::table_options::cold::is_of_cold_tier(name))
             || [CACHING_MODE, DISABLED_MODE].contains(&mode)
             || (acceleration.refresh_check_interval.is_some() && mode != SNAPSHOT_MODE)
             || (self.time_column.is_some() && !uses_time && mode != SNAPSHOT_MODE)

@@ -9,7 +9,7 @@ use super::{
     settings,
     stored::{self, Params, check_duration},
 };
-use crate::{
+use crate::table::{
     fields::{Fields, KeyPath, Problems, alternatives, string_map},
     table_options::{OptionSpec, moot},
 };

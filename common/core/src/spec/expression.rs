@@ -7,7 +7,7 @@ use datafusion::sql::sqlparser::{
     tokenizer::Token,
 };
 
-use crate::{dialect::with_dialect, walk::Walk};
+use crate::values::{dialect::with_dialect, walk::Walk};
 
 /// Longest expression. The parser builds chains of operators in a loop, but they are dropped recursively.
 pub(super) const MAX_EXPRESSION_BYTES: usize = 4096;

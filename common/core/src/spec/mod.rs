@@ -70,13 +70,13 @@ pub use self::{
     runtime::environment_notices,
     writes::Writes,
 };
-pub use crate::{
+pub use crate::table::{
     fields::SpecError,
     source::{self, CsvOptions, FileFormat, Location, S3Options, Secret, SourceSpec, secret},
 };
 use crate::{
-    fields::{Fields, KeyPath, Problems},
-    snapshot::SnapshotLocation,
+    store::snapshot::SnapshotLocation,
+    table::fields::{Fields, KeyPath, Problems},
 };
 
 /// The declared datasets of a cluster.

@@ -11,8 +11,8 @@ use super::{
     stored::{self, Params, check_duration},
 };
 use crate::{
-    clock::now_ms,
-    fields::{Fields, Problems},
+    runtime::clock::now_ms,
+    table::fields::{Fields, Problems},
 };
 
 const CHECK_INTERVAL: &str = "refresh_check_interval";

@@ -5,8 +5,8 @@ use arrow::datatypes::{DataType, Field, Schema};
 
 use super::*;
 use crate::{
-    release::ClusterVersion,
-    source::{Format, remote::RemoteKind},
+    runtime::release::ClusterVersion,
+    table::source::{Format, remote::RemoteKind},
 };
 
 const FILE: &str = "file:///d/t.parquet";

@@ -4,7 +4,7 @@ use super::{
     snapshots::Defaults,
     stored::{self, Params},
 };
-use crate::{
+use crate::table::{
     fields::{Fields, Problems},
     table_options::{Group, OptionSpec, check_param, moot},
 };

@@ -1,17 +1,18 @@
-//! Reads `acceleration.params`, and checks table options against each other. They are declared in [`crate::table_options`].
+//! Reads `acceleration.params`, and checks table options against each other. They are declared in [`crate::table::table_options`].
 use std::collections::BTreeMap;
 
 use serde_norway::{Mapping, Value};
 
-pub use crate::table_options::{
+pub use crate::table::table_options::{
     CONFLICT_DETECTION, IN_MEMORY, INDEXES, MEMORY_LIMIT, SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS, TIME_COLUMN,
     UnsupportedTypeAction, check_param, check_table_option, index_list, is_of_snapshots, parse_indexes,
 };
 use crate::{
-    cold_tier,
-    fields::{KeyPath, Problems, kind, scalar},
-    snapshot::SnapshotLocation,
-    table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, moot, snapshots::SnapshotPolicy},
+    store::{cold_tier, snapshot::SnapshotLocation},
+    table::{
+        fields::{KeyPath, Problems, kind, scalar},
+        table_options::{CLUSTER_BY, OptionSpec, TableOptions, durability, moot, snapshots::SnapshotPolicy},
+    },
 };
 
 /// Where a table's own options have its snapshots go, if they say so.

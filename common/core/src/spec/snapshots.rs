@@ -9,11 +9,13 @@ use super::{
     stored::{self, Params, QUEUE_URL},
 };
 use crate::{
-    fields::{Fields, KeyPath, Problems, string_map},
-    snapshot::SnapshotLocation,
-    table_options::{
-        SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS,
-        snapshots::{CREATION, MIN_KEEP, MODE, ON_FAILURE, OPTIONS, THRESHOLD, TRIGGER},
+    store::snapshot::SnapshotLocation,
+    table::{
+        fields::{Fields, KeyPath, Problems, string_map},
+        table_options::{
+            SNAPSHOTS_LOCATION, SNAPSHOTS_PARAMS,
+            snapshots::{CREATION, MIN_KEEP, MODE, ON_FAILURE, OPTIONS, THRESHOLD, TRIGGER},
+        },
     },
 };
 

@@ -2,7 +2,7 @@
 //! users cannot write there. Defaults are not stored, so a dataset that uses none of them keeps its definition.
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::duration;
+use crate::runtime::duration;
 
 const PREFIX: &str = "dataset.";
 

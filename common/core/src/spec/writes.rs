@@ -7,7 +7,7 @@ use super::{
     modes::{CHANGES_MODE, Declared, FULL_MODE},
     settings, stored,
 };
-use crate::{
+use crate::table::{
     fields::{Fields, KeyPath, Problems},
     source::remote::RemoteKind,
     table_options::durability::{self, DURABILITY, Durability},

@@ -9,6 +9,10 @@ use ancho_core::{
     snapshot::StoredObject,
 };
 use ancho_proto::v1;
+use ancho_semantics::{
+    sealed::SEALED,
+    workarounds::barrier::{BarrierExec, Hides},
+};
 use datafusion::{
     error::{DataFusionError, Result},
     execution::TaskContext,
@@ -38,10 +42,6 @@ use super::{
     source_scan::SourceScanExec,
     stable_scan::{StableScanExec, small_table::SmallTableExec},
     write::{PartitionWriteExec, WriteTarget},
-};
-use crate::{
-    sealed::SEALED,
-    workarounds::barrier::{BarrierExec, Hides},
 };
 
 const SCAN: u8 = 1;
@@ -365,7 +365,7 @@ impl PhysicalExtensionCodec for AnchoCodec {
             Some((&SOURCE, rest)) => Ok(Arc::new(SourceScanExec::decode(rest)?)),
             Some((&STABLE_SCAN, rest)) => Ok(Arc::new(StableScanExec::decode(rest)?)),
             Some((&SMALL_TABLE, rest)) => Ok(Arc::new(SmallTableExec::decode(rest, context, converter)?)),
-            Some((&SEALED, rest)) => crate::sealed::decode_plan(rest, context),
+            Some((&SEALED, rest)) => ancho_semantics::sealed::decode_plan(rest, context),
             Some((&WRITE, rest)) => decode_write(rest, inputs),
             Some((&TURNS, _)) => decode_pace(Pace::Turns, inputs),
             Some((&ORDER_BARRIER, _)) => decode_barrier(Hides::Order, inputs),

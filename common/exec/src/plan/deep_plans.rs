@@ -1,19 +1,16 @@
 //! Plans that are too deep for one message cross the wire whole.
-use arrow::datatypes::{DataType, Field};
-use datafusion::{
-    physical_expr::expressions::{col, not},
-    physical_plan::{empty::EmptyExec, filter::FilterExec, limit::LocalLimitExec},
-    prelude::{SessionConfig, SessionContext},
-};
-use datafusion_distributed::DistributedExt;
-
-use arrow::datatypes::Schema;
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion_distributed::{DistributedCodec, MaybeEncoded};
 use std::sync::Arc;
 
+use ancho_semantics::sealed::encode_plan;
+use arrow::datatypes::{DataType, Field, Schema};
+use datafusion::{
+    physical_expr::expressions::{col, not},
+    physical_plan::{ExecutionPlan, empty::EmptyExec, filter::FilterExec, limit::LocalLimitExec},
+    prelude::{SessionConfig, SessionContext},
+};
+use datafusion_distributed::{DistributedCodec, DistributedExt, MaybeEncoded};
+
 use crate::plan::codec::AnchoCodec;
-use crate::sealed::encode_plan;
 
 #[test]
 fn a_plan_too_deep_for_prost_arrives_whole() {

@@ -56,7 +56,7 @@ use tokio_util::{
     task::AbortOnDropHandle,
 };
 
-use crate::{
+use ancho_semantics::{
     figures::{Figures, counted},
     workarounds::unread_probe,
 };

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use ancho_core::limits::joins::copies_nested;
+use ancho_semantics::{exact::decimal_kernels::is_kernel, workarounds::unread_probe::must_poll_probe};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
@@ -32,7 +33,6 @@ use super::{
     pace::{Pace, PacedExec},
     scan::CayenneScanExec,
 };
-use crate::{exact::decimal_kernels::is_kernel, workarounds::unread_probe::must_poll_probe};
 
 /// The plan, with returns to the runtime above everything that works long or makes many rows, and slices below what
 /// works long on a row.

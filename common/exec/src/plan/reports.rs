@@ -50,7 +50,7 @@ impl WorkerChannel for Reporting {
         if let Some(profile) = &profile {
             profile.task_sent(&key, request.target_worker_url.as_str(), &mut headers);
         }
-        let request = SetPlanRequest { plan: crate::sealed::encode_plan(request.plan, context)?, ..request };
+        let request = SetPlanRequest { plan: ancho_semantics::sealed::encode_plan(request.plan, context)?, ..request };
         let messages = self.0.coordinator_channel(headers, request, to_worker, metrics, context).await?;
         let messages = messages
             .inspect(move |message| {

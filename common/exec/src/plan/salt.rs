@@ -37,7 +37,7 @@ use datafusion::{
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 
-use crate::figures::{Figures, counted};
+use ancho_semantics::figures::{Figures, counted};
 
 /// How one input of a join is salted.
 #[derive(Clone, PartialEq, Message)]

@@ -18,6 +18,10 @@ use std::{
 };
 
 use ancho_core::{error::Error, ids::TableId, row_ids};
+use ancho_semantics::{
+    dialect::floats,
+    figures::{Figures, counted},
+};
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::{
     common::{
@@ -50,10 +54,6 @@ use super::{
     pacing::pace,
 };
 use crate::operators::{BLOCK_SCAN, Switches};
-use crate::{
-    figures::{Figures, counted},
-    workarounds::floats,
-};
 
 /// One position of the query's executor list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -15,6 +15,7 @@ use ancho_core::{
     release::Release,
     spec::source::S3Options,
 };
+use ancho_semantics::functions::{aggregates, configure};
 use datafusion::{
     config::ConfigOptions,
     execution::{
@@ -41,10 +42,7 @@ use super::{
     source_scan::SourceReader,
     task_root, task_span,
 };
-use crate::{
-    functions::{aggregates, configure},
-    operators::{self, Switches},
-};
+use crate::operators::{self, Switches};
 
 /// Header that carries changed options, as a JSON object.
 pub const OPTIONS_HEADER: &str = "x-ancho-options";
@@ -259,9 +257,9 @@ fn build_like(template: &SessionState, mut builder: SessionStateBuilder) -> Sess
 fn build_with_functions(mut builder: SessionStateBuilder) -> SessionState {
     let functions = builder.scalar_functions().get_or_insert_default();
     functions.extend(functions::all());
-    functions.extend(crate::functions::functions());
+    functions.extend(ancho_semantics::functions::functions());
     builder.aggregate_functions().get_or_insert_default().extend(aggregates());
-    builder.window_functions().get_or_insert_default().extend(crate::functions::window_functions());
+    builder.window_functions().get_or_insert_default().extend(ancho_semantics::functions::window_functions());
     builder.build()
 }
 
@@ -317,7 +315,7 @@ mod tests {
     fn surface() -> String {
         let mut lines =
             vec![format!("{:?}", codec::TAGS), include_str!("../../../../proto/proto/ancho/v1/plan.proto").to_owned()];
-        for function in functions::all().into_iter().chain(crate::functions::functions()) {
+        for function in functions::all().into_iter().chain(ancho_semantics::functions::functions()) {
             lines.push(format!("{} {:?} {:?}", function.name(), function.signature(), function.aliases()));
         }
         let types = [

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use ancho_common::{
     error::Result, object_stores::open_store, plan::source_scan::source_error, source::SourceSpec, spec::LAST_MODIFIED,
 };
+use ancho_files::Columns;
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use chrono::{DateTime, SecondsFormat, Utc};
 use datafusion::catalog::TableProvider;
 use object_store::{ObjectMeta, ObjectStore};
 
 use super::{FileTable, inspect_files, list};
-use crate::connector::Columns;
 
 /// The files of a source at one moment.
 #[derive(Debug, Clone)]

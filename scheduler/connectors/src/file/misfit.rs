@@ -5,6 +5,7 @@ use ancho_common::{
     convert::type_name,
     error::{ErrorKind, Result},
 };
+use ancho_files::{first_changed, is_text};
 use arrow::{
     array::AsArray,
     datatypes::{DataType, Field, Schema, TimeUnit},
@@ -12,7 +13,7 @@ use arrow::{
 use datafusion::catalog::TableProvider;
 use futures::TryStreamExt;
 
-use super::{FileTable, Splits, is_text, merge::first_changed};
+use super::{FileTable, Splits};
 
 /// Names the file and the line or row of a value of the column that `to` does not keep, if there is one.
 ///

@@ -1,59 +1,39 @@
 //! Files as a source: they are listed, inspected, merged into one schema and scanned as a table.
-pub mod csv_format;
-mod hive;
 mod http;
 mod listed;
-mod listing;
-mod merge;
 mod misfit;
 mod provider;
 mod splits;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Arc,
-};
+use std::{collections::HashSet, sync::Arc};
 
 use ancho_common::{
-    error::{Error, Result, is_corrupt_parquet, is_file_changed, panic_text},
-    files::{self, Inspect, Inspection},
-    object_stores::{SourceFile, open_store},
-    plan::file_scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
-    source::{Format, Location, ReadOptions, SourceSpec},
+    error::{Error, Result, is_corrupt_parquet, is_file_changed},
+    object_stores::open_store,
+    source::{Location, ReadOptions, SourceSpec},
 };
+use ancho_files::{Columns, Survey, is_text, lacks_header, listing, scan::FileOrigin, survey};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::{
     catalog::TableProvider,
-    common::{
-        runtime::SpawnedTask,
-        tree_node::{Transformed, TransformedResult},
-    },
+    common::tree_node::{Transformed, TransformedResult},
     datasource::{provider_as_source, source_as_provider},
     execution::SessionState,
     logical_expr::LogicalPlan,
 };
-use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use futures::future::BoxFuture;
 use object_store::{ObjectMeta, ObjectStore};
 
-use self::{
-    hive::Directory,
-    merge::{Merger, Placement, check_digits},
-    provider::FileTable,
-};
+use self::provider::FileTable;
 pub use self::{
     listed::{Listing, with_last_modified},
     misfit::{first_misfit, why_no_time},
     splits::{SplitReader, Splits},
 };
-use crate::connector::{Columns, Connector};
-
-/// Files of which only the footer is read, inspected at the same time.
-const FOOTERS_AT_ONCE: usize = 16;
-
-/// The same for text files, which are read whole and need buffers.
-const TEXTS_AT_ONCE: usize = 4;
+pub use crate::compat::csv_format;
+use crate::connector::Connector;
 
 /// Files in any format and store.
 pub(crate) struct Files<'a>(pub &'a SourceSpec);
@@ -155,21 +135,6 @@ pub fn failure_reason(error: &Error) -> Option<&'static str> {
     is_corrupt_parquet(error).then_some("parquet_decode")
 }
 
-fn is_text(options: &ReadOptions) -> bool {
-    matches!(options.format, Format::Csv | Format::Jsonl)
-}
-
-fn lacks_header(options: &ReadOptions) -> bool {
-    options.format == Format::Csv && !options.csv.has_header
-}
-
-/// A listed file and what is to be found out about it.
-struct Listed {
-    file: SourceFile,
-    directories: Vec<Directory>,
-    wanted: Inspect,
-}
-
 async fn open(source: &SourceSpec, columns: Columns) -> Result<FileTable> {
     open_all(source, std::slice::from_ref(&source.from), columns).await
 }
@@ -197,94 +162,17 @@ async fn inspect_files(
     one_location: bool,
     columns: Columns,
 ) -> Result<FileTable> {
-    let from = &source.from;
     let s3 = source.s3.clone().unwrap_or_default();
-    let origin = FileOrigin { from: from.clone(), s3, options: read_options(source)? };
-    let options = Arc::new(origin.options.clone());
-
-    let inferred = matches!(columns, Columns::Inferred { .. });
-    let must_share = inferred && options.format == Format::Csv;
-    let mut merger = Merger::new(columns, lacks_header(&options));
-    let mut listed = Vec::new();
-    for meta in found {
-        // A text file without a byte has no rows and no columns; in a binary format it is corrupt.
-        if meta.size == 0 && is_text(&options) {
-            continue;
-        }
-        let path = meta.location.to_string();
-        let named_alone = one_location && path == from.path().trim_start_matches('/');
-        let has_directories = options.hive_partitioning && !(named_alone && inferred);
-        let directories = if has_directories { hive::directories(&path) } else { Vec::new() };
-        // Without a header, a file that is named alone is first expected to have all columns.
-        let wanted = merger.inspect(if named_alone { &[] } else { directories.as_slice() });
-        let file = SourceFile::new(Arc::clone(&store), meta, origin.name_of(&path));
-        listed.push(Listed { file, wanted, directories });
-    }
-
-    let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
-    let mut inspected = inspect_all(listed, Arc::clone(&options), at_once);
-    let mut mappings: HashMap<ColumnMapping, usize> = HashMap::new();
-    let (mut files, mut any_column) = (Vec::new(), false);
-    while let Some((Listed { file, directories, .. }, inspection)) = inspected.try_next().await? {
-        let columns = &inspection.columns;
-        if columns.is_empty() && inspection.splits.is_empty() {
-            continue;
-        }
-        if must_share && any_column && !columns.is_empty() && !merger.knows_any(columns) {
-            return Err(Error::invalid(format!(
-                "file {} shares no column with the files before it, so its first line may be a row; add a header, \
-                 set csv_has_header to false if no file has one, or load the files separately",
-                file.name()
-            )));
-        }
-        any_column |= !columns.is_empty();
-        let Placement { mapping, constants } = merger.add(file.name(), columns, &directories)?;
-        for (index, field) in merger.exact_in(&mapping) {
-            check_digits(&file, &options, &inspection, index, &field).await?;
-        }
-        let Inspection { splits, layout, .. } = inspection;
-        let next = mappings.len();
-        let mapping = *mappings.entry(mapping).or_insert(next);
-        let file = FileVersion::from(file.meta());
-        files.push(ScanFile { file, layout, mapping, constants, splits, in_order: false });
-    }
-    if !any_column {
-        return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
-    }
-
-    let (schema, order) = merger.finish(&from.to_string())?;
-    let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();
-    mappings.sort_by_key(|(_, number)| *number);
-    let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
-    let unsupported = merger.unsupported(&schema, &order);
+    let origin = FileOrigin { from: source.from.clone(), s3, options: read_options(source)? };
+    let Survey { schema, order, mappings, files, unsupported, exact } =
+        survey(&origin, &store, found, one_location, columns).await?;
     let unordered = FileTable { origin, store, schema: Arc::new(Schema::empty()), mappings, files, unsupported };
     let table = unordered.select(schema, &order.into_iter().map(Some).collect::<Vec<_>>());
     table.check_constants()?;
-    if let Err(inexact) = merger.check_exact() {
+    if let Err(inexact) = exact {
         // A value that does not convert at all has a better error, which names its line.
         Splits::of(table).check().await?;
         return Err(inexact);
     }
     Ok(table)
-}
-
-/// Inspects files in parallel, and returns them in order.
-fn inspect_all(
-    listed: Vec<Listed>,
-    options: Arc<ReadOptions>,
-    at_once: usize,
-) -> stream::BoxStream<'static, Result<(Listed, Inspection)>> {
-    stream::iter(listed).map(move |listed| inspect(listed, Arc::clone(&options))).buffered(at_once).boxed()
-}
-
-async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, Inspection)> {
-    let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
-    match SpawnedTask::spawn(async move { files::inspect(&file, &options, &wanted).await }).await {
-        Ok(inspection) => Ok((listed, inspection?)),
-        // A corrupt file may make a library panic.
-        Err(stopped) => Err(match stopped.try_into_panic() {
-            Ok(panic) => Error::invalid(format!("file {} cannot be read: {}", listed.file.name(), panic_text(&*panic))),
-            Err(_) => Error::unavailable("the scheduler is stopping"),
-        }),
-    }
 }

@@ -6,12 +6,12 @@ use ancho_common::{
     plan::file_scan::{FileScanExec, ScanFile},
     source::{Location, SourceSpec},
 };
+use ancho_files::Columns;
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{execution::TaskContext, physical_plan::ExecutionPlan};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 
 use super::{FileTable, open_all};
-use crate::connector::Columns;
 
 /// Inspected files with one schema.
 #[derive(Debug)]

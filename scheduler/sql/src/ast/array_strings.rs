@@ -3,7 +3,7 @@
 //! DataFusion checks types while it plans, so the casts that read such strings are added before or during that.
 use std::{mem, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     literals::{Element, elements},
     walk::{Walk, walk_expressions_mut},

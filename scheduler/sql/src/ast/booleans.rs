@@ -5,7 +5,7 @@
 //! same way.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error},
     expressions::compares,
     walk::Walk,

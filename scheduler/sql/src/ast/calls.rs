@@ -4,7 +4,7 @@
 //! * `lag(a, 1, b)`: a default that is no constant is chosen where there is no row that far away
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Result},
     walk::{Walk, walk_any_mut, walk_expressions},
 };

@@ -5,7 +5,7 @@
 //! upstream report is known.
 use std::ops::ControlFlow;
 
-use ancho_common::walk::{Walk, walk_expressions_mut};
+use ancho_core::walk::{Walk, walk_expressions_mut};
 use datafusion::logical_expr::sqlparser::ast::{CaseWhen, Expr, Query, SetExpr, Value, Values, VisitorMut};
 
 use crate::syntax::function;

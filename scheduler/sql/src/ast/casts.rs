@@ -8,11 +8,11 @@ use std::{
     ops::ControlFlow,
 };
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
-    exact::named_cast,
     walk::{Walk, walk_any_mut, walk_expressions, walk_expressions_mut},
 };
+use ancho_semantics::exact::named_cast;
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, GroupByExpr, OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Value, VisitMut, VisitorMut,
 };

@@ -7,14 +7,14 @@ mod types;
 
 use std::{collections::HashSet, mem, ops::ControlFlow, sync::LazyLock};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
-    functions::functions,
     ignored::note,
     partition,
     walk::{Walk, walk_expressions, walk_relations},
 };
+use ancho_semantics::functions::functions;
 use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{

@@ -8,7 +8,7 @@
 //! what refers to the name would silently mean one of them.
 use std::{collections::HashSet, ops::ControlFlow, sync::Arc};
 
-use ancho_common::{dialect::folded, walk::Walk};
+use ancho_core::{dialect::folded, walk::Walk};
 use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use datafusion::logical_expr::sqlparser::ast::{
     Distinct, Expr, Ident, ObjectNamePart, OrderByKind, Query, Select, SelectItem, SetExpr, Visitor, VisitorMut,

@@ -2,7 +2,7 @@
 //! functions are not, so the calls are taken out of the syntax tree and opened before it is planned.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     spec::source::{Format, long_option_name},

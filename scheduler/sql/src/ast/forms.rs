@@ -1,7 +1,7 @@
 //! Forms of queries that mean the same as others which the planner takes.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     walk::walk_any_mut,
 };

@@ -1,12 +1,12 @@
 //! Calls over a frame with `EXCLUDE`, as calls of the window functions that leave those rows out.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
-    functions::excluding::{AGGREGATES, PREFIX},
     walk::{Walk, walk_expressions_mut},
 };
+use ancho_semantics::functions::excluding::{AGGREGATES, PREFIX};
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
     FunctionArguments, Ident, NullTreatment, ObjectName, Value, WindowFrameBound, WindowType,

@@ -3,7 +3,7 @@
 //! DataFusion refuses the former, and makes two columns of one name of the latter.
 use std::{collections::HashSet, mem, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     limits::too_complex,

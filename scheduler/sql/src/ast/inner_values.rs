@@ -2,7 +2,8 @@
 //! read from: `SELECT x * 2 FROM (VALUES (1.5)) AS v(x)` would store 2 in an integer. Such a query is planned by itself.
 use std::{ops::ControlFlow, sync::Arc};
 
-use ancho_common::{error::Result, walk::Walk, workarounds::group_by};
+use ancho_core::{error::Result, walk::Walk};
+use ancho_semantics::workarounds::group_by;
 use datafusion::{
     error::Result as DfResult,
     execution::SessionState,

@@ -1,7 +1,7 @@
 //! A query that groups by the primary key of a table may use its other columns. They are added to `GROUP BY`.
 use std::{collections::HashSet, ops::ControlFlow};
 
-use ancho_common::{dialect::folded, walk::Walk};
+use ancho_core::{dialect::folded, walk::Walk};
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, GroupByExpr, Ident, JoinOperator, ObjectName, OrderBy, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, Statement, TableFactor, Visitor, VisitorMut,

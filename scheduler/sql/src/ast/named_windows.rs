@@ -4,7 +4,7 @@
 //! anywhere but in the select list.
 use std::{collections::HashMap, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     walk::{Walk, walk_expressions_mut},

@@ -6,13 +6,13 @@ use std::{
     ops::ControlFlow,
 };
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     limits::too_complex,
     walk::{Walk, walk_expressions},
-    workarounds::sort_keys::{COLUMN_OR, is_volatile},
 };
+use ancho_semantics::workarounds::sort_keys::{COLUMN_OR, is_volatile};
 use datafusion::{
     common::{
         ScalarValue,

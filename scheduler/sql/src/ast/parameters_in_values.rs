@@ -4,10 +4,8 @@
 //! No upstream report is known.
 use std::ops::ControlFlow;
 
-use ancho_common::{
-    exact::literals::mark_double_columns,
-    walk::{Walk, walk_expressions_mut},
-};
+use ancho_core::walk::{Walk, walk_expressions_mut};
+use ancho_semantics::exact::literals::mark_double_columns;
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
     logical_expr::sqlparser::ast::{

@@ -6,7 +6,7 @@
 //! WHERE or HAVING, below AND, OR and NOT only, and anywhere else such an `IN` is refused.
 use std::{collections::BTreeSet, mem, ops::ControlFlow, sync::LazyLock};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Condition, Error, Result},
     walk::{Walk, walk_any_mut},
@@ -318,7 +318,7 @@ fn not(expr: Expr) -> Expr {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::ErrorKind;
+    use ancho_core::error::ErrorKind;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 //! `SYSTEM` may choose rows in any way that gives the percentage on average, so it is the same as `BERNOULLI`.
 use std::mem;
 
-use ancho_common::error::{Condition, Error, Result};
+use ancho_core::error::{Condition, Error, Result};
 use datafusion::logical_expr::sqlparser::ast::{
     Expr, SetExpr, TableAlias, TableFactor, TableSample, TableSampleKind, TableSampleUnit, Value, ValueWithSpan,
 };

@@ -1,17 +1,17 @@
 //! Functions, operators and casts of other systems that are short for something the engine has.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Error, Result},
-    functions::{
-        date_formats::{PARSE_TEMPLATE, template_has_offset},
-        dates::Unit,
-        json,
-        ordered::{MODE_DESCENDING, QUANTILE_DESCENDING},
-        uuids,
-    },
     text_types::TextType,
     walk::{Walk, walk_expressions},
+};
+use ancho_semantics::functions::{
+    date_formats::{PARSE_TEMPLATE, template_has_offset},
+    dates::Unit,
+    json,
+    ordered::{MODE_DESCENDING, QUANTILE_DESCENDING},
+    uuids,
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, CaseWhen, CastKind, DataType, Expr, Function, FunctionArguments, Ident, Interval, ObjectName,

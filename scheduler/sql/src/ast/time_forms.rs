@@ -1,13 +1,13 @@
 //! Forms of dates, times and patterns that DataFusion's planner misreads or refuses, as others that it plans correctly.
 use std::{mem, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     walk::{Walk, walk_expressions_mut},
-    workarounds::{
-        spellings::interval_with_time,
-        time::{distant::is_distant, untyped, zones},
-    },
+};
+use ancho_semantics::dialect::{
+    spellings::interval_with_time,
+    time::{distant::is_distant, untyped, zones},
 };
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Interval,

@@ -1,7 +1,7 @@
 //! The names in `t.*` and `* REPLACE (… AS column)`, which the planner compares as they are written.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::{folded, quoted},
     error::{Condition, Error, Result},
     walk::{Walk, walk_expressions},

@@ -1,5 +1,5 @@
 //! What ties a subquery to the outer query, moved to the end of its columns.
-use ancho_common::workarounds::correlated::has_subquery;
+use ancho_semantics::workarounds::correlated::has_subquery;
 use datafusion::{
     error::Result,
     logical_expr::{

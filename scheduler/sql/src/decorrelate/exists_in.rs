@@ -9,7 +9,7 @@
 //! that to the outer query goes above it, to the comparison.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::has_subquery;
+use ancho_semantics::workarounds::correlated::has_subquery;
 use datafusion::{
     common::{
         DFSchema, Spans,

@@ -5,7 +5,7 @@
 //! takes the rows of `SELECT x, k, row_number() OVER (PARTITION BY k ORDER BY y) AS n FROM r` where `n <= 1 AND k = t.k`.
 use std::sync::Arc;
 
-use ancho_common::workarounds::{correlated::outer_references, functions::row_number};
+use ancho_semantics::workarounds::{correlated::outer_references, functions::row_number};
 use datafusion::{
     common::{
         Column, internal_err,

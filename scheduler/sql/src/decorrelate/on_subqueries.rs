@@ -6,7 +6,7 @@
 //! rows are all kept becomes a column of that side.
 use std::sync::Arc;
 
-use ancho_common::error::Error;
+use ancho_core::error::Error;
 use datafusion::{
     common::{
         Column, DFSchema, JoinType,

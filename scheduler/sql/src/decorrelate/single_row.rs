@@ -7,8 +7,8 @@
 //! One that may have no row is said to be nullable.
 use std::sync::Arc;
 
-use ancho_common::exact::{named_cast::maybe_null, only_value::only_value};
-use ancho_common::workarounds::logical::forget_dependencies;
+use ancho_semantics::exact::{named_cast::maybe_null, only_value::only_value};
+use ancho_semantics::workarounds::logical::forget_dependencies;
 use datafusion::{
     common::{
         Column,

@@ -8,7 +8,7 @@
 //! `ORDER BY` it becomes a column below.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::outer_references;
+use ancho_semantics::workarounds::correlated::outer_references;
 use datafusion::{
     arrow::datatypes::DataType,
     common::{

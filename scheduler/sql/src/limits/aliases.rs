@@ -3,7 +3,8 @@
 //! DataFusion names such a call after its arguments, each with its own name, so nesting doubles the name at each level.
 use std::{collections::HashMap, ops::ControlFlow, sync::LazyLock};
 
-use ancho_common::{dialect::folded, functions::functions, walk::walk_expressions_mut};
+use ancho_core::{dialect::folded, walk::walk_expressions_mut};
+use ancho_semantics::functions::functions;
 use datafusion::{
     execution::SessionStateDefaults,
     logical_expr::sqlparser::ast::{Expr, Ident, ObjectName},

@@ -2,7 +2,8 @@
 //!
 //! It splits conditions at each AND and joins the parts as a chain again, which makes its work quadratic and its
 //! recursion as deep as the chain is long.
-use ancho_common::{expressions::rewrite_expressions, functions::marker::Marker};
+use ancho_core::expressions::rewrite_expressions;
+use ancho_semantics::functions::marker::Marker;
 use datafusion::{
     common::tree_node::{Transformed, TreeNode},
     error::Result,

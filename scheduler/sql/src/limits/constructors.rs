@@ -4,7 +4,7 @@
 //! planned, the functions that build these types are wrapped; the optimizer gets the originals back.
 use std::sync::Arc;
 
-use ancho_common::limits::{types, watch::checkpoint};
+use ancho_core::limits::{types, watch::checkpoint};
 use datafusion::{
     arrow::datatypes::{DataType, FieldRef},
     common::DFSchema,
@@ -122,7 +122,7 @@ impl ScalarUDFImpl for Constructor {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::error::Error;
+    use ancho_core::error::Error;
     use datafusion::prelude::SessionContext;
 
     use crate::limits::guarded;

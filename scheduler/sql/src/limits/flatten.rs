@@ -3,11 +3,11 @@
 //! Operands keep their order, and no parentheses are added, so names of result columns stay as they were.
 use std::{mem, ops::ControlFlow};
 
-use ancho_common::{
-    functions::marker::Marker,
+use ancho_core::{
     limits::chain_sql::{self, Link},
     walk::Walk,
 };
+use ancho_semantics::functions::marker::Marker;
 use datafusion::logical_expr::sqlparser::ast::{
     BinaryOperator, CaseWhen, Expr, Query, SetExpr, SetOperator, SetQuantifier, Value, Values, VisitorMut,
 };

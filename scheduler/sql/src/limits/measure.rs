@@ -1,7 +1,7 @@
 //! Limits on a syntax tree: its depth, and its size once each use of a common table expression is a copy of it.
 use std::{collections::HashMap, ops::ControlFlow};
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     limits::too_complex,
@@ -205,7 +205,7 @@ impl Visitor for Measure {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::{dialect::with_dialect, error::Result};
+    use ancho_core::{dialect::with_dialect, error::Result};
     use datafusion::logical_expr::sqlparser::parser::Parser;
 
     fn admit(sql: &str) -> Result<()> {

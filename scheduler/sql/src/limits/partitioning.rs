@@ -1,7 +1,7 @@
 //! The limit on a new table's partition expressions. They are stored as written, so no rewrite can make them cheaper.
 use std::ops::ControlFlow;
 
-use ancho_common::{dialect::folded, error::Result, limits::too_complex, walk::Walk};
+use ancho_core::{dialect::folded, error::Result, limits::too_complex, walk::Walk};
 use datafusion::logical_expr::sqlparser::{
     ast::{Expr, Visitor},
     parser::Parser,

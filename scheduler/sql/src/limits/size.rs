@@ -1,5 +1,5 @@
 //! Limits on the size of a logical plan, which bound the memory that planning takes.
-use ancho_common::limits::{too_complex, types, watch};
+use ancho_core::limits::{too_complex, types, watch};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
     error::Result,

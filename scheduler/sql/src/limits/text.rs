@@ -2,7 +2,7 @@
 //!
 //! The parser limits its recursion into expressions and queries. These limits cover what it recurses into without
 //! counting, and the chains that it builds in a loop but drops recursively.
-use ancho_common::{
+use ancho_core::{
     error::Result,
     limits::{too_complex, too_large},
     sql_text::Scanner,

@@ -4,7 +4,7 @@
 //! their lengths are compared instead, where a month has 30 days and a day 24 hours.
 use std::sync::Arc;
 
-use ancho_common::exact::interval_length::interval_length;
+use ancho_semantics::exact::interval_length::interval_length;
 use datafusion::{
     arrow::datatypes::{DataType, Field, IntervalUnit},
     common::{

@@ -1,8 +1,6 @@
 //! Aggregates and window functions in places where DataFusion does not notice that they do not belong.
-use ancho_common::{
-    error::{Condition, Error, Result},
-    workarounds::correlated::{outer_references, subquery_of},
-};
+use ancho_core::error::{Condition, Error, Result};
+use ancho_semantics::workarounds::correlated::{outer_references, subquery_of};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
     logical_expr::{Expr, LogicalPlan},

@@ -4,7 +4,8 @@
 //! is compared with a date or a timestamp is one itself, so the parameter gets that type instead.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::{error::Error, limits::chain_sql, workarounds::time::widening::widen};
+use ancho_core::{error::Error, limits::chain_sql};
+use ancho_semantics::dialect::time::widening::widen;
 use arrow::record_batch::RecordBatch;
 use datafusion::{
     arrow::datatypes::{DataType, Field},
@@ -141,7 +142,7 @@ pub fn without_aliased(plan: LogicalPlan) -> Result<LogicalPlan> {
 ///
 /// # Errors
 /// A parameter has no value, or the batch has not exactly one row.
-pub fn bind(plan: LogicalPlan, parameters: Option<&RecordBatch>) -> ancho_common::error::Result<LogicalPlan> {
+pub fn bind(plan: LogicalPlan, parameters: Option<&RecordBatch>) -> ancho_core::error::Result<LogicalPlan> {
     let Some(batch) = parameters else { return Ok(plan) };
     if batch.num_rows() != 1 {
         return Err(Error::invalid(format!("parameters must be one row, not {}", batch.num_rows())));

@@ -5,7 +5,7 @@
 //! partner if the right side has two.
 use std::sync::Arc;
 
-use ancho_common::workarounds::functions::row_number;
+use ancho_semantics::workarounds::functions::row_number;
 use datafusion::{
     arrow::datatypes::DataType,
     common::{

@@ -6,12 +6,12 @@
 //! * `DESCRIBE` names both types.
 use std::sync::Arc;
 
-use ancho_common::{
+use ancho_core::{
     error::Error,
     expressions::{compares, try_changed},
-    functions::{json, ordered::is_ordered, uuids},
     text_types::TextType,
 };
+use ancho_semantics::functions::{json, ordered::is_ordered, uuids};
 use arrow::datatypes::{Field, Schema};
 use datafusion::{
     common::{

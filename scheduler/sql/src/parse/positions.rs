@@ -4,7 +4,7 @@
 //! The engine would group by the number itself, which is one group, without a word.
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
     walk::walk_any_mut,

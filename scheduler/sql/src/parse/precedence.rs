@@ -5,7 +5,7 @@
 //! node of its own and stays.
 use std::{mem, ops::ControlFlow};
 
-use ancho_common::walk::walk_any_mut;
+use ancho_core::walk::walk_any_mut;
 use datafusion::logical_expr::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value, VisitMut, VisitorMut};
 
 /// Turns the expressions of a statement.
@@ -69,7 +69,7 @@ fn turn(expr: &mut Expr) {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::walk::Walk;
+    use ancho_core::walk::Walk;
 
     use super::*;
     use crate::parse::parse_query;

@@ -1,6 +1,7 @@
 //! The group numbers against a plain model, and the operator against DataFusion's.
 use std::{collections::HashMap, sync::Arc};
 
+use ancho_semantics::exact::{average::exact_average, sum::checked_sum};
 use arrow::{
     array::{Array, ArrayRef, BooleanArray, Decimal128Array, Int64Array, RecordBatch, StringViewArray},
     compute::{cast, take},
@@ -27,7 +28,6 @@ use datafusion::{
 use futures::TryStreamExt;
 
 use super::{HashAggregate, Operator, keys::Keys};
-use crate::exact::{average::exact_average, sum::checked_sum};
 
 struct Random(u64);
 

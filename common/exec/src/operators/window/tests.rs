@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use ancho_core::error::{Error, ErrorKind};
+use ancho_semantics::exact::sum::checked_sum;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
@@ -12,12 +13,9 @@ use datafusion::{
 };
 
 use super::Window;
-use crate::{
-    exact::sum::checked_sum,
-    operators::{
-        Operator,
-        spill::testing::{concatenated, context, sliced},
-    },
+use crate::operators::{
+    Operator,
+    spill::testing::{concatenated, context, sliced},
 };
 
 const BATCH_ROWS: usize = 16;
@@ -40,7 +38,7 @@ async fn window_node(functions: &str) -> Arc<dyn ExecutionPlan> {
     let session = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
     session.register_table("t", Arc::new(table)).unwrap();
     session.register_udaf(checked_sum().as_ref().clone());
-    for function in crate::workarounds::functions::window_functions() {
+    for function in ancho_semantics::workarounds::functions::window_functions() {
         session.register_udwf(function.as_ref().clone());
     }
     let functions = functions.replace("RUNNING", "(PARTITION BY p ORDER BY o ROWS UNBOUNDED PRECEDING)");

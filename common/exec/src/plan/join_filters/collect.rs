@@ -8,6 +8,7 @@ use std::{
 };
 
 use ancho_core::key_filter::{KeyFilter, KeySet, MAX_KEYS};
+use ancho_semantics::figures::{Figures, counted};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::SchemaRef,
@@ -30,7 +31,6 @@ use datafusion::{
 use futures::{Stream, StreamExt};
 
 use super::index_keys::{DistinctKeys, IndexSubscription, TableIndex};
-use crate::figures::{Figures, counted};
 
 /// A filter that is to get the values of one column in one stream.
 #[derive(Debug)]

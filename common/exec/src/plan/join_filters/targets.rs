@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use ancho_core::key_filter::keeps_keys;
+use ancho_semantics::{dialect::floats, workarounds::barrier::BarrierExec};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
@@ -34,10 +35,7 @@ use datafusion::{
 use datafusion_distributed::DistributedLeafExec;
 
 use super::JoinKeysExec;
-use crate::{
-    plan::{pace::PacedExec, scan::CayenneScanExec},
-    workarounds::{barrier::BarrierExec, floats},
-};
+use crate::plan::{pace::PacedExec, scan::CayenneScanExec};
 
 /// Operators that are visited for one join, so that a long chain of joins is planned in linear time.
 const MAX_VISITS: usize = 256;

@@ -1,7 +1,7 @@
 //! Clauses of DDL, DML and `SHOW` that the code which runs these statements does not read.
 use std::mem;
 
-use ancho_common::{
+use ancho_core::{
     dialect::folded,
     error::{Error, Result},
 };

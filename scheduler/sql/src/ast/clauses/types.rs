@@ -1,5 +1,5 @@
 //! Modifiers of data types that the planner drops.
-use ancho_common::ignored::note;
+use ancho_core::ignored::note;
 use datafusion::logical_expr::sqlparser::ast::{ArrayElemTypeDef, CharacterLength, DataType, ExactNumberInfo};
 
 pub(super) fn note_modifiers(data_type: &DataType) {

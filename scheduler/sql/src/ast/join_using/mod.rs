@@ -15,7 +15,7 @@ mod wrapped;
 
 use std::ops::ControlFlow;
 
-use ancho_common::{
+use ancho_core::{
     dialect::{folded, quoted},
     error::{Error, Result},
     walk::Walk,

@@ -4,7 +4,7 @@ use std::{
     ops::ControlFlow,
 };
 
-use ancho_common::{
+use ancho_core::{
     dialect::{folded, quoted},
     error::{Error, Result},
 };

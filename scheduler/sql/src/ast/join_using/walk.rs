@@ -1,7 +1,7 @@
 //! Ways through the expressions of a SELECT.
 use std::ops::ControlFlow;
 
-use ancho_common::{error::Error, walk::Walk};
+use ancho_core::{error::Error, walk::Walk};
 use datafusion::logical_expr::sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitorMut};
 
 use super::Separate;

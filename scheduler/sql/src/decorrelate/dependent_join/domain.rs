@@ -1,7 +1,7 @@
 //! The outer values for which a correlated subquery is evaluated.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::outer_column;
+use ancho_semantics::workarounds::correlated::outer_column;
 use datafusion::{
     common::{
         Column, JoinType, not_impl_err, plan_datafusion_err,

@@ -9,7 +9,9 @@ mod references;
 
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::workarounds::correlated::{has_subquery, is_decorrelated_correctly, outer_references, subquery_of};
+use ancho_semantics::workarounds::correlated::{
+    has_subquery, is_decorrelated_correctly, outer_references, subquery_of,
+};
 use datafusion::{
     common::{
         Column, JoinConstraint, JoinType, NullEquality, not_impl_err,

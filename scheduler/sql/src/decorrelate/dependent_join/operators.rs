@@ -1,7 +1,7 @@
 //! Each operator of a correlated subquery, made to keep the rows of different outer values apart.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::{is_lateral, outer_references};
+use ancho_semantics::workarounds::correlated::{is_lateral, outer_references};
 use datafusion::{
     common::{Column, JoinConstraint, JoinType, NullEquality, not_impl_err},
     error::Result,

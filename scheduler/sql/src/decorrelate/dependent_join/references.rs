@@ -1,7 +1,7 @@
 //! Outer references: finding them, and pointing them at other columns.
 use std::sync::Arc;
 
-use ancho_common::workarounds::correlated::{is_lateral, outer_references};
+use ancho_semantics::workarounds::correlated::{is_lateral, outer_references};
 use datafusion::{
     common::{
         Column,

@@ -1,0 +1,23 @@
+//! What a process needs: errors, IDs, threads, TLS, RPC and telemetry.
+pub mod clock;
+pub mod compute;
+#[doc(hidden)]
+pub mod disk;
+pub mod duration;
+#[doc(hidden)]
+pub mod duty;
+pub mod error;
+pub mod fingerprint;
+pub mod identity;
+pub mod ids;
+pub mod machine;
+pub mod node_calls;
+#[doc(hidden)]
+pub mod notice;
+pub mod otlp;
+pub mod recorder;
+pub mod redact;
+pub mod release;
+pub mod rpc;
+pub mod tls;
+pub mod trace;

@@ -1,0 +1,231 @@
+//! Reads and checks the parameters that say how files are read.
+use std::fmt::Write as _;
+
+use chrono::{DateTime, NaiveDate, NaiveDateTime};
+use encoding_rs::Encoding;
+
+use super::{
+    FileFormat, Location,
+    options::{Compression, CsvDialect, Format, ReadOptions, format_name},
+};
+use crate::{
+    table::fields::{Fields, Problems},
+    values::convert::TextRules,
+};
+
+/// The values of `file_format`.
+const FORMATS: &[&str] = &["parquet", "csv", "tsv", "jsonl", "json", "ndjson", "vortex", "snapshot"];
+
+/// Longest value of an option, in bytes.
+const MAX_VALUE: usize = 256;
+
+/// Keys, what they are for, and the formats that take them.
+const SCOPES: [(&[&str], &str, &[Format]); 4] = [
+    (
+        &[
+            "csv_has_header",
+            "csv_delimiter",
+            "csv_quote",
+            "csv_escape",
+            "csv_comment",
+            "csv_schema_infer_max_records",
+            "csv_allow_quoted_nulls",
+            "csv_null",
+            "csv_skip_rows",
+            "csv_decimal_separator",
+        ],
+        "CSV",
+        &[Format::Csv],
+    ),
+    (&["tsv_has_header"], "TSV", &[Format::Csv]),
+    (
+        &["file_compression_type", "csv_encoding", "csv_date_format", "csv_timestamp_format"],
+        "CSV and JSON Lines",
+        &[Format::Csv, Format::Jsonl],
+    ),
+    (
+        &["file_extension", "hive_partitioning_enabled"],
+        "data files",
+        &[Format::Parquet, Format::Csv, Format::Jsonl, Format::Vortex],
+    ),
+];
+
+pub(super) fn read_format(
+    params: &mut Fields<'_>,
+    from: Option<&Location>,
+    column_types: Vec<(String, String)>,
+    problems: &mut Problems,
+) -> Option<FileFormat> {
+    let mut options = ReadOptions { column_types, ..read_options(params, problems) };
+    let rows_to_infer = checked(params, "csv_schema_infer_max_records", problems, |text| {
+        text.parse::<usize>().ok().filter(|rows| *rows > 0).ok_or("write a whole number of at least 1")
+    });
+    let tsv_has_header = params.boolean("tsv_has_header", problems);
+    let stated = params.get("file_format").is_some();
+    let name = if stated {
+        params.one_of("file_format", FORMATS, problems)?
+    } else {
+        let inferred = format_name(from?.path()).or_else(|| format_name(options.extension.as_deref()?));
+        if inferred.is_none() {
+            problems.add(&params.path("file_format"), "missing: write `parquet`, `csv`, `tsv`, `jsonl` or `vortex`");
+        }
+        inferred?
+    };
+    let format = Format::named(name);
+    refuse_inapplicable(params, format, problems);
+    let Some(format) = format else { return Some(FileFormat::Snapshot) };
+    options.format = format;
+    if name == "tsv" {
+        let delimiter = *options.csv.delimiter.get_or_insert(b'\t');
+        if stated && delimiter != b'\t' {
+            problems.add(&params.path("csv_delimiter"), "TSV is delimited by tabs: remove it, or use the format `csv`");
+        }
+    }
+    if let Some((path, has_header)) = tsv_has_header.filter(|_| format == Format::Csv) {
+        if options.csv.delimiter != Some(b'\t') {
+            problems.add(&path, "this is a setting for TSV, but the files are CSV: write `csv_has_header`");
+        } else if params.get("csv_has_header").is_some() && options.csv.has_header != has_header {
+            problems.add(&path, "it contradicts `csv_has_header`, which is the same setting: keep one of them");
+        }
+        options.csv.has_header = has_header;
+    }
+    Some(FileFormat::of(options, rows_to_infer))
+}
+
+/// Without a format the source is a snapshot.
+fn refuse_inapplicable(params: &mut Fields<'_>, format: Option<Format>, problems: &mut Problems) {
+    let actual = format.map_or_else(|| "the source is a snapshot".to_owned(), |f| format!("the files are {f}"));
+    for (keys, purpose, formats) in SCOPES {
+        if format.is_some_and(|format| formats.contains(&format)) {
+            continue;
+        }
+        for (path, _) in keys.iter().filter_map(|&key| params.get(key)) {
+            problems.add(&path, format!("this is a setting for {purpose}, but {actual}: remove it"));
+        }
+    }
+}
+
+/// All but the format and the column types.
+fn read_options(params: &mut Fields<'_>, problems: &mut Problems) -> ReadOptions {
+    let compression = checked(params, "file_compression_type", problems, |text| {
+        Ok(match text.to_ascii_lowercase().as_str() {
+            "auto" => None,
+            "none" | "uncompressed" => Some(Compression::None),
+            "gzip" => Some(Compression::Gzip),
+            "zstd" => Some(Compression::Zstd),
+            _ => return Err("write `gzip`, `zstd`, `none` or `auto`"),
+        })
+    });
+    let extension = checked(params, "file_extension", problems, |text| match text.trim().trim_start_matches('.') {
+        name if name.is_empty() || name.contains(['/', '*', '?']) => Err("write an extension such as `.csv`"),
+        name => Ok(format!(".{name}")),
+    });
+    let encoding = checked(params, "csv_encoding", problems, |text| {
+        Encoding::for_label_no_replacement(text.as_bytes())
+            .map(|_| text.trim().to_owned())
+            .ok_or("write an encoding such as `utf-8`, `utf-16le`, `windows-1252`, `iso-8859-2` or `shift_jis`")
+    });
+    ReadOptions {
+        compression: compression.flatten(),
+        extension,
+        hive_partitioning: params.boolean("hive_partitioning_enabled", problems).is_none_or(|(_, enabled)| enabled),
+        encoding,
+        csv: read_dialect(params, problems),
+        text: read_text_rules(params, problems),
+        ..ReadOptions::default()
+    }
+}
+
+fn read_dialect(params: &mut Fields<'_>, problems: &mut Problems) -> CsvDialect {
+    let delimiter = read_char(params, "csv_delimiter", problems);
+    let quote = read_char(params, "csv_quote", problems).unwrap_or(b'"');
+    let null = checked(params, "csv_null", problems, |text| {
+        if text.bytes().any(|byte| matches!(byte, b'\n' | b'\r') || byte == quote || Some(byte) == delimiter) {
+            return Err("the string for NULL cannot contain a line break, the delimiter or the quote");
+        }
+        Ok(text.to_owned())
+    });
+    CsvDialect {
+        has_header: params.boolean("csv_has_header", problems).is_none_or(|(_, has_header)| has_header),
+        delimiter,
+        quote,
+        escape: read_char(params, "csv_escape", problems),
+        comment: read_char(params, "csv_comment", problems),
+        // An empty field is NULL by default.
+        null: null.filter(|null| !null.is_empty()),
+        skip_rows: checked(params, "csv_skip_rows", problems, |text| {
+            text.parse::<usize>().map_err(|_| "write a number of lines, 0 or more")
+        }),
+        quoted_is_null: params.boolean("csv_allow_quoted_nulls", problems).is_some_and(|(_, allowed)| allowed),
+    }
+}
+
+fn read_text_rules(params: &mut Fields<'_>, problems: &mut Problems) -> TextRules {
+    TextRules {
+        date_format: checked(params, "csv_date_format", problems, |format| {
+            refuse_zone_name(format)?;
+            example(format)
+                .filter(|text| NaiveDate::parse_from_str(text, format).is_ok())
+                .map(|_| format.to_owned())
+                .ok_or("write a strftime format with year, month and day, such as `%d.%m.%Y`")
+        }),
+        timestamp_format: checked(params, "csv_timestamp_format", problems, |format| {
+            refuse_zone_name(format)?;
+            example(format)
+                .filter(|text| NaiveDateTime::parse_from_str(text, format).is_ok())
+                .map(|_| format.to_owned())
+                .ok_or("write a strftime format with a date and a time, such as `%d.%m.%Y %H:%M:%S`")
+        }),
+        decimal_comma: checked(params, "csv_decimal_separator", problems, |text| match text {
+            "," => Ok(true),
+            "." => Ok(false),
+            _ => Err("write `.` or `,`"),
+        }),
+        lossless: false,
+    }
+}
+
+/// The parser skips whatever stands at `%Z`, so times of different zones would be read as the same.
+fn refuse_zone_name(format: &str) -> Result<(), &'static str> {
+    if format.replace("%%", "").contains("%Z") {
+        return Err("`%Z` would discard the time zone; use `%z` for an offset, or write the name literally");
+    }
+    Ok(())
+}
+
+/// Some instant in a strftime format, if the format is valid. A format that cannot read it back reads nothing.
+fn example(format: &str) -> Option<String> {
+    // `%#z` can be parsed but not printed.
+    let printable = format.replace("%#z", "%z");
+    let mut text = String::new();
+    write!(text, "{}", DateTime::from_timestamp(1_700_000_000, 0)?.format(&printable)).ok()?;
+    Some(text)
+}
+
+/// The value of a key, if `check` takes it. Its error says what to write instead.
+fn checked<T>(
+    params: &mut Fields<'_>,
+    key: &'static str,
+    problems: &mut Problems,
+    check: impl FnOnce(&str) -> Result<T, &'static str>,
+) -> Option<T> {
+    let (path, text) = params.scalar(key, problems)?;
+    if text.len() > MAX_VALUE {
+        problems.add(&path, format!("the value is {} bytes long: the limit is {MAX_VALUE}", text.len()));
+        return None;
+    }
+    check(&text).map_err(|advice| problems.add(&path, format!("`{text}` is not possible here: {advice}"))).ok()
+}
+
+/// One ASCII character; `\t` may be written as an escape.
+fn read_char(params: &mut Fields<'_>, key: &'static str, problems: &mut Problems) -> Option<u8> {
+    let (path, value) = params.get(key)?;
+    match value.as_str().unwrap_or_default().as_bytes() {
+        [b'\\', b't'] => Some(b'\t'),
+        [one] if !matches!(*one, b'\n' | b'\r') => Some(*one),
+        _ => {
+            problems.add(&path, "write one ASCII character in quotes");
+            None
+        }
+    }
+}

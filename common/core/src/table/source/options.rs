@@ -1,0 +1,191 @@
+//! How files are read: their format, and the options of that format.
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::values::convert::TextRules;
+
+/// The format of a data file. TSV is CSV with a tab as its delimiter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Format {
+    /// Apache Parquet.
+    Parquet,
+    /// Delimited text.
+    Csv,
+    /// One JSON object per line.
+    Jsonl,
+    /// Vortex.
+    Vortex,
+}
+
+impl Format {
+    /// By the extension, in any case, also before that of a compression.
+    #[must_use]
+    pub fn of_path(path: &str) -> Option<Self> {
+        format_name(path).and_then(Self::named)
+    }
+
+    /// By a value of `file_format`.
+    pub(super) fn named(name: &str) -> Option<Self> {
+        match name {
+            "parquet" => Some(Self::Parquet),
+            "csv" | "tsv" => Some(Self::Csv),
+            "jsonl" | "json" | "ndjson" => Some(Self::Jsonl),
+            "vortex" => Some(Self::Vortex),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Parquet => "Parquet",
+            Self::Csv => "CSV",
+            Self::Jsonl => "JSON Lines",
+            Self::Vortex => "Vortex",
+        })
+    }
+}
+
+/// The value of `file_format` that the extension of a path stands for.
+pub(super) fn format_name(path: &str) -> Option<&'static str> {
+    let path = if Compression::of_path(path) == Compression::None { path } else { path.rsplit_once('.')?.0 };
+    match path.rsplit_once('.')?.1.to_ascii_lowercase().as_str() {
+        "parquet" | "parq" | "pq" => Some("parquet"),
+        "csv" => Some("csv"),
+        "tsv" => Some("tsv"),
+        "jsonl" | "json" | "ndjson" => Some("jsonl"),
+        "vortex" => Some("vortex"),
+        _ => None,
+    }
+}
+
+/// The compression of a whole text file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Compression {
+    /// Plain text.
+    None,
+    /// gzip.
+    Gzip,
+    /// Zstandard.
+    Zstd,
+}
+
+impl Compression {
+    /// By the extension, in any case.
+    #[must_use]
+    pub fn of_path(path: &str) -> Self {
+        match path.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase()).as_deref() {
+            Some("gz" | "gzip") => Self::Gzip,
+            Some("zst" | "zstd") => Self::Zstd,
+            _ => Self::None,
+        }
+    }
+}
+
+/// Everything that a source says about reading its files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReadOptions {
+    /// `file_format`.
+    pub format: Format,
+    /// `file_compression_type`. `None`: detected by the first bytes.
+    pub compression: Option<Compression>,
+    /// `file_extension`, with its leading dot: only files that have it are read.
+    pub extension: Option<String>,
+    /// `hive_partitioning_enabled`: directories named `key=value` are columns.
+    pub hive_partitioning: bool,
+    /// `csv_encoding`, a label that `encoding_rs` knows. `None`: by the byte order mark, otherwise UTF-8.
+    pub encoding: Option<String>,
+    /// The syntax of CSV files.
+    pub csv: CsvDialect,
+    /// `csv_date_format`, `csv_timestamp_format` and `csv_decimal_separator`.
+    pub text: TextRules,
+    /// The columns whose SQL type a dataset declares, each with that type as written.
+    pub column_types: Vec<(String, String)>,
+}
+
+impl ReadOptions {
+    /// The defaults.
+    #[must_use]
+    pub fn new(format: Format) -> Self {
+        Self {
+            format,
+            compression: None,
+            extension: None,
+            hive_partitioning: true,
+            encoding: None,
+            csv: CsvDialect::default(),
+            text: TextRules::default(),
+            column_types: Vec::new(),
+        }
+    }
+}
+
+impl Default for ReadOptions {
+    fn default() -> Self {
+        Self::new(Format::Parquet)
+    }
+}
+
+/// The syntax of a CSV file. All characters are ASCII.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CsvDialect {
+    /// `csv_has_header`.
+    pub has_header: bool,
+    /// `csv_delimiter`. `None`: detected.
+    pub delimiter: Option<u8>,
+    /// `csv_quote`.
+    pub quote: u8,
+    /// `csv_escape`. `None`: a quote inside quotes is doubled.
+    pub escape: Option<u8>,
+    /// `csv_comment`: starts a line that is skipped.
+    pub comment: Option<u8>,
+    /// `csv_null`: the string that stands for NULL. Never empty.
+    pub null: Option<String>,
+    /// `csv_skip_rows`: lines before the header. `None`: a title is detected.
+    pub skip_rows: Option<usize>,
+    /// `csv_allow_quoted_nulls`: `""` is NULL, not an empty string.
+    pub quoted_is_null: bool,
+}
+
+impl Default for CsvDialect {
+    fn default() -> Self {
+        Self {
+            has_header: true,
+            delimiter: None,
+            quote: b'"',
+            escape: None,
+            comment: None,
+            null: None,
+            skip_rows: None,
+            quoted_is_null: false,
+        }
+    }
+}
+
+/// The name that a dataset has for an option of `COPY` or a `read_*` function. Any other name is returned as it is.
+#[must_use]
+pub fn long_option_name(name: &str) -> &str {
+    match name {
+        "format" => "file_format",
+        "header" => "csv_has_header",
+        "delimiter" | "delim" | "sep" => "csv_delimiter",
+        "quote" => "csv_quote",
+        "escape" => "csv_escape",
+        "comment" => "csv_comment",
+        "null" | "nullstr" => "csv_null",
+        "encoding" => "csv_encoding",
+        "skip" => "csv_skip_rows",
+        "date_format" | "dateformat" => "csv_date_format",
+        "timestamp_format" | "timestampformat" => "csv_timestamp_format",
+        "decimal_separator" => "csv_decimal_separator",
+        "compression" => "file_compression_type",
+        "hive_partitioning" => "hive_partitioning_enabled",
+        other => other,
+    }
+}

@@ -1,0 +1,235 @@
+//! The parameters of a Debezium source: a Kafka topic with change events.
+use std::fmt;
+
+use super::{Problem, Remote};
+use crate::runtime::error::{Error, Result};
+
+const SERVERS: &str = "kafka_bootstrap_servers";
+const PASSWORD: &str = "kafka_sasl_password";
+
+const PARAMS: [&str; 11] = [
+    SERVERS,
+    "kafka_security_protocol",
+    "kafka_sasl_mechanism",
+    "kafka_sasl_username",
+    PASSWORD,
+    "kafka_ssl_ca_location",
+    "kafka_enable_ssl_certificate_verification",
+    "kafka_ssl_endpoint_identification_algorithm",
+    "debezium_transport",
+    "debezium_message_format",
+    "debezium_transaction_topic",
+];
+
+/// How a client authenticates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SaslMechanism {
+    Plain,
+    ScramSha256,
+    ScramSha512,
+}
+
+/// How to reach a topic, with secrets resolved.
+#[derive(Clone, PartialEq, Eq)]
+pub struct KafkaOptions {
+    /// Each is `host:port`.
+    pub servers: Vec<String>,
+    pub tls: bool,
+    /// The path of a PEM file; `None` for the system's authorities.
+    pub root_certificate: Option<String>,
+    pub verifies_certificate: bool,
+    pub verifies_host: bool,
+    pub sasl: bool,
+    pub mechanism: SaslMechanism,
+    pub username: String,
+    pub password: String,
+    /// The topic with Debezium's transaction metadata.
+    pub transaction_topic: Option<String>,
+}
+
+impl KafkaOptions {
+    /// The options of a source, with the variables of this process.
+    ///
+    /// # Errors
+    /// A variable is not set or has a bad value, which is not quoted; or SASL lacks its credentials.
+    pub fn resolve(remote: &Remote) -> Result<Self> {
+        Self::resolve_with(remote, &|name| std::env::var(name).ok())
+    }
+
+    fn resolve_with(remote: &Remote, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
+        let mut options = Self::defaults();
+        for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key)) {
+            let set = options.set(key, &value.resolve_with(lookup)?);
+            set.map_err(|message| Error::invalid(format!("`{key}`: {message}")))?;
+        }
+        if options.servers.is_empty() {
+            return Err(Error::invalid(format!("`{SERVERS}` is required")));
+        }
+        if options.sasl && (options.username.is_empty() || options.password.is_empty()) {
+            return Err(Error::invalid(
+                "SASL needs `kafka_sasl_username` and `kafka_sasl_password`; for a broker without authentication, set \
+                 `kafka_security_protocol` to PLAINTEXT or SSL",
+            ));
+        }
+        Ok(options)
+    }
+
+    fn defaults() -> Self {
+        Self {
+            servers: Vec::new(),
+            tls: true,
+            root_certificate: None,
+            verifies_certificate: true,
+            verifies_host: true,
+            sasl: true,
+            mechanism: SaslMechanism::ScramSha512,
+            username: String::new(),
+            password: String::new(),
+            transaction_topic: None,
+        }
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        match key {
+            SERVERS => self.servers = value.split(',').map(server).collect::<Result<_, _>>()?,
+            "kafka_security_protocol" => {
+                let protocols = [
+                    ("PLAINTEXT", (false, false)),
+                    ("SSL", (false, true)),
+                    ("SASL_PLAINTEXT", (true, false)),
+                    ("SASL_SSL", (true, true)),
+                ];
+                (self.sasl, self.tls) = one_of(value, &protocols)?;
+            }
+            "kafka_sasl_mechanism" => {
+                let mechanisms = [
+                    ("PLAIN", SaslMechanism::Plain),
+                    ("SCRAM-SHA-256", SaslMechanism::ScramSha256),
+                    ("SCRAM-SHA-512", SaslMechanism::ScramSha512),
+                ];
+                self.mechanism = one_of(value, &mechanisms)?;
+            }
+            "kafka_sasl_username" => self.username = value.to_owned(),
+            PASSWORD => self.password = value.to_owned(),
+            "kafka_ssl_ca_location" => self.root_certificate = Some(value.to_owned()),
+            "kafka_enable_ssl_certificate_verification" => {
+                self.verifies_certificate = one_of(value, &[("true", true), ("false", false)])?;
+            }
+            "kafka_ssl_endpoint_identification_algorithm" => {
+                self.verifies_host = one_of(value, &[("https", true), ("none", false)])?;
+            }
+            "debezium_transport" => one_of(value, &[("kafka", ())])?,
+            "debezium_message_format" if value.eq_ignore_ascii_case("avro") => {
+                return Err("Avro is not supported; use Kafka Connect's JsonConverter".to_owned());
+            }
+            "debezium_message_format" => one_of(value, &[("json", ())])?,
+            "debezium_transaction_topic" => {
+                check_topic(value)?;
+                self.transaction_topic = Some(value.to_owned());
+            }
+            _ => return Err(format!("unknown key; expected {}", PARAMS.join(", "))),
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for KafkaOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KafkaOptions").field("servers", &self.servers).finish_non_exhaustive()
+    }
+}
+
+fn one_of<T: Copy>(value: &str, choices: &[(&str, T)]) -> Result<T, String> {
+    let chosen = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(value)).map(|(_, choice)| *choice);
+    chosen.ok_or_else(|| format!("expected {}", choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(" or ")))
+}
+
+fn server(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let (host, port) = text.rsplit_once(':').unwrap_or((text, "9092"));
+    if host.is_empty() || host.contains(['/', '@', ' ']) || !port.parse::<u16>().is_ok_and(|port| port > 0) {
+        return Err("expected `host:port`, or several with commas between them".to_owned());
+    }
+    Ok(format!("{host}:{port}"))
+}
+
+fn check_topic(name: &str) -> Result<(), String> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if !(1..=249).contains(&name.len()) || !name.chars().all(is_legal) {
+        return Err("the name of a topic has 1 to 249 letters, digits, dots, underscores and hyphens".to_owned());
+    }
+    Ok(())
+}
+
+/// Whether `key` tunes a consumer group or its batches, which Ancho does not use. It is accepted with a warning.
+#[must_use]
+pub fn is_ignored(key: &str) -> bool {
+    matches!(key, "kafka_consumer_group_id" | "batch_max_size" | "batch_max_duration")
+}
+
+/// What is wrong with the declaration.
+#[must_use]
+pub fn problems(remote: &Remote) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if let Err(message) = check_topic(remote.target()) {
+        problems.push(Problem { param: None, message });
+    }
+    if !remote.params.contains_key(SERVERS) {
+        problems
+            .push(Problem { param: Some(SERVERS.to_owned()), message: "name the brokers, as host:port".to_owned() });
+    }
+    for (key, value) in remote.params.iter().filter(|(key, _)| !is_ignored(key)) {
+        let checked = value.check().and_then(|()| match value.resolve_with(|_| None) {
+            _ if key == PASSWORD && !value.is_reference() => {
+                Err("a secret must be a reference: write ${secrets:NAME} or ${env:NAME}".to_owned())
+            }
+            // A value with references is checked when it is resolved.
+            Err(_) if PARAMS.contains(&key.as_str()) => Ok(()),
+            text => KafkaOptions::defaults().set(key, &text.unwrap_or_default()),
+        });
+        problems.extend(checked.err().map(|message| Problem { param: Some(key.clone()), message }));
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::RemoteKind, *};
+    use crate::table::source::Secret;
+
+    fn remote(params: &[(&str, &str)]) -> Remote {
+        let params = [(SERVERS, "a:1, b")].iter().chain(params).map(|(k, v)| ((*k).to_owned(), Secret::new(*v)));
+        Remote { kind: RemoteKind::Debezium, from: "debezium:shop.public.t".to_owned(), params: params.collect() }
+    }
+
+    #[test]
+    fn the_default_is_scram_over_verified_tls() {
+        let resolve = |params: &[(&str, &str)]| KafkaOptions::resolve_with(&remote(params), &|_| Some("s3".to_owned()));
+        assert!(resolve(&[]).unwrap_err().message.contains("kafka_sasl_username"));
+        let options = resolve(&[("kafka_sasl_username", "u"), (PASSWORD, "${env:P}")]).unwrap();
+        assert_eq!(options.servers, ["a:1", "b:9092"]);
+        assert!(options.tls && options.sasl && options.verifies_certificate && options.verifies_host);
+        assert_eq!((options.mechanism, options.password.as_str()), (SaslMechanism::ScramSha512, "s3"));
+        assert!(!format!("{options:?}").contains("s3"));
+        let plain = resolve(&[("kafka_security_protocol", "plaintext"), ("kafka_consumer_group_id", "g")]).unwrap();
+        assert!(!plain.tls && !plain.sasl);
+    }
+
+    #[test]
+    fn bad_parameters_are_named() {
+        assert!(problems(&remote(&[("kafka_sasl_mechanism", "${env:M}")])).is_empty());
+        for (key, value, cause) in [
+            (SERVERS, "kafka://a:1", "host:port"),
+            (PASSWORD, "hunter2", "reference"),
+            ("kafka_sasl_mechanism", "GSSAPI", "PLAIN or SCRAM-SHA-256"),
+            ("debezium_transport", "nats", "expected kafka"),
+            ("debezium_message_format", "avro", "Avro"),
+            ("debezium_transaction_topic", "a b", "name of a topic"),
+            ("kafka_typo", "${env:X}", "unknown key"),
+        ] {
+            let found = problems(&remote(&[(key, value)]));
+            assert!(found.len() == 1 && found[0].param.as_deref() == Some(key), "{found:?}");
+            assert!(found[0].message.contains(cause), "{found:?}");
+        }
+    }
+}

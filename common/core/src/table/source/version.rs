@@ -1,0 +1,60 @@
+//! Which cluster version can store a source in a dataset's definition.
+use super::{FileFormat, Location, SourceSpec, remote::postgres::trims_char};
+use crate::runtime::release::ClusterVersion;
+
+impl SourceSpec {
+    /// The oldest cluster version at which every scheduler can load it.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        match (&self.format, &self.from) {
+            (FileFormat::Snapshot, _) => ClusterVersion::V1,
+            (_, Location::Remote(remote)) if trims_char(remote) == Some(true) => ClusterVersion::V3,
+            (FileFormat::Files(_) | FileFormat::Remote, _) | (_, Location::Cloud(_) | Location::Remote(_)) => {
+                ClusterVersion::V2
+            }
+            (FileFormat::Parquet | FileFormat::Csv(_), Location::File(_) | Location::S3 { .. }) => ClusterVersion::V1,
+        }
+    }
+
+    /// The form to store at `version`. Version 1 accepts `csv_delimiter: ','` but does not record that it was stated.
+    #[must_use]
+    pub fn stored_at(&self, version: ClusterVersion) -> Self {
+        if version == ClusterVersion::V1
+            && let FileFormat::Files(options) = &self.format
+            && options.csv.delimiter == Some(b',')
+        {
+            let mut options = options.as_ref().clone();
+            options.csv.delimiter = None;
+            if let format @ FileFormat::Csv(_) = FileFormat::of(options, None) {
+                return Self { format, ..self.clone() };
+            }
+        }
+        self.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_stores_what_the_first_release_accepted() {
+        let (v1, v2) = (ClusterVersion::V1, ClusterVersion::V2);
+        let cases: [(&str, &[(&str, &str)], ClusterVersion); 7] = [
+            ("file:///a.parquet", &[], v1),
+            ("s3://b/a.csv.gz", &[("csv_delimiter", ";"), ("csv_has_header", "false")], v1),
+            ("file:///a.csv", &[("csv_delimiter", ",")], v1),
+            ("file:///a.csv", &[("csv_delimiter", ","), ("csv_null", "NA")], v2),
+            ("file:///a.jsonl", &[], v2),
+            ("file:///a.vortex", &[], v2),
+            ("gs://b/a.parquet", &[], v2),
+        ];
+        for (from, params, since) in cases {
+            let params = params.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+            let source = SourceSpec::of(from, params).unwrap();
+            let stored = source.stored_at(v1);
+            assert_eq!(stored.since(), since, "{source:?}");
+            assert!(stored.same_source(&source) && source.stored_at(v2) == source, "{source:?}");
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! Infers the type of a text column from all its values. A type is chosen only if it keeps every one.
+use arrow::datatypes::{DataType, TimeUnit};
+
+use super::{
+    TextRules,
+    message::quoted,
+    number::{MAX_COMMA_NUMBER, MAX_EXACT_INTEGER, Number, is_comma_number, short_integer, with_point},
+    time::{Written, is_date_in_either_order},
+    types::{decimal_digits, integer_range},
+};
+use crate::values::calendar::instants::tick;
+
+// The readings of a column.
+const BOOLEAN: u8 = 1;
+const NUMBER: u8 = 1 << 1;
+/// Numbers, if the comma were stated as the decimal separator.
+const COMMA: u8 = 1 << 2;
+const INSTANT: u8 = 1 << 3;
+/// Dates, with or without a time, with the day first as well as with the month first.
+const EITHER_ORDER: u8 = 1 << 4;
+const ALL: u8 = BOOLEAN | NUMBER | COMMA | INSTANT | EITHER_ORDER;
+
+const MAX_PRECISION: u8 = 38;
+
+/// What is known of a text column.
+#[derive(Debug, Clone, Default)]
+pub struct Guess {
+    /// The readings that a value has contradicted.
+    ruled_out: u8,
+    has_value: bool,
+    /// An empty string is NULL in a column of another type, so it rules nothing out.
+    has_empty: bool,
+    numbers: Numbers,
+    instants: Instants,
+    /// A value that could be read in two ways.
+    ambiguous: Option<String>,
+    /// The message for such a value that the stated timestamp format does not read.
+    mismatch: Option<Box<str>>,
+    /// A number such as `1.234`, whose point may separate thousands.
+    grouped: Option<String>,
+    /// Such a number is in a file that may well have decimal commas.
+    doubts_points: bool,
+}
+
+impl Guess {
+    /// Takes a value that is not NULL into account.
+    #[inline]
+    pub fn observe(&mut self, value: &str, rules: &TextRules) {
+        if value.is_empty() {
+            self.has_empty = true;
+            return;
+        }
+        self.has_value = true;
+        if self.may_be(NUMBER | COMMA) {
+            self.observe_number(value, rules);
+        }
+        if self.may_be(INSTANT) && !self.instants.observe(value, rules) {
+            self.ruled_out |= INSTANT;
+        }
+        if self.may_be(BOOLEAN) && !value.eq_ignore_ascii_case("true") && !value.eq_ignore_ascii_case("false") {
+            self.ruled_out |= BOOLEAN;
+        }
+        if self.may_be(EITHER_ORDER) {
+            self.observe_local_date(value, rules);
+        }
+    }
+
+    #[inline]
+    fn observe_number(&mut self, value: &str, rules: &TextRules) {
+        if let Some(integer) = short_integer(value) {
+            self.numbers.observe_integer(integer);
+            return;
+        }
+        if self.may_be(NUMBER) {
+            let is_number = if rules.decimal_comma == Some(true) {
+                with_point(value, &mut [0; MAX_COMMA_NUMBER]).is_some_and(|text| self.numbers.observe(text))
+            } else {
+                self.numbers.observe(value)
+            };
+            if !is_number {
+                self.ruled_out |= NUMBER;
+            }
+        }
+        if self.may_be(COMMA) {
+            if rules.decimal_comma.is_some() || !is_comma_number(value) {
+                self.ruled_out |= COMMA;
+            } else if self.ambiguous.is_none() && value.contains(',') {
+                self.ambiguous = Some(quoted(value));
+            } else if self.grouped.is_none() && value.contains('.') {
+                self.grouped = Some(quoted(value));
+            }
+        }
+    }
+
+    /// Notes that the values so far are from a file whose points may separate thousands, as its semicolons suggest.
+    pub fn doubt_points(&mut self) {
+        self.doubts_points |= self.grouped.is_some();
+    }
+
+    /// A number with a point, if no value tells whether the column has fractions or thousands.
+    fn doubtful_point(&self) -> Option<&str> {
+        self.grouped.as_deref().filter(|_| self.doubts_points && self.may_be(NUMBER) && self.may_be(COMMA))
+    }
+
+    fn observe_local_date(&mut self, value: &str, rules: &TextRules) {
+        if rules.date_format.is_some() || !is_date_in_either_order(value) {
+            // Dates that can be read in only one way stay strings.
+            self.ruled_out |= EITHER_ORDER;
+            return;
+        }
+        if self.ambiguous.is_none() {
+            self.ambiguous = Some(quoted(value));
+        }
+        if let Some(format) = &rules.timestamp_format
+            && !self.may_be(INSTANT)
+            && self.mismatch.is_none()
+            && value.contains(':')
+            && Written::read(value, rules).is_none()
+        {
+            let (value, format) = (quoted(value), quoted(format));
+            self.mismatch = Some(format!("{value} does not match csv_timestamp_format, which is {format}").into());
+        }
+    }
+
+    /// Adds what is known of other rows of the column.
+    pub fn merge(&mut self, other: &Guess) {
+        self.ruled_out |= other.ruled_out;
+        self.has_value |= other.has_value;
+        self.has_empty |= other.has_empty;
+        self.numbers.merge(&other.numbers);
+        self.instants.merge(&other.instants);
+        if self.ambiguous.is_none() {
+            self.ambiguous.clone_from(&other.ambiguous);
+        }
+        if self.mismatch.is_none() {
+            self.mismatch.clone_from(&other.mismatch);
+        }
+        if self.grouped.is_none() {
+            self.grouped.clone_from(&other.grouped);
+        }
+        self.doubts_points |= other.doubts_points;
+    }
+
+    /// Whether the column is a string whatever follows.
+    #[inline]
+    #[must_use]
+    pub fn is_text(&self) -> bool {
+        self.ruled_out == ALL
+    }
+
+    /// The type of the column; `Null` if nothing was observed.
+    ///
+    /// # Errors
+    /// The values can be read in two ways. The message names the option that settles it.
+    pub fn data_type(&self) -> Result<DataType, String> {
+        if !self.has_value {
+            return Ok(if self.has_empty { DataType::Utf8 } else { DataType::Null });
+        }
+        let data_type = match &self.ambiguous {
+            // Before numbers, which a stated format such as `%Y%m%d` may look like.
+            _ if self.may_be(INSTANT) => self.instants.data_type(),
+            _ if self.may_be(NUMBER) => {
+                if let Some(value) = self.doubtful_point() {
+                    return Err(format!(
+                        "the point in values such as {value} may separate thousands; set csv_decimal_separator to \
+                         ',' if it does, or to '.' if it is a decimal point"
+                    ));
+                }
+                self.numbers.data_type()
+            }
+            _ if self.may_be(BOOLEAN) => Some(DataType::Boolean),
+            Some(value) if self.may_be(COMMA) => {
+                return Err(format!(
+                    "values such as {value} may have a decimal comma; set csv_decimal_separator to ',' to read them \
+                     as numbers or to '.' to keep them as strings, or declare the column's type"
+                ));
+            }
+            Some(value) if self.may_be(EITHER_ORDER) => {
+                if let Some(mismatch) = &self.mismatch {
+                    return Err(format!("{mismatch}; change the format, or declare the column as TEXT"));
+                }
+                let with_time = if value.contains(':') { " or csv_timestamp_format," } else { "" };
+                return Err(format!(
+                    "dates such as {value} may have the day or the month first; set csv_date_format, such as \
+                     '%d/%m/%Y' or '%m/%d/%Y',{with_time} or declare the column's type"
+                ));
+            }
+            _ => None,
+        };
+        Ok(data_type.unwrap_or(DataType::Utf8))
+    }
+
+    /// Whether a stored table's type keeps every observed value.
+    #[must_use]
+    pub fn fits(&self, stored: &DataType) -> bool {
+        match stored {
+            _ if !self.has_value || stored.is_string() => true,
+            DataType::Dictionary(_, values) => self.fits(values),
+            DataType::Boolean => self.may_be(BOOLEAN),
+            DataType::Date32 | DataType::Date64 | DataType::Timestamp(..) => {
+                self.may_be(INSTANT) && self.instants.fits(stored)
+            }
+            // `1.000` would be stored as 1.
+            _ if stored.is_integer() && self.doubtful_point().is_some() => false,
+            _ => self.may_be(NUMBER) && self.numbers.fits(stored),
+        }
+    }
+
+    #[inline]
+    fn may_be(&self, readings: u8) -> bool {
+        self.ruled_out & readings != readings
+    }
+}
+
+/// What the numbers of a column need.
+#[derive(Debug, Clone, Default)]
+struct Numbers {
+    has_finite: bool,
+    has_nan_or_infinity: bool,
+    /// One is written with a point or an exponent.
+    has_point: bool,
+    beyond_double: bool,
+    /// Bounds that include 0 and, unless one has a fraction, all numbers.
+    min: i128,
+    max: i128,
+    /// Most digits before the point, of the numbers that the bounds do not cover.
+    whole: i64,
+    /// Most digits after the point, without and with trailing zeros.
+    scale: i64,
+    written_scale: i64,
+}
+
+impl Numbers {
+    #[inline]
+    fn observe_integer(&mut self, value: i64) {
+        self.has_finite = true;
+        self.beyond_double |= value.unsigned_abs() > MAX_EXACT_INTEGER;
+        self.include(i128::from(value));
+    }
+
+    /// False if the text is not a number, or no numeric type keeps it.
+    fn observe(&mut self, text: &str) -> bool {
+        let Some(number) = Number::scan(text) else {
+            self.has_nan_or_infinity = true;
+            return matches!(text, "NaN" | "nan" | "inf" | "-inf" | "Inf" | "-Inf" | "Infinity" | "-Infinity");
+        };
+        let (whole, scale) = number.extent();
+        self.has_finite = true;
+        self.has_point |= !number.is_plain_integer();
+        self.whole = self.whole.max(whole);
+        self.scale = self.scale.max(scale);
+        self.written_scale = self.written_scale.max(number.written_scale());
+        if self.scale == 0 {
+            self.include(number.integer().unwrap_or(i128::MAX));
+        }
+        let is_ordinary = whole + scale <= 15 && (-15..=15).contains(&whole);
+        self.beyond_double = self.beyond_double || (!is_ordinary && !number.survives_as_double());
+        !number.is_code()
+    }
+
+    #[inline]
+    fn include(&mut self, value: i128) {
+        self.min = self.min.min(value);
+        self.max = self.max.max(value);
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.has_finite |= other.has_finite;
+        self.has_nan_or_infinity |= other.has_nan_or_infinity;
+        self.has_point |= other.has_point;
+        self.beyond_double |= other.beyond_double;
+        self.include(other.min);
+        self.include(other.max);
+        self.whole = self.whole.max(other.whole);
+        self.scale = self.scale.max(other.scale);
+        self.written_scale = self.written_scale.max(other.written_scale);
+    }
+
+    fn data_type(&self) -> Option<DataType> {
+        let room = (i64::from(MAX_PRECISION) - self.whole_digits()).max(0);
+        let decimal = DataType::Decimal128(MAX_PRECISION, self.written_scale.min(room) as i8);
+        let integer = (!self.has_point).then_some(DataType::Int64);
+        integer
+            .into_iter()
+            .chain([DataType::Float64, decimal])
+            .find(|candidate| self.has_finite && self.fits(candidate))
+    }
+
+    fn fits(&self, data_type: &DataType) -> bool {
+        if let Some((min, max)) = integer_range(data_type) {
+            return !self.has_nan_or_infinity && self.scale == 0 && min <= self.min && self.max <= max;
+        }
+        if let Some((whole, scale)) = decimal_digits(data_type) {
+            return !self.has_nan_or_infinity && self.whole_digits() <= whole && self.scale <= scale;
+        }
+        match data_type {
+            DataType::Float64 => !self.beyond_double,
+            DataType::Float32 => self.whole_digits() + self.scale <= 6,
+            _ => false,
+        }
+    }
+
+    fn whole_digits(&self) -> i64 {
+        let largest = self.min.unsigned_abs().max(self.max.unsigned_abs());
+        largest.checked_ilog10().map_or(0, |log| i64::from(log) + 1).max(self.whole)
+    }
+}
+
+/// What the dates and timestamps of a column need.
+#[derive(Debug, Clone, Default)]
+struct Instants {
+    has_time: bool,
+    after_midnight: bool,
+    zoned: bool,
+    unzoned: bool,
+    /// One has an offset other than zero.
+    shifted: bool,
+    beyond_nanoseconds: bool,
+    /// Most digits of a fraction, with trailing zeros and in the steps of the units without.
+    written_digits: usize,
+    digits: usize,
+}
+
+impl Instants {
+    /// False if the text is neither a date nor a timestamp.
+    #[inline]
+    fn observe(&mut self, text: &str, rules: &TextRules) -> bool {
+        let Some(value) = Written::read(text, rules) else {
+            return false;
+        };
+        self.has_time |= value.has_time;
+        self.zoned |= value.offset.is_some();
+        self.unzoned |= value.offset.is_none();
+        self.shifted |= value.offset.is_some_and(|offset| offset != 0);
+        self.after_midnight = self.after_midnight || value.days().is_err();
+        self.written_digits = self.written_digits.max(value.digits);
+        self.digits = self.digits.max(match value.nanoseconds {
+            0 => 0,
+            fraction if fraction.is_multiple_of(1_000_000) => 3,
+            fraction if fraction.is_multiple_of(1_000) => 6,
+            _ => 9,
+        });
+        let is_distant = value.ticks(TimeUnit::Nanosecond, None).is_err();
+        self.beyond_nanoseconds |= is_distant;
+        // `%s` reads any integer, so it applies only to columns that are declared as timestamps.
+        let is_epoch = rules.timestamp_format.as_deref() == Some("%s") && Number::scan(text).is_some();
+        !value.irregular && !is_epoch && (!is_distant || value.ticks(TimeUnit::Second, None).is_ok())
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.has_time |= other.has_time;
+        self.after_midnight |= other.after_midnight;
+        self.zoned |= other.zoned;
+        self.unzoned |= other.unzoned;
+        self.shifted |= other.shifted;
+        self.beyond_nanoseconds |= other.beyond_nanoseconds;
+        self.written_digits = self.written_digits.max(other.written_digits);
+        self.digits = self.digits.max(other.digits);
+    }
+
+    fn data_type(&self) -> Option<DataType> {
+        let unit = match self.written_digits.min(6).max(self.digits) {
+            0 => TimeUnit::Second,
+            1..=3 => TimeUnit::Millisecond,
+            4..=6 => TimeUnit::Microsecond,
+            _ => TimeUnit::Nanosecond,
+        };
+        let timestamp = DataType::Timestamp(unit, self.zoned.then(|| "UTC".into()));
+        Some(if self.has_time { timestamp } else { DataType::Date32 }).filter(|data_type| self.fits(data_type))
+    }
+
+    fn fits(&self, data_type: &DataType) -> bool {
+        let DataType::Timestamp(unit, zone) = data_type else {
+            return !self.after_midnight && !self.shifted;
+        };
+        // A timestamp without a zone is read as UTC, so it keeps times that are written in UTC.
+        let keeps_zones = if zone.is_some() { !self.unzoned } else { !self.shifted };
+        let in_range = *unit != TimeUnit::Nanosecond || !self.beyond_nanoseconds;
+        keeps_zones && in_range && self.digits + tick(*unit).ilog10() as usize <= 9
+    }
+}

@@ -1,0 +1,18 @@
+//! Values and SQL text: types, conversion, limits and the dialect of the parser.
+pub mod calendar;
+pub mod convert;
+pub mod csv;
+pub mod dialect;
+pub mod expressions;
+#[doc(hidden)]
+pub mod ignored;
+pub mod ipc;
+pub mod limits;
+#[doc(hidden)]
+pub mod literals;
+pub mod row_ids;
+pub mod schema;
+pub mod sql_text;
+pub mod storable;
+pub mod text_types;
+pub mod walk;

@@ -1,0 +1,187 @@
+//! The SQL types `JSON` and `UUID`: strings of a checked form. A column's field names its type in its metadata.
+use std::{borrow::Cow, sync::Arc};
+
+use arrow::{
+    array::{ArrayRef, AsArray, RecordBatch, StringViewArray},
+    datatypes::{Field, Schema},
+};
+use datafusion::logical_expr::sqlparser::ast::DataType as SqlType;
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use crate::{
+    runtime::error::{Condition, Error, Result},
+    values::convert::quoted,
+};
+
+/// No Arrow extension type, which files and drivers would convert.
+const METADATA_KEY: &str = "ancho.type";
+
+/// Most arrays and objects inside each other in a JSON value.
+pub const MAX_JSON_DEPTH: usize = 1000;
+
+/// A type that is stored as `Utf8View`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextType {
+    /// One JSON value, as it was written.
+    Json,
+    /// 36 characters, in lower case and with hyphens.
+    Uuid,
+}
+
+impl TextType {
+    /// Its name in SQL.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Json => "JSON",
+            Self::Uuid => "UUID",
+        }
+    }
+
+    /// The type that SQL names so.
+    #[must_use]
+    pub fn from_sql(data_type: &SqlType) -> Option<Self> {
+        match data_type {
+            SqlType::JSON | SqlType::JSONB => Some(Self::Json),
+            SqlType::Uuid => Some(Self::Uuid),
+            _ => None,
+        }
+    }
+
+    /// The type of a column.
+    #[must_use]
+    pub fn of(field: &Field) -> Option<Self> {
+        let name = field.metadata().get(METADATA_KEY).filter(|_| field.data_type().is_string())?;
+        [Self::Json, Self::Uuid].into_iter().find(|text_type| text_type.name() == name)
+    }
+
+    /// A `Utf8View` column as one of this type.
+    #[must_use]
+    pub fn mark(self, mut field: Field) -> Field {
+        field.metadata_mut().insert(METADATA_KEY.to_owned(), self.name().to_owned());
+        field
+    }
+
+    /// The stored form of a value.
+    ///
+    /// # Errors
+    /// `Invalid`, quoting the text, if it is no value of this type.
+    pub fn parse(self, text: &str) -> Result<Cow<'_, str>> {
+        match self {
+            Self::Json => check_json(text).map(|()| Cow::Borrowed(text)),
+            Self::Uuid if is_normal_uuid(text) => Ok(Cow::Borrowed(text)),
+            Self::Uuid => {
+                let digits = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
+                let uuid = Uuid::try_parse(&digits.replace('-', "")).map_err(|_| {
+                    let message = format!("{} is not a valid UUID: expected 32 hexadecimal digits", quoted(text));
+                    Error::invalid(message).with(Condition::BadCast)
+                })?;
+                Ok(Cow::Owned(uuid.to_string()))
+            }
+        }
+    }
+}
+
+fn is_normal_uuid(text: &str) -> bool {
+    let fits = |(at, byte): (usize, u8)| match at {
+        8 | 13 | 18 | 23 => byte == b'-',
+        _ => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
+    };
+    text.len() == 36 && text.bytes().enumerate().all(fits)
+}
+
+/// The error for a text that is not JSON.
+#[must_use]
+pub fn invalid_json(text: &str, cause: &serde_json::Error) -> Error {
+    Error::invalid(format!("{} is not valid JSON: {cause}", quoted(text))).with(Condition::BadCast)
+}
+
+/// The characters of a JSON text, each with whether it is part of a string.
+pub fn json_characters(text: &str) -> impl Iterator<Item = (char, bool)> {
+    let (mut in_string, mut escaped) = (false, false);
+    text.chars().map(move |character| {
+        let is_quote = character == '"' && !escaped;
+        escaped = in_string && !escaped && character == '\\';
+        in_string ^= is_quote;
+        (character, in_string || is_quote)
+    })
+}
+
+fn check_json(text: &str) -> Result<()> {
+    serde_json::from_str::<&RawValue>(text).map_err(|cause| invalid_json(text, &cause))?;
+    if text.len() <= 2 * MAX_JSON_DEPTH {
+        return Ok(());
+    }
+    let mut depth = 0;
+    for character in json_characters(text) {
+        match character {
+            ('[' | '{', false) if depth == MAX_JSON_DEPTH => {
+                let message = format!("JSON may be nested at most {MAX_JSON_DEPTH} levels deep");
+                return Err(Error::invalid(message).with(Condition::LimitExceeded));
+            }
+            ('[' | '{', false) => depth += 1,
+            (']' | '}', false) => depth -= 1,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Rows for a table, with the values of its `JSON` and `UUID` columns in their stored form.
+///
+/// # Errors
+/// `Invalid`, naming the column and the value.
+pub fn normalized<'a>(table: &Schema, rows: &'a RecordBatch) -> Result<Cow<'a, RecordBatch>> {
+    if table.fields().iter().all(|field| TextType::of(field).is_none()) {
+        return Ok(Cow::Borrowed(rows));
+    }
+    let mut columns = rows.columns().to_vec();
+    for (field, column) in table.fields().iter().zip(&mut columns) {
+        if let Some(text_type) = TextType::of(field) {
+            let stored = normalized_column(text_type, column);
+            *column = stored.map_err(|error| error.context(&format!("column {}", field.name())))?;
+        }
+    }
+    Ok(Cow::Owned(RecordBatch::try_new(rows.schema(), columns)?))
+}
+
+fn normalized_column(text_type: TextType, column: &ArrayRef) -> Result<ArrayRef> {
+    let Some(texts) = column.as_string_view_opt() else {
+        return Err(Error::internal(format!("{} values arrived as {}", text_type.name(), column.data_type())));
+    };
+    let values = texts.iter().map(|text| text.map(|text| text_type.parse(text)).transpose());
+    let values = values.collect::<Result<Vec<_>>>()?;
+    if values.iter().flatten().all(|value| matches!(value, Cow::Borrowed(_))) {
+        return Ok(Arc::clone(column));
+    }
+    Ok(Arc::new(values.into_iter().collect::<StringViewArray>()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_of_a_uuid_has_one_stored_form() {
+        let normal = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11";
+        for text in [normal, "{A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11}", "a0ee-bc999c0b4ef8bb6d6bb9bd380a11"] {
+            assert_eq!(TextType::Uuid.parse(text).unwrap(), normal);
+        }
+        for text in ["", "a0eebc99", "g0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "é0eebc99-9c0b-4ef8-bb6d-6bb9bd380a1"] {
+            assert_eq!(TextType::Uuid.parse(text).unwrap_err().sqlstate(), "22018", "{text}");
+        }
+    }
+
+    #[test]
+    fn json_is_one_value_of_limited_depth() {
+        let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
+        for text in [" 1e999 ".to_owned(), nested(MAX_JSON_DEPTH), format!("\"\\\"{}\"", "[".repeat(3000))] {
+            assert_eq!(TextType::Json.parse(&text).unwrap(), text);
+        }
+        for text in ["", "{a: 1}", "1 2", "[1,]", "NaN"] {
+            assert_eq!(TextType::Json.parse(text).unwrap_err().sqlstate(), "22018", "{text}");
+        }
+        assert_eq!(TextType::Json.parse(&nested(MAX_JSON_DEPTH + 1)).unwrap_err().sqlstate(), "54000");
+    }
+}

@@ -1,0 +1,35 @@
+//! Which columns a caller wants of a source.
+use arrow::datatypes::{FieldRef, SchemaRef};
+
+/// The columns that a source is read with.
+#[derive(Debug, Clone)]
+pub enum Columns {
+    /// Those of the source.
+    Inferred {
+        /// These names get these types. A name that the source lacks is an error.
+        declared: Vec<FieldRef>,
+        /// A table that exists. Those of its columns that the source has keep their order and spelling, and their type
+        /// where it holds the values. New columns follow at the end.
+        stored: Option<SchemaRef>,
+    },
+    /// Exactly those of these fields that the source has, with these names and types, and nullable. Files without a
+    /// header are matched by position.
+    Given {
+        fields: Vec<FieldRef>,
+        /// A column that is not among the fields is an error. Those of Hive directories never are.
+        strict: bool,
+        /// CSV rows of only delimiters are skipped, as they are for inferred columns. Otherwise they are rows of NULLs.
+        skip_empty_rows: bool,
+        /// If set, the values are inspected as for inferred columns, and it is an error if the type of one of these
+        /// fields would not keep them as they are written.
+        exact: Option<Vec<FieldRef>>,
+    },
+}
+
+impl Columns {
+    /// Given columns as `COPY` loads them: values are converted, and the rows of NULLs that `COPY TO` writes are kept.
+    #[must_use]
+    pub fn copied(fields: Vec<FieldRef>, strict: bool) -> Self {
+        Self::Given { fields, strict, skip_empty_rows: false, exact: None }
+    }
+}

@@ -1,0 +1,238 @@
+//! Detects a file's delimiter, header and columns from its first bytes.
+use std::ops::Range;
+
+use ancho_core::source::CsvDialect;
+
+use super::{
+    rows::RowFormat,
+    sample::{Sample, is_numeric},
+    syntax::Syntax,
+};
+use crate::{
+    format::Inspect,
+    text::{Fault, fill_names, line_end},
+};
+
+/// The delimiters that are detected besides the comma.
+const OTHER_DELIMITERS: [u8; 3] = *b";\t|";
+
+/// What the start of a file says.
+pub(super) struct Head {
+    pub format: RowFormat,
+    /// As many as columns; none in an empty file.
+    pub names: Vec<String>,
+    /// The rows begin where it ends. Empty without a header.
+    pub header: Range<usize>,
+}
+
+/// The delimiter that Excel's first line `sep=;` names, and the length of that line.
+pub(super) fn separator_hint(bytes: &[u8], last: bool) -> Option<(u8, usize)> {
+    let (end, next) = line_end(bytes, 0, last)?;
+    let line = &bytes[..end];
+    let line = line.strip_prefix(b"\"").and_then(|line| line.strip_suffix(b"\"")).unwrap_or(line);
+    let (delimiter, key) = line.split_last()?;
+    let is_delimiter = delimiter.is_ascii_punctuation() || matches!(*delimiter, b'\t' | b' ');
+    (key.eq_ignore_ascii_case(b"sep=") && is_delimiter).then_some((*delimiter, next))
+}
+
+/// `None` if only more bytes can tell.
+pub(super) fn head(bytes: &[u8], last: bool, dialect: &CsvDialect, wanted: &Inspect) -> Result<Option<Head>, Fault> {
+    let syntax = Syntax {
+        delimiter: dialect.delimiter.unwrap_or(b','),
+        quote: dialect.quote,
+        escape: dialect.escape.filter(|escape| *escape != dialect.quote),
+        comment: dialect.comment,
+        spaced: false,
+        skip_blank_lines: true,
+        // `COPY TO` writes a row of NULLs as delimiters, so `COPY FROM` keeps it, but never as the header.
+        skip_empty_rows: wanted.skip_empty_rows || dialect.has_header,
+    };
+    let special = [Some(syntax.delimiter), Some(syntax.quote), syntax.escape, syntax.comment];
+    if !special.into_iter().flatten().all(|byte| byte.is_ascii() && byte != b'\n' && byte != b'\r') {
+        return Err(Fault::new(0, "delimiter, quote, escape and comment must be ASCII characters within a line"));
+    }
+    if syntax.delimiter == syntax.quote {
+        return Err(Fault::new(0, "the delimiter is also the quote; set csv_delimiter or csv_quote"));
+    }
+    let sample = |delimiter: u8| {
+        let syntax = Syntax { delimiter, ..syntax };
+        let mut sample = match dialect.has_header && dialect.delimiter.is_none() {
+            true => Sample::detect_spaces(syntax, bytes, last),
+            false => Sample::new(syntax, bytes, last),
+        };
+        if dialect.has_header && dialect.skip_rows.is_none() {
+            sample.drop_title();
+        }
+        sample
+    };
+    let names = wanted.names.as_deref().filter(|_| dialect.has_header);
+    let literal = names.and_then(|names| Some(Sample::new(syntax, bytes, last)).filter(|plain| plain.has_names(names)));
+    let is_literal = literal.is_some();
+    let mut samples = vec![literal.unwrap_or_else(|| sample(syntax.delimiter))];
+    if dialect.delimiter.is_none() && !is_literal {
+        let possible = |byte: &u8| !special.contains(&Some(*byte)) && memchr::memchr(*byte, bytes).is_some();
+        samples.extend(OTHER_DELIMITERS.into_iter().filter(possible).map(sample));
+    }
+    if !last && samples.iter().any(|sample| sample.records.len() < 2 && sample.fault.is_none()) {
+        // A long record is no reason to wait if another delimiter shows a table.
+        if !samples.iter().any(|sample| sample.records.len() > 1 && is_table(sample)) {
+            return Ok(None);
+        }
+        samples.retain(|sample| sample.syntax.delimiter == syntax.delimiter || sample.records.len() > 1);
+    }
+    let wanted = Inspect { columns: wanted.columns.filter(|_| !bytes.is_empty()), ..wanted.clone() };
+    let mut chosen = choose(&samples, dialect.has_header, wanted.columns)?;
+    if chosen == 0 && dialect.has_header && wanted.columns.is_none() {
+        chosen = reconsider_comma(&samples, &wanted)?;
+    }
+    if wanted.types && dialect.has_header && dialect.skip_rows.is_none() && samples[chosen].width() == 1 {
+        check_one_column(&samples[1..])?;
+    }
+    if dialect.has_header && dialect.skip_rows.is_none() && !is_literal {
+        check_title(&samples[chosen], bytes, &wanted)?;
+    }
+    describe(samples.swap_remove(chosen), dialect.has_header, is_literal, &wanted).map(Some)
+}
+
+/// Refuses a first line of which a wrong reading would lose a row or make one of the header.
+fn check_title(sample: &Sample, bytes: &[u8], wanted: &Inspect) -> Result<(), Fault> {
+    let of_new_table = || {
+        let first = sample.title_of_several_fields(bytes)?;
+        (wanted.types && !first.filled().all(|name| is_expected(name, wanted))).then_some(first)
+    };
+    let Some(first) = sample.doubtful_title().or_else(of_new_table) else { return Ok(()) };
+    let message = match first.range.start {
+        0 => "line 1 may be a title or a header with empty names; set csv_skip_rows to 1 or 0",
+        _ => "this may be a title or a header with empty names; set csv_skip_rows to the lines above the header",
+    };
+    Err(Fault::new(first.range.start, message))
+}
+
+/// Refuses a file of one column that another delimiter shows as a table below a title.
+fn check_one_column(others: &[Sample]) -> Result<(), Fault> {
+    let found = others.iter().find_map(|sample| Some((sample.doubtful_header()?, sample.syntax.delimiter)));
+    let Some((header, delimiter)) = found else { return Ok(()) };
+    let message = format!(
+        "this may be a header with the delimiter {:?} below a title; set csv_skip_rows to the number of lines above \
+         it, or csv_delimiter to ',' if the file has one column",
+        char::from(delimiter)
+    );
+    Err(Fault::new(header.range.start, message))
+}
+
+/// Whether the table has a column of this name, or one is declared.
+fn is_expected(name: &str, wanted: &Inspect) -> bool {
+    wanted.names.as_deref().is_some_and(|names| names.iter().any(|known| known.trim().eq_ignore_ascii_case(name)))
+}
+
+fn is_table(sample: &Sample) -> bool {
+    sample.width() > 1 && sample.is_consistent()
+}
+
+/// The index of the sample with the right delimiter. The first is the comma's, or that of the given delimiter.
+fn choose(samples: &[Sample], has_header: bool, columns: Option<usize>) -> Result<usize, Fault> {
+    let comma = &samples[0];
+    let mut tables: Vec<usize> = (0..samples.len()).filter(|index| is_table(&samples[*index])).collect();
+    if columns == Some(comma.width()) && comma.is_consistent() {
+        // Commas give the expected columns. Only a first line that divides otherwise speaks against them.
+        tables.retain(|index| samples[*index].title == 0);
+        if !has_header || tables.is_empty() {
+            return Ok(0);
+        }
+    }
+    if !has_header && tables.iter().any(|index| Some(samples[*index].width()) == columns) {
+        tables.retain(|index| Some(samples[*index].width()) == columns);
+    }
+    let shortest_title = tables.iter().map(|index| samples[*index].title).min();
+    tables.retain(|index| Some(samples[*index].title) == shortest_title);
+    if tables.first() == Some(&0) {
+        return Ok(tables[1..].iter().copied().find(|i| beats_comma(&samples[*i], comma, has_header)).unwrap_or(0));
+    }
+    let widest = tables.iter().map(|index| samples[*index].width()).max();
+    tables.retain(|index| Some(samples[*index].width()) == widest);
+    match tables[..] {
+        [] => Ok(closest(samples, has_header)),
+        [only] => Ok(only),
+        [one, other, ..] => {
+            let [one, other] = [one, other].map(|index| char::from(samples[index].syntax.delimiter));
+            Err(Fault::new(0, format!("the delimiter may be {one:?} or {other:?}; set csv_delimiter")))
+        }
+    }
+}
+
+/// Both divide the file evenly, but the commas are decimal commas, or lie within the values of a wider table.
+fn beats_comma(other: &Sample, comma: &Sample, has_header: bool) -> bool {
+    let wider = other.width() > comma.width();
+    let rows = if has_header { other.rest() } else { other.records.as_slice() };
+    let mut with_comma = rows.iter().flat_map(|row| &row.fields).filter(|value| value.contains(','));
+    let decimal = !rows.is_empty() && with_comma.all(|value| is_numeric(value) && value.matches(',').count() == 1);
+    let prose = other.records[0].fields.iter().all(|name| name.matches(',').count() == name.matches(", ").count());
+    let within_values = wider && (other.syntax.delimiter == b'\t' || (prose && has_header));
+    within_values || (decimal && (wider || prose || !has_header))
+}
+
+/// The index of the right sample if semicolons or tabs divide the header and the rows as evenly as the commas do.
+fn reconsider_comma(samples: &[Sample], wanted: &Inspect) -> Result<usize, Fault> {
+    let comma = &samples[0];
+    let Some(header) = comma.records.first().filter(|_| is_table(comma)) else { return Ok(0) };
+    for (index, other) in samples.iter().enumerate().skip(1) {
+        let delimiter = char::from(other.syntax.delimiter);
+        let is_rival = delimiter != '|' && other.title == comma.title && is_table(other);
+        // A table that has a column such as `b;c` was made from a comma file.
+        if !is_rival || header.names_with(delimiter).all(|name| is_expected(name, wanted)) {
+            continue;
+        }
+        if comma.syntax.spaced && !other.syntax.spaced {
+            return Ok(index);
+        }
+        if wanted.types && (comma.syntax.spaced || other.width() > comma.width() || other.names_numbers(0)) {
+            let message = format!("the delimiter may be ',' or {delimiter:?}; set csv_delimiter");
+            return Err(Fault::new(header.range.start, message));
+        }
+    }
+    Ok(0)
+}
+
+/// No delimiter divides the file evenly: it has one column, or a faulty row that is reported with the likeliest one.
+fn closest(samples: &[Sample], has_header: bool) -> usize {
+    let is_likely = |index: &usize| {
+        let sample = &samples[*index];
+        let divides_rows = match has_header {
+            true => sample.fault.is_some() || sample.rest().iter().any(|row| row.fields.len() > 1),
+            false => sample.matching() * 10 >= sample.rest().len() * 9,
+        };
+        sample.width() > 1 && (*index == 0 || divides_rows)
+    };
+    let likely = (0..samples.len()).rev().filter(is_likely);
+    likely.max_by_key(|index| (samples[*index].matching(), samples[*index].width())).unwrap_or(0)
+}
+
+fn describe(mut sample: Sample, has_header: bool, is_literal: bool, wanted: &Inspect) -> Result<Head, Fault> {
+    if sample.records.is_empty()
+        && let Some(fault) = sample.fault.take()
+    {
+        return Err(fault);
+    }
+    let first = sample.records.first();
+    let mut columns = sample.width();
+    let mut fields = columns;
+    // Fields at the end that are empty in all records.
+    let unused = sample.records.iter().map(|record| record.trailing).min().unwrap_or(0);
+    match (has_header, wanted.columns) {
+        (true, _) if sample.has_trailing_delimiter() => fields += 1,
+        (true, _) if !wanted.types && sample.is_consistent() => columns -= unused,
+        (false, Some(expected)) if expected > 0 && expected < columns && expected + unused >= columns => {
+            columns = expected;
+        }
+        // Nothing but empty lines, which are the NULLs of one column.
+        (false, Some(1)) if first.is_none() => (columns, fields) = (1, 1),
+        _ => {}
+    }
+    let (names, header) = match first {
+        Some(header) if is_literal => (header.fields.iter().take(columns).cloned().collect(), header.range.clone()),
+        Some(header) if has_header => (header.names().take(columns).map(str::to_owned).collect(), header.range.clone()),
+        _ => (vec![String::new(); columns], 0..0),
+    };
+    let syntax = Syntax { skip_blank_lines: fields > 1, skip_empty_rows: wanted.skip_empty_rows, ..sample.syntax };
+    Ok(Head { format: RowFormat { syntax, columns, trailing: fields - columns }, names: fill_names(names), header })
+}

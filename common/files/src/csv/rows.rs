@@ -1,0 +1,148 @@
+//! The values of a chunk's rows: their types, or arrays of given types.
+use ancho_core::{
+    convert::{self, Guess},
+    source::ReadOptions,
+};
+use arrow::{array::ArrayRef, datatypes::DataType};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    syntax::Syntax,
+    tokenizer::{Fields, Kind, Span, Tokenizer},
+};
+use crate::{format::ReadTask, text::Fault};
+
+/// Rows that are tokenized before their columns are visited; few enough to stay in the CPU's cache.
+const GUESS_ROWS: usize = 512;
+
+/// What every row of a file looks like.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct RowFormat {
+    pub syntax: Syntax,
+    pub columns: usize,
+    /// Empty fields after the last column.
+    pub trailing: usize,
+}
+
+impl RowFormat {
+    /// Replaces `fields` with those of the next rows, [`Self::columns`] for each. Returns where the rows start.
+    fn tokenize(&self, tokenizer: &mut Tokenizer, fields: &mut Fields, max_rows: usize) -> Result<Vec<usize>, Fault> {
+        fields.clear();
+        let mut starts = Vec::new();
+        while starts.len() < max_rows {
+            let before = fields.spans.len();
+            let Some(start) = tokenizer.record(fields)? else { break };
+            let row = &fields.spans[before..];
+            if row.len() != self.columns + self.trailing || !row[self.columns..].iter().all(|span| span.is_absent()) {
+                return Err(Fault::new(start, self.mismatch(row.len())));
+            }
+            fields.spans.truncate(before + self.columns);
+            starts.push(start);
+        }
+        Ok(starts)
+    }
+
+    #[cold]
+    fn mismatch(&self, found: usize) -> String {
+        let expected = self.columns + self.trailing;
+        if found == expected {
+            return format!("the row has a value after the last of the {} columns", self.columns);
+        }
+        let advice = match found > expected {
+            true => "quote values that contain the delimiter, or check csv_delimiter, csv_quote and csv_skip_rows",
+            false => "quote values that contain a line break, or check csv_delimiter, csv_comment and csv_skip_rows",
+        };
+        let plural = if found == 1 { "" } else { "s" };
+        let delimiter = char::from(self.syntax.delimiter);
+        format!("the row has {found} field{plural} instead of {expected} (delimiter {delimiter:?}); {advice}")
+    }
+
+    /// Checks the rows, and observes the columns that are not `settled`.
+    pub fn guess(&self, text: &str, settled: &[bool], options: &ReadOptions) -> Result<Vec<Guess>, Fault> {
+        let mut guesses = vec![Guess::default(); self.columns];
+        let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
+        let mut fields = Fields::default();
+        while !self.tokenize(&mut tokenizer, &mut fields, GUESS_ROWS)?.is_empty() {
+            let table = Table::new(text, &fields, self.columns, options)?;
+            for (column, guess) in guesses.iter_mut().enumerate() {
+                if !settled[column] && !guess.is_text() {
+                    for value in table.column(column, !options.csv.quoted_is_null).flatten() {
+                        guess.observe(value, &options.text);
+                    }
+                }
+            }
+        }
+        Ok(guesses)
+    }
+
+    /// The task's columns of all `rows` rows of the text.
+    pub fn arrays(
+        &self,
+        text: &str,
+        rows: usize,
+        task: &ReadTask,
+        options: &ReadOptions,
+    ) -> Result<Vec<ArrayRef>, Fault> {
+        let mut tokenizer = Tokenizer::new(self.syntax, text.as_bytes(), true);
+        // A field takes at least a byte, however many the rows should have.
+        let spans = Vec::with_capacity((rows * self.columns).min(text.len()) + self.trailing + 1);
+        let mut fields = Fields { spans, unescaped: Vec::new() };
+        let starts = self.tokenize(&mut tokenizer, &mut fields, rows)?;
+        let table = Table::new(text, &fields, self.columns, options)?;
+        let arrays = task.schema.fields().iter().zip(&task.columns).map(|(field, &column)| {
+            let keep_empty = can_be_empty(field.data_type()) && !options.csv.quoted_is_null;
+            let values = table.column(column, keep_empty);
+            let array = match self.syntax.delimiter {
+                b';' => convert::parse_doubting_points(values, field.data_type(), &options.text),
+                _ => convert::parse(values, field.data_type(), &options.text),
+            };
+            array.map_err(|bad| {
+                let at = match fields.spans.get(bad.row * self.columns + column) {
+                    Some(span) if span.kind != Kind::Unescaped => span.range().start,
+                    _ => starts.get(bad.row).copied().unwrap_or(0),
+                };
+                Fault { at, column: Some(field.name().clone()), message: bad.message }
+            })
+        });
+        arrays.collect()
+    }
+}
+
+/// Whether `""` is a value of the type. In other types it is NULL.
+fn can_be_empty(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => true,
+        DataType::Binary | DataType::LargeBinary | DataType::BinaryView => true,
+        DataType::Dictionary(_, values) => can_be_empty(values),
+        _ => false,
+    }
+}
+
+/// Tokenized rows.
+#[derive(Clone, Copy)]
+struct Table<'a> {
+    text: &'a str,
+    unescaped: &'a str,
+    spans: &'a [Span],
+    columns: usize,
+    /// The unquoted text of NULL.
+    null: &'a str,
+}
+
+impl<'a> Table<'a> {
+    fn new(text: &'a str, fields: &'a Fields, columns: usize, options: &'a ReadOptions) -> Result<Self, Fault> {
+        let unescaped = simdutf8::basic::from_utf8(&fields.unescaped)
+            .map_err(|_| Fault::new(0, "a quoted value is not valid UTF-8 without its escape characters"))?;
+        Ok(Self { text, unescaped, spans: &fields.spans, columns, null: options.csv.null.as_deref().unwrap_or("") })
+    }
+
+    fn column(self, column: usize, keep_empty: bool) -> impl ExactSizeIterator<Item = Option<&'a str>> {
+        self.spans.chunks_exact(self.columns).map(move |row| {
+            let span = row[column];
+            let source = if span.kind == Kind::Unescaped { self.unescaped } else { self.text };
+            let value = &source[span.range()];
+            let is_null = (span.kind == Kind::Plain && value == self.null) || (value.is_empty() && !keep_empty);
+            (!is_null).then_some(value)
+        })
+    }
+}

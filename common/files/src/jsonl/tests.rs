@@ -1,0 +1,112 @@
+//! Files from their bytes to rows.
+use ancho_core::{
+    error::Result,
+    source::{Format, ReadOptions},
+};
+use arrow::datatypes::{DataType, Field};
+
+use crate::{
+    Values,
+    text::{
+        MAX_COLUMNS,
+        testing::{INFER, inspected, load},
+    },
+};
+
+async fn rows(text: &str, types: &[DataType]) -> Result<String> {
+    load(text.as_bytes(), &ReadOptions::new(Format::Jsonl), &INFER, types).await
+}
+
+fn struct_of(name: &str, data_type: DataType) -> DataType {
+    DataType::Struct(vec![Field::new(name, data_type, true)].into())
+}
+
+#[tokio::test]
+async fn lines_and_arrays_give_the_same_rows() {
+    for text in [
+        "{\"a\":1}\n{\"b\":\"}\\\"\",\"a\":null}\n{}\n",
+        "\u{feff}\r\n { \"a\" : 1 }\r\n  \r\n{\"\\u0062\":\"}\\\"\"}\r\n{}",
+        " [{\"a\":1},\r\n {\n  \"b\": \"}\\\"\"\n },{}\n]\n",
+    ] {
+        assert_eq!(rows(text, &[]).await.unwrap(), "a|b / 1|NULL / NULL|}\" / NULL|NULL", "{text:?}");
+    }
+    for text in ["", "\n", "[]"] {
+        assert_eq!(rows(text, &[]).await.unwrap(), "", "{text:?}");
+    }
+}
+
+#[tokio::test]
+async fn keys_that_differ_in_case_are_one_unless_an_object_has_both() {
+    for (text, expected) in
+        [("{\"amount\":5}\n{\"Amount\":7}", "amount / 5 / 7"), ("{\"a\":1}\n{\"A\":2,\"a\":3}", "a|A / 1|NULL / 3|2")]
+    {
+        assert_eq!(rows(text, &[]).await.unwrap(), expected, "{text}");
+    }
+    let nested = rows("{\"v\":{\"k\":5}}\n{\"V\":{\"K\":7}}", &[struct_of("k", DataType::Int64)]).await;
+    assert_eq!(nested.unwrap(), "v / {k: 5} / {k: 7}");
+}
+
+#[tokio::test]
+async fn types_hold_all_values() {
+    for (first, second, expected) in [
+        ("null", "null", DataType::Null),
+        ("null", "true", DataType::Boolean),
+        ("1", "9007199254740993", DataType::Int64),
+        ("1", "1.5", DataType::Float64),
+        ("1", "12E3", DataType::Float64),
+        ("1", "12345678901234567.89", DataType::Decimal128(38, 2)),
+        ("\"1\"", "\"2\"", DataType::Utf8),
+        ("\"2024-01-01\"", "\"2024-02-29\"", DataType::Date32),
+        ("\"2024-01-01\"", "\"soon\"", DataType::Utf8),
+        ("1", "[1]", DataType::Utf8),
+        ("{}", "{}", DataType::Utf8),
+        ("[]", "[1,null]", DataType::new_list(DataType::Int64, true)),
+        ("{}", "{\"k\":true}", struct_of("k", DataType::Boolean)),
+    ] {
+        let text = format!("{{\"v\":{first}}}\n{{\"v\":{second}}}\n");
+        let inspection = inspected(text.as_bytes(), &ReadOptions::new(Format::Jsonl)).await.unwrap();
+        let found = match &inspection.columns[0].values {
+            Values::Typed { data_type, .. } | Values::Nested { data_type, .. } => data_type.clone(),
+            Values::Text(guess) => guess.data_type().unwrap(),
+        };
+        assert_eq!(found, expected, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn values_are_read_as_given_types() {
+    let list = DataType::new_list(struct_of("k", DataType::Int32), true);
+    for (text, to, expected) in [
+        ("{\"v\":12345678901234567.89}", DataType::Decimal128(20, 2), "v / 12345678901234567.89"),
+        ("{\"v\":1.50}\n{\"v\":{\"k\":[1]}}\n{\"v\":\"x\"}", DataType::Utf8, "v / 1.50 / {\"k\":[1]} / x"),
+        ("{\"v\":[{\"K\":1},{}]}\n{}\n{\"v\":[]}", list, "v / [{k: 1}, {k: NULL}] / NULL / []"),
+        ("{\"\":1}", DataType::Int8, "column_1 / 1"),
+    ] {
+        assert_eq!(rows(text, &[to]).await.unwrap(), expected, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn faults_name_their_line() {
+    let deep = format!("{{\"v\":{}{}}}", "[".repeat(1000), "]".repeat(1000));
+    let keys: Vec<String> = (0..=MAX_COLUMNS).map(|key| format!("\"{key}\":0")).collect();
+    let wide = format!("{{{}}}", keys.join(","));
+    for (text, place, cause) in [
+        ("{}\n\n{\"v\":{\"k\":\"x\"}}", "line 3, column v.k:", "x"),
+        ("{}\n{\"v\":{\"z\":1}}", "line 2, column v:", "key \"z\""),
+        ("{\"v\":7}", "line 1, column v:", "expected a JSON object"),
+        ("{}\n{\"v\":null,\"v\":null}", "line 2:", "twice"),
+        ("{}\n7", "line 2:", "expected a JSON object"),
+        ("{} {}", "line 1:", "invalid JSON"),
+        ("{\n}", "line 1:", "one whole object"),
+        ("[{},\n{\n\"v\":nul}]", "line 3:", "invalid JSON"),
+        ("[{},\n{}", "line 2:", "ends inside"),
+        ("[{}]\n[{}]", "line 2:", "text follows"),
+        (deep.as_str(), "line 1, column v:", "nested deeper"),
+        (wide.as_str(), "line 1:", "limit of 10000"),
+    ] {
+        let error = rows(text, &[struct_of("k", DataType::Int32)]).await.unwrap_err();
+        assert!(error.message.starts_with(&format!("file t at {place}")), "{cause}: {error}");
+        assert!(error.message.contains(cause), "{cause}: {error}");
+    }
+}

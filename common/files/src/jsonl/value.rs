@@ -1,0 +1,139 @@
+//! Takes JSON apart one level at a time. A value stays a slice of the text, so numbers keep their digits.
+use std::{borrow::Cow, collections::HashSet, fmt};
+
+use serde::{
+    Deserialize, Deserializer,
+    de::{Error as _, MapAccess, Visitor},
+};
+use serde_json::value::RawValue;
+
+use crate::text::{Fault, MAX_COLUMNS};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Null,
+    Boolean,
+    Number,
+    String,
+    Array,
+    Object,
+}
+
+/// Of a valid value.
+pub(super) fn kind(value: &str) -> Kind {
+    match value.as_bytes().first() {
+        None | Some(b'n') => Kind::Null,
+        Some(b't' | b'f') => Kind::Boolean,
+        Some(b'"') => Kind::String,
+        Some(b'[') => Kind::Array,
+        Some(b'{') => Kind::Object,
+        Some(_) => Kind::Number,
+    }
+}
+
+/// What is wrong with a value.
+#[derive(Debug)]
+pub(super) struct Invalid<'a> {
+    value: &'a str,
+    /// The keys that lead to it, innermost first.
+    path: Vec<String>,
+    message: String,
+}
+
+impl<'a> Invalid<'a> {
+    pub fn new(value: &'a str, message: impl Into<String>) -> Self {
+        Self { value, path: Vec::new(), message: message.into() }
+    }
+
+    fn syntax(value: &'a str, error: &serde_json::Error) -> Self {
+        // The parser counts lines from the start of the value, not of the file.
+        let position = format!(" at line {} column {}", error.line(), error.column());
+        let cause = error.to_string().replace(&position, "");
+        let skipped: usize = value.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+        let advice = if error.is_eof() { "; each line must hold one whole object" } else { "" };
+        Self::new(&value[skipped..], format!("invalid JSON: {cause}{advice}"))
+    }
+
+    pub fn under(mut self, key: &str) -> Self {
+        self.path.push(key.to_owned());
+        self
+    }
+
+    /// `text` is what the value is a slice of.
+    pub fn locate(mut self, text: &str) -> Fault {
+        self.path.reverse();
+        let at = self.value.as_ptr().addr().checked_sub(text.as_ptr().addr()).filter(|at| *at <= text.len());
+        let column = (!self.path.is_empty()).then(|| self.path.join("."));
+        Fault { at: at.unwrap_or(0), column, message: self.message }
+    }
+}
+
+/// A string that is copied only if it has escapes.
+#[derive(Deserialize)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+pub(super) type Member<'a> = (Cow<'a, str>, &'a str);
+
+struct Members;
+
+impl<'de> Visitor<'de> for Members {
+    type Value = Vec<Member<'de>>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut members = Vec::with_capacity(16);
+        while let Some((key, value)) = map.next_entry::<Text<'de>, &'de RawValue>()? {
+            if members.len() == MAX_COLUMNS {
+                return Err(A::Error::custom(format!("an object has more keys than the limit of {MAX_COLUMNS}")));
+            }
+            members.push((key.0, value.get()));
+        }
+        Ok(members)
+    }
+}
+
+/// The keys and values of an object. It checks the syntax of all that the object contains.
+pub(super) fn members(object: &str) -> Result<Vec<Member<'_>>, Invalid<'_>> {
+    if !object.trim_ascii_start().starts_with('{') {
+        return Err(Invalid::new(object, format!("expected a JSON object, found `{}`", excerpt(object))));
+    }
+    let mut parser = serde_json::Deserializer::from_str(object);
+    let parsed = parser.deserialize_map(Members).and_then(|members| parser.end().map(|()| members));
+    let members = parsed.map_err(|error| Invalid::syntax(object, &error))?;
+    let repeated = if members.len() <= 32 {
+        (1..members.len()).find(|index| members[..*index].iter().any(|(key, _)| *key == members[*index].0))
+    } else {
+        let mut seen = HashSet::with_capacity(members.len());
+        members.iter().position(|(key, _)| !seen.insert(key))
+    };
+    match repeated.map(|index| &members[index]) {
+        Some((key, value)) => Err(Invalid::new(value, format!("the key {key:?} occurs twice in one object"))),
+        None => Ok(members),
+    }
+}
+
+pub(super) fn items(array: &str) -> Result<impl Iterator<Item = &str>, Invalid<'_>> {
+    if kind(array) != Kind::Array {
+        return Err(Invalid::new(array, format!("expected a JSON array, found `{}`", excerpt(array))));
+    }
+    let items: Vec<&RawValue> = serde_json::from_str(array).map_err(|error| Invalid::syntax(array, &error))?;
+    Ok(items.into_iter().map(RawValue::get))
+}
+
+/// The content of a string, or the JSON text of another value.
+pub(super) fn text(value: &str) -> Result<Cow<'_, str>, Invalid<'_>> {
+    match value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        None => Ok(Cow::Borrowed(value)),
+        Some(inside) if !inside.contains('\\') => Ok(Cow::Borrowed(inside)),
+        Some(_) => serde_json::from_str::<String>(value).map(Cow::Owned).map_err(|e| Invalid::syntax(value, &e)),
+    }
+}
+
+fn excerpt(value: &str) -> String {
+    let mut rest = value.trim().chars();
+    let start: String = rest.by_ref().take(40).collect();
+    if rest.next().is_some() { format!("{start}…") } else { start }
+}

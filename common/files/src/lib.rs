@@ -1,0 +1,73 @@
+//! Readers of source files. A scheduler inspects each file for its columns and splits; executors read the splits.
+// Its public paths are those in `ancho-common`.
+#![doc(hidden)]
+
+mod binary;
+mod columns;
+pub mod csv;
+mod format;
+mod hive;
+pub mod jsonl;
+#[doc(hidden)]
+pub mod listing;
+mod merge;
+pub mod parquet;
+#[doc(hidden)]
+pub mod scan;
+mod survey;
+mod text;
+pub mod vortex;
+
+use std::sync::Arc;
+
+use ancho_core::{
+    error::Result,
+    object_stores::SourceFile,
+    source::{Format, ReadOptions},
+};
+use arrow::array::RecordBatch;
+use futures::stream::BoxStream;
+
+pub use self::{
+    columns::Columns,
+    format::{Column, Inspect, Inspection, ReadTask, Split, Values},
+};
+#[doc(hidden)]
+pub use self::{
+    merge::first_changed,
+    survey::{Survey, survey},
+};
+
+/// The columns and splits of a file.
+///
+/// # Errors
+/// The file cannot be read in this format; the message names it.
+pub async fn inspect(file: &SourceFile, options: &ReadOptions, wanted: &Inspect) -> Result<Inspection> {
+    match options.format {
+        Format::Parquet => parquet::inspect(file, options, wanted).await,
+        Format::Csv => csv::inspect(file, options, wanted).await,
+        Format::Jsonl => jsonl::inspect(file, options, wanted).await,
+        Format::Vortex => vortex::inspect(file, options, wanted).await,
+    }
+}
+
+/// The rows of a split, in the task's types. An error names the file, the column and the line or row.
+#[must_use]
+pub fn read(file: SourceFile, options: Arc<ReadOptions>, task: ReadTask) -> BoxStream<'static, Result<RecordBatch>> {
+    match options.format {
+        Format::Parquet => parquet::read(file, options, task),
+        Format::Csv => csv::read(file, options, task),
+        Format::Jsonl => jsonl::read(file, options, task),
+        Format::Vortex => vortex::read(file, options, task),
+    }
+}
+
+#[doc(hidden)]
+pub fn is_text(options: &ReadOptions) -> bool {
+    matches!(options.format, Format::Csv | Format::Jsonl)
+}
+
+#[doc(hidden)]
+pub fn lacks_header(options: &ReadOptions) -> bool {
+    options.format == Format::Csv && !options.csv.has_header
+}

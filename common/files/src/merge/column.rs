@@ -1,0 +1,203 @@
+//! What all files together say about the type of one column.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_core::{
+    convert::{Guess, TextRules, common_type, without_null_types},
+    error::{Error, Result},
+};
+use arrow::datatypes::{DataType, Field, FieldRef};
+
+use crate::Values;
+
+/// A column of the source.
+#[derive(Debug, Default)]
+pub(super) struct Merged {
+    pub(super) name: String,
+    /// A file stores it; otherwise it comes from directories alone.
+    pub(super) in_files: bool,
+    /// How many files say that it has no NULL.
+    pub(super) required_in: usize,
+    /// Its type in the first file where `unsupported_type_action` applies to it.
+    pub(super) unsupported: Option<DataType>,
+    /// The common type of the files that have types, and the file that made it so.
+    typed: Option<(DataType, String)>,
+    /// The text values, and the file that last changed the type that they suggest.
+    text: Option<(Guess, String)>,
+    /// The numbers in the lists and structs of text files, by their path of struct fields in lower case.
+    nested: HashMap<Vec<String>, Guess>,
+    /// Raised only if the type is not declared.
+    conflict: Option<Error>,
+}
+
+impl Merged {
+    pub(super) fn named(name: &str) -> Self {
+        Self { name: name.to_owned(), ..Self::default() }
+    }
+
+    /// Takes the column of a file into account.
+    pub(super) fn add(&mut self, file: &str, values: &Values) {
+        self.in_files = true;
+        match values {
+            Values::Text(guess) => self.add_text(file, guess),
+            Values::Typed { data_type, nullable, unsupported, .. } => {
+                if self.unsupported.is_none() {
+                    self.unsupported.clone_from(unsupported);
+                }
+                self.required_in += usize::from(!nullable);
+                self.add_typed(file, data_type);
+            }
+            Values::Nested { data_type, leaves } => {
+                self.add_typed(file, data_type);
+                for (path, values) in leaves {
+                    if let Values::Text(guess) = values {
+                        let path = path.iter().map(|key| key.to_lowercase()).collect();
+                        self.nested.entry(path).or_default().merge(guess);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Takes the value of a Hive directory into account.
+    pub(super) fn add_directory(&mut self, file: &str, value: &str) {
+        self.add_text(file, &directory_guess(value));
+    }
+
+    fn add_text(&mut self, file: &str, more: &Guess) {
+        let (guess, decided_by) = self.text.get_or_insert_default();
+        let before = guess.data_type().ok();
+        guess.merge(more);
+        if guess.data_type().ok() != before {
+            file.clone_into(decided_by);
+        }
+    }
+
+    fn add_typed(&mut self, file: &str, data_type: &DataType) {
+        let common = match &self.typed {
+            None => data_type.clone(),
+            Some((known, _)) if known == data_type => return,
+            Some((known, first)) => match common_type(known, data_type) {
+                Some(common) if common == *known => return,
+                Some(common) => common,
+                None => {
+                    let conflict = self.mismatch((known, first.as_str()), (data_type, file));
+                    self.conflict.get_or_insert(conflict);
+                    return;
+                }
+            },
+        };
+        self.typed = Some((common, file.to_owned()));
+    }
+
+    fn mismatch(&self, (a, in_a): (&DataType, &str), (b, in_b): (&DataType, &str)) -> Error {
+        Error::invalid(format!(
+            "column `{}` is {a} in file {in_a} and {b} in file {in_b}, and no type holds both; declare the column's \
+             type, or load the files separately",
+            self.name
+        ))
+    }
+
+    /// The type that holds all values: that of the stored column, if it does.
+    pub(super) fn data_type(&self, stored: Option<&DataType>) -> Result<DataType> {
+        if let Some(conflict) = &self.conflict {
+            return Err(conflict.clone());
+        }
+        let typed = self.typed.as_ref().filter(|(data_type, _)| !data_type.is_null());
+        if let Some(stored) = stored
+            && typed.is_none_or(|(found, _)| holds(stored, found))
+            && self.text.as_ref().is_none_or(|(guess, _)| holds_text(stored, guess))
+            && self.widened(stored, &[]) == *stored
+        {
+            return Ok(stored.clone());
+        }
+        let found = match (typed, &self.text) {
+            (None, None) => DataType::Null,
+            (Some((typed, _)), None) => typed.clone(),
+            (Some((typed, _)), Some((guess, _))) if guess.fits(typed) => typed.clone(),
+            (None, Some((guess, file))) => self.guessed(guess, file)?,
+            (Some((typed, first)), Some((guess, file))) => {
+                let guessed = self.guessed(guess, file)?;
+                common_type(typed, &guessed)
+                    .ok_or_else(|| self.mismatch((typed, first.as_str()), (&guessed, file.as_str())))?
+            }
+        };
+        Ok(without_null_types(&self.widened(&found, &[])))
+    }
+
+    /// The type with another in place of each nested `DOUBLE` that would round a number.
+    fn widened(&self, data_type: &DataType, path: &[String]) -> DataType {
+        let inner = |field: &FieldRef, path: &[String]| {
+            Arc::new(field.as_ref().clone().with_data_type(self.widened(field.data_type(), path)))
+        };
+        match (data_type, self.nested.get(path)) {
+            (DataType::List(item), _) => DataType::List(inner(item, path)),
+            (DataType::Struct(fields), _) => {
+                let fields = fields.iter().map(|field| {
+                    let mut below = path.to_vec();
+                    below.push(field.name().to_lowercase());
+                    inner(field, &below)
+                });
+                DataType::Struct(fields.collect())
+            }
+            (DataType::Float64, Some(guess)) if !guess.fits(data_type) => guess.data_type().unwrap_or(DataType::Utf8),
+            _ => data_type.clone(),
+        }
+    }
+
+    fn guessed(&self, guess: &Guess, file: &str) -> Result<DataType> {
+        match guess.data_type() {
+            Ok(data_type) => Ok(data_type),
+            // No option describes the names of directories, so they stay strings.
+            Err(_) if !self.in_files => Ok(without_null_types(&DataType::Null)),
+            Err(why) => Err(Error::invalid(format!("file {file}, column `{}`: {why}", self.name))),
+        }
+    }
+}
+
+/// What the value of a Hive directory says about its column.
+pub(super) fn directory_guess(value: &str) -> Guess {
+    let mut guess = Guess::default();
+    // As numbers, `1.10` and `1.1` would be one value.
+    let is_padded = value.contains('.') && value.ends_with('0') && value.parse::<f64>().is_ok();
+    guess.observe(if is_padded { "a string" } else { value }, &TextRules::default());
+    guess
+}
+
+/// Whether a stored column can go on taking these text values. Release 0.1.0 chose the two types below for them.
+fn holds_text(stored: &DataType, guess: &Guess) -> bool {
+    guess.fits(stored)
+        || match stored {
+            // All have an offset, and are stored in UTC.
+            DataType::Timestamp(unit, None) => guess.fits(&DataType::Timestamp(*unit, Some("UTC".into()))),
+            // At most 15 digits before the point, so only the fraction is rounded.
+            DataType::Float64 => guess.fits(&DataType::Decimal256(76, 61)),
+            _ => false,
+        }
+}
+
+/// Whether a stored column can go on taking values of the type that was found. A value that it cannot take after all
+/// fails the load.
+fn holds(stored: &DataType, found: &DataType) -> bool {
+    use DataType::{Binary, BinaryView, Dictionary, FixedSizeBinary, LargeBinary, List, Struct, Timestamp};
+    use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
+    let inner = |stored: &Field, found: &Field| {
+        (stored.is_nullable() || !found.is_nullable()) && holds(stored.data_type(), found.data_type())
+    };
+    let equivalent = match (stored, found) {
+        (Dictionary(_, values), _) => holds(values, found),
+        (_, Dictionary(_, values)) => holds(stored, values),
+        (List(stored), List(found)) => inner(stored, found),
+        (Struct(stored), Struct(found)) => {
+            stored.len() == found.len()
+                && stored.iter().zip(found.iter()).all(|(s, f)| s.name() == f.name() && inner(s, f))
+        }
+        // Release 0.1.0 stored INT96 as nanoseconds and UUIDs as bytes.
+        (Timestamp(Nanosecond, stored), Timestamp(Microsecond, found)) => stored.is_some() == found.is_some(),
+        (Binary | LargeBinary | BinaryView, _) => {
+            found.is_string() || matches!(found, Binary | LargeBinary | BinaryView | FixedSizeBinary(_))
+        }
+        (FixedSizeBinary(16), _) => found.is_string(),
+        _ => stored.is_string() && found.is_string(),
+    };
+    equivalent || stored == found || common_type(stored, found).as_ref() == Some(stored)
+}

@@ -1,0 +1,136 @@
+//! Inspects listed files and merges their columns into one schema.
+use std::{collections::HashMap, sync::Arc};
+
+use ancho_core::{
+    error::{Error, Result, panic_text},
+    object_stores::SourceFile,
+    source::{Format, ReadOptions},
+};
+use arrow::datatypes::{DataType, SchemaRef};
+use datafusion::common::runtime::SpawnedTask;
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::{ObjectMeta, ObjectStore};
+
+use crate::{
+    Columns, Inspect, Inspection,
+    hive::{self, Directory},
+    is_text, lacks_header,
+    merge::{Merger, Placement, check_digits},
+    scan::{ColumnMapping, FileOrigin, FileVersion, ScanFile},
+};
+
+/// Files of which only the footer is read, inspected at the same time.
+const FOOTERS_AT_ONCE: usize = 16;
+
+/// The same for text files, which are read whole and need buffers.
+const TEXTS_AT_ONCE: usize = 4;
+
+/// Inspected files with one schema.
+pub struct Survey {
+    pub schema: SchemaRef,
+    /// For each field of `schema`, its index in the mappings and in the files' constants.
+    pub order: Vec<usize>,
+    pub mappings: Vec<ColumnMapping>,
+    pub files: Vec<ScanFile>,
+    /// The files' own types of the columns to which `unsupported_type_action` applies.
+    pub unsupported: HashMap<String, DataType>,
+    /// An error if a column that must keep its values would not.
+    pub exact: Result<()>,
+}
+
+/// A listed file and what is to be found out about it.
+struct Listed {
+    file: SourceFile,
+    directories: Vec<Directory>,
+    wanted: Inspect,
+}
+
+/// Fails if a file cannot be read or does not fit `columns`.
+pub async fn survey(
+    origin: &FileOrigin,
+    store: &Arc<dyn ObjectStore>,
+    found: Vec<ObjectMeta>,
+    one_location: bool,
+    columns: Columns,
+) -> Result<Survey> {
+    let from = &origin.from;
+    let options = Arc::new(origin.options.clone());
+
+    let inferred = matches!(columns, Columns::Inferred { .. });
+    let must_share = inferred && options.format == Format::Csv;
+    let mut merger = Merger::new(columns, lacks_header(&options));
+    let mut listed = Vec::new();
+    for meta in found {
+        // A text file without a byte has no rows and no columns; in a binary format it is corrupt.
+        if meta.size == 0 && is_text(&options) {
+            continue;
+        }
+        let path = meta.location.to_string();
+        let named_alone = one_location && path == from.path().trim_start_matches('/');
+        let has_directories = options.hive_partitioning && !(named_alone && inferred);
+        let directories = if has_directories { hive::directories(&path) } else { Vec::new() };
+        // Without a header, a file that is named alone is first expected to have all columns.
+        let wanted = merger.inspect(if named_alone { &[] } else { directories.as_slice() });
+        let file = SourceFile::new(Arc::clone(store), meta, origin.name_of(&path));
+        listed.push(Listed { file, wanted, directories });
+    }
+
+    let at_once = if is_text(&options) { TEXTS_AT_ONCE } else { FOOTERS_AT_ONCE };
+    let mut inspected = inspect_all(listed, Arc::clone(&options), at_once);
+    let mut mappings: HashMap<ColumnMapping, usize> = HashMap::new();
+    let (mut files, mut any_column) = (Vec::new(), false);
+    while let Some((Listed { file, directories, .. }, inspection)) = inspected.try_next().await? {
+        let columns = &inspection.columns;
+        if columns.is_empty() && inspection.splits.is_empty() {
+            continue;
+        }
+        if must_share && any_column && !columns.is_empty() && !merger.knows_any(columns) {
+            return Err(Error::invalid(format!(
+                "file {} shares no column with the files before it, so its first line may be a row; add a header, \
+                 set csv_has_header to false if no file has one, or load the files separately",
+                file.name()
+            )));
+        }
+        any_column |= !columns.is_empty();
+        let Placement { mapping, constants } = merger.add(file.name(), columns, &directories)?;
+        for (index, field) in merger.exact_in(&mapping) {
+            check_digits(&file, &options, &inspection, index, &field).await?;
+        }
+        let Inspection { splits, layout, .. } = inspection;
+        let next = mappings.len();
+        let mapping = *mappings.entry(mapping).or_insert(next);
+        let file = FileVersion::from(file.meta());
+        files.push(ScanFile { file, layout, mapping, constants, splits, in_order: false });
+    }
+    if !any_column {
+        return Err(Error::invalid(format!("{from} holds empty files only, which do not tell the columns")));
+    }
+
+    let (schema, order) = merger.finish(&from.to_string())?;
+    let mut mappings: Vec<(ColumnMapping, usize)> = mappings.into_iter().collect();
+    mappings.sort_by_key(|(_, number)| *number);
+    let mappings = mappings.into_iter().map(|(mapping, _)| mapping).collect();
+    let unsupported = merger.unsupported(&schema, &order);
+    Ok(Survey { schema, order, mappings, files, unsupported, exact: merger.check_exact() })
+}
+
+/// Inspects files in parallel, and returns them in order.
+fn inspect_all(
+    listed: Vec<Listed>,
+    options: Arc<ReadOptions>,
+    at_once: usize,
+) -> stream::BoxStream<'static, Result<(Listed, Inspection)>> {
+    stream::iter(listed).map(move |listed| inspect(listed, Arc::clone(&options))).buffered(at_once).boxed()
+}
+
+async fn inspect(listed: Listed, options: Arc<ReadOptions>) -> Result<(Listed, Inspection)> {
+    let (file, wanted) = (listed.file.clone(), listed.wanted.clone());
+    match SpawnedTask::spawn(async move { crate::inspect(&file, &options, &wanted).await }).await {
+        Ok(inspection) => Ok((listed, inspection?)),
+        // A corrupt file may make a library panic.
+        Err(stopped) => Err(match stopped.try_into_panic() {
+            Ok(panic) => Error::invalid(format!("file {} cannot be read: {}", listed.file.name(), panic_text(&*panic))),
+            Err(_) => Error::unavailable("the scheduler is stopping"),
+        }),
+    }
+}

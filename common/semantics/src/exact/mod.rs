@@ -1,0 +1,62 @@
+//! Arithmetic that is exact or fails.
+//!
+//! The engine's own operators and `sum` compute with integers that wrap around: a total that does not fit comes out as
+//! some other number. Here it is an error of kind [`OutOfRange`](ancho_core::error::ErrorKind::OutOfRange).
+//!
+//! * [`sum`] adds in 128 bits and checks the final total only, so that its outcome does not depend on how rows are
+//!   spread over tasks.
+//! * [`rule`] puts the functions of [`operators`] in place of `+`, `-`, `*` and negation of integers, once types are
+//!   known. Functions travel to executors by name; a flag on the engine's operator would be lost on the way.
+//! * `decimals` rounds quotients of decimals and checks results against their precision; `average` does so for `avg`.
+//! * `kernels` skips the check per row where a batch cannot overflow. [`decimal_kernels`] puts it into physical plans, as
+//!   calls of `decimal_functions`.
+//! * `group_totals` has the inner loops of `sum` and `avg`; `date_kernels` computes dates and years without a calendar.
+//! * `narrow_decimals` computes with `Decimal32` and `Decimal64` in 128 bits.
+//! * [`case`] computes the branches of a CASE for their own rows only.
+//! * [`named_cast`] is a cast that shows in names.
+//! * [`only_value`] is the value of a subquery that may have one row, and an error if it has more.
+//! * [`not_in`] minds the NULLs of `NOT IN` under `OR`.
+//! * [`interval_length`] is what intervals are compared by.
+//! * `sign` is exact for exact numbers.
+//! * [`floats`] makes a decimal a double where it meets one.
+//! * [`year_bounds`] keeps comparisons of years right beyond a type's range.
+//! * [`literals`] decides which numbers of a statement are decimals.
+#[doc(hidden)]
+pub mod average;
+pub mod case;
+mod checked_total;
+mod date_kernels;
+pub(crate) mod decimal_functions;
+pub mod decimal_kernels;
+pub(crate) mod decimals;
+pub mod floats;
+mod group_totals;
+pub mod interval_length;
+#[cfg(test)]
+mod kernel_tests;
+mod kernels;
+pub mod literals;
+pub mod named_cast;
+pub(crate) mod narrow_decimals;
+pub mod not_in;
+pub mod only_value;
+pub(crate) mod operands;
+pub mod operators;
+mod quotient;
+pub mod rule;
+pub(crate) mod sign;
+pub mod sum;
+pub mod year_bounds;
+
+use datafusion::{error::Result, logical_expr::LogicalPlan};
+
+/// The plan with the types that the analyzer will give to mixed numbers, for the steps before it that rely on types:
+/// rewriting subqueries, and fitting rows to a table.
+///
+/// # Errors
+/// The plan is not well typed.
+pub fn unify_numbers(plan: LogicalPlan) -> Result<LogicalPlan> {
+    operands::convert(plan, |own, all, usage| {
+        floats::target(own, all, usage).or_else(|| narrow_decimals::target(own, all, usage))
+    })
+}

@@ -1,0 +1,16 @@
+//! What SQL means in Ancho: functions, exact arithmetic, the dialect, and workarounds for the query libraries.
+//!
+//! Each module uses only those after it: [`functions`], [`exact`], [`dialect`], [`workarounds`].
+// Its public paths are those in `ancho-common`.
+#![doc(hidden)]
+
+pub mod assertion;
+mod compat;
+#[doc(hidden)]
+pub mod dialect;
+pub mod exact;
+pub mod figures;
+pub mod functions;
+#[doc(hidden)]
+pub mod sealed;
+pub mod workarounds;
