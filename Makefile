@@ -2,6 +2,7 @@
 #
 #   make demo     build, then show a cluster that answers the 22 queries of TPC-H   (DEMO_ARGS="--executors 4")
 #                 It and `make build` leave out the database, Kafka and lake connectors (CONNECTORS=all, or postgres,delta)
+#                 and `ancho bench`                                                (BENCH=yes)
 #   make test     all tests, of the long series a sample                            (TEST_ARGS="snapshots::")
 #   make test-crate    the tests of one crate, without building the binary          (CRATE=ancho-sql)
 #   make test-full     the same with the long series in full, and an upgrade from the last release
@@ -20,7 +21,9 @@
 #   make bench-short      look-ups and small writes, against DuckDB and PostgreSQL  (SCALE=1 EXECUTORS=2 SHORT_ARGS="--only inserts")
 #   make bench-storage    writes and size against DuckDB, and each storage feature  (SCALE=1 EXECUTORS=2 STORAGE_ARGS="--only peers")
 #   make docs     rewrite the generated parts of the manual
+#   make api      rewrite the list of public Rust names, and the test of the released ones
 #   make check    what a change must pass: format and lints of Rust and Python
+#   make deny     check third-party crates against deny.toml                        (DENY="licenses bans sources")
 #   make fmt      format the code
 #   make lint     lints only
 #
@@ -36,7 +39,10 @@ ANCHO = $(CARGO_TARGET_DIR)/$(PROFILE)/ancho
 
 # Of postgres, mysql, kafka, delta and iceberg, `make build` has `all`, `none` or a list. Tests and releases have all.
 CONNECTORS ?= $(if $(filter quick,$(PROFILE)),none,all)
-FEATURES = $(if $(filter all,$(CONNECTORS)),,--no-default-features $(addprefix --features=,$(filter-out none,$(CONNECTORS))))
+BENCH ?= $(if $(filter quick,$(PROFILE)),no,yes)
+CHOSEN = $(filter-out none,$(CONNECTORS)) $(if $(filter yes,$(BENCH)),bench)
+# `CONNECTORS=all` is the default build, which has `bench` too.
+FEATURES = $(if $(filter all,$(CONNECTORS)),,--no-default-features $(addprefix --features=,$(CHOSEN)))
 
 # The tests are compiled by clippy, where it is installed, so that the lints need no build of their own (.ci/clippy).
 ifeq ($(TEST_PROFILE),gate)
@@ -112,6 +118,14 @@ docs: build-tests
 	ANCHO_UPDATE_DOCS=1 .ci/test --cargo-profile $(TEST_PROFILE) --test-threads 1 reference_pages::
 	cd integration/python && python3 -B -m manual flags --binary "$(abspath $(CARGO_TARGET_DIR)/$(TEST_PROFILE)/ancho)"
 
+# Rewrites integration/tests/released_api/generated/. It reads the releases from git, the oldest first.
+API_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/rust-api
+.PHONY: api
+api: setup
+	@test -x "$(API_VENV)/bin/pip" || python3 -m venv "$(API_VENV)"
+	@"$(API_VENV)/bin/pip" install --quiet --disable-pip-version-check -r integration/python/rust_api/requirements.txt
+	cd integration/python && "$(API_VENV)/bin/python" -B -m rust_api update e145004 5bc81ce6
+
 # Rewrites the expected rows of the SQL corpus from DuckDB and PostgreSQL; see integration/sql/README.md.
 CORPUS_VENV = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ancho/python-corpus
 .PHONY: corpus
@@ -184,5 +198,10 @@ lint-python: setup
 
 lint-rust: setup
 	.ci/clippy --profile $(TEST_PROFILE)
+
+.PHONY: deny
+deny:
+	@command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: run  cargo install --locked cargo-deny" >&2; exit 1; }
+	cargo-deny --locked check $(DENY)
 
 include deploy/package.mk

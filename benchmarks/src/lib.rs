@@ -17,23 +17,40 @@
 //! * [`postgres`]: a PostgreSQL server of one's own, also used by the end-to-end tests;
 //! * [`s3`]: an S3 server of one's own, also used by the end-to-end tests;
 //! * [`python`]: the virtual environment with the pinned Python peers.
+//!
+//! Without the feature `bench`, only what `ancho demo` needs is built.
 
+#[cfg(feature = "bench")]
 pub mod clients;
 pub mod compare;
 pub mod dataset;
+#[cfg(feature = "bench")]
 pub mod events;
+#[cfg(feature = "bench")]
 pub mod findings;
+#[cfg(feature = "bench")]
 mod generator;
+#[cfg(feature = "bench")]
 pub mod load;
+#[cfg(feature = "bench")]
 mod measure;
+#[cfg(feature = "bench")]
 mod peer;
+#[cfg(feature = "bench")]
 pub mod postgres;
+#[cfg(feature = "bench")]
 pub mod python;
+#[cfg(feature = "bench")]
 pub mod refresh;
 pub mod runner;
+#[cfg(feature = "bench")]
 pub mod s3;
+#[cfg(feature = "bench")]
 pub mod scale_out;
+#[cfg(feature = "bench")]
 pub mod short;
+#[cfg(feature = "bench")]
 pub mod storage;
+#[cfg(feature = "bench")]
 pub mod tpcds;
 pub mod tpch;

@@ -3,7 +3,9 @@
 use super::engine::{ConcurrentRun, SqlEngine, run_in_tasks};
 use anyhow::{Context, bail};
 use arrow::record_batch::RecordBatch;
-use arrow_flight::sql::{EndTransaction, client::FlightSqlServiceClient};
+#[cfg(feature = "bench")]
+use arrow_flight::sql::EndTransaction;
+use arrow_flight::sql::client::FlightSqlServiceClient;
 use arrow_flight::{FlightEndpoint, FlightInfo};
 use async_trait::async_trait;
 use futures::TryStreamExt;
@@ -49,12 +51,14 @@ impl FlightSqlEngine {
     }
 
     /// Runs an admin action, and discards its reply.
+    #[cfg(feature = "bench")]
     pub(crate) async fn action(&mut self, name: &str, body: String) -> anyhow::Result<()> {
         let replies = self.client.do_action(arrow_flight::Action::new(name, body)).await?;
         replies.try_collect::<Vec<_>>().await.with_context(|| name.to_owned()).map(drop)
     }
 
     /// Begins a transaction.
+    #[cfg(feature = "bench")]
     pub(crate) async fn begin(&mut self) -> anyhow::Result<Transaction<'_>> {
         let id = self.client.begin_transaction().await.context("begin a transaction")?.to_vec();
         Ok(Transaction { engine: self, id })
@@ -87,11 +91,13 @@ impl FlightSqlEngine {
 }
 
 /// An open transaction of a connection.
+#[cfg(feature = "bench")]
 pub(crate) struct Transaction<'a> {
     engine: &'a mut FlightSqlEngine,
     id: Vec<u8>,
 }
 
+#[cfg(feature = "bench")]
 impl Transaction<'_> {
     pub(crate) async fn query(&mut self, sql: &str) -> anyhow::Result<Vec<RecordBatch>> {
         let info = self.engine.client.execute(sql.to_owned(), Some(self.id.clone().into())).await?;

@@ -2,6 +2,7 @@
 mod admission;
 pub mod apply;
 mod auth_args;
+#[cfg(feature = "bench")]
 pub mod bench;
 pub mod cluster;
 pub mod completions;
@@ -67,8 +68,16 @@ pub enum Command {
     #[command(subcommand)]
     Tls(tls::TlsCommand),
     /// Measure a cluster
+    #[cfg(feature = "bench")]
     #[command(subcommand)]
     Bench(bench::BenchCommand),
+    /// Measure a cluster (not in this build)
+    #[cfg(not(feature = "bench"))]
+    #[command(disable_help_flag = true)]
+    Bench {
+        #[arg(allow_hyphen_values = true, trailing_var_arg = true, hide = true)]
+        arguments: Vec<String>,
+    },
     /// Print the completion script for a shell
     Completions(completions::Args),
 }
@@ -107,7 +116,13 @@ impl Command {
             Self::Snapshot(command) => snapshot::run(command).await,
             Self::Tls(command) => tls::run(command),
             Self::Completions(args) => completions::run(&args),
+            #[cfg(feature = "bench")]
             Self::Bench(command) => bench::run(command).await,
+            #[cfg(not(feature = "bench"))]
+            Self::Bench { .. } => anyhow::bail!(
+                "this binary was built without the Cargo feature `bench`; use that of `make release`, or \
+                 `make build BENCH=yes` for a debug build"
+            ),
         }
     }
 }

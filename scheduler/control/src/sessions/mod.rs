@@ -33,6 +33,7 @@ pub mod loads;
 pub mod moving;
 mod recovery;
 mod relevance;
+#[cfg(feature = "bench")]
 pub mod scale;
 mod session;
 #[doc(hidden)]
@@ -44,7 +45,7 @@ mod tests;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_core::ids::RequestId;
+use ancho_core::{duty::Supervisor, ids::RequestId};
 use ancho_proto::v1::SessionUp;
 use async_trait::async_trait;
 use futures::{Stream, StreamExt};
@@ -144,20 +145,24 @@ impl SessionManager {
 
     /// Works off the background duties until the manager's token is cancelled.
     pub async fn run(&self) {
+        let stop = self.inner.stop.child_token();
+        let _guard = stop.clone().drop_guard();
+        self.start(&self.inner.raft.duties().scope(stop.clone()));
+        stop.cancelled().await;
+    }
+
+    /// Starts the duties of the control plane.
+    #[doc(hidden)]
+    pub fn start(&self, duties: &Supervisor) {
         let inner = &self.inner;
-        let duties = async {
-            tokio::join!(
-                recovery::begin_timelines(inner),
-                inner.raft.keep_catalog(),
-                background::wake_sessions(inner),
-                background::mark_down(inner),
-                background::place(inner),
-                background::move_partitions(inner),
-                background::give_up_loads(inner),
-                background::check_invariants(inner),
-            )
-        };
-        let _ = inner.stop.run_until_cancelled(duties).await;
+        duties.always("session_updates", inner, background::wake_sessions);
+        duties.always("invariants", inner, background::check_invariants);
+        duties.leading("catalog", &inner.raft, RaftNode::keep_catalog);
+        duties.in_term("timeline", inner, recovery::begin_timeline);
+        duties.in_term("executor_leases", inner, background::mark_down);
+        duties.in_term("placement", inner, background::place);
+        duties.in_term("moves", inner, background::move_partitions);
+        duties.in_term("abandoned_loads", inner, background::give_up_loads);
     }
 
     /// Serves one session of messages from anywhere; [`SessionHandler::session`] is this for messages from the network.
@@ -179,9 +184,7 @@ impl Inner {
 
     /// The term in which this scheduler leads now, if it does.
     fn term_led(&self) -> Option<u64> {
-        let receiver = self.raft.leadership();
-        let leadership = receiver.borrow();
-        leadership.is_leader.then_some(leadership.term)
+        self.raft.leadership().borrow().term_led()
     }
 
     /// Writes what this scheduler decides as the leader of a term. A later leader must not carry it out: by then it may be wrong.
@@ -194,12 +197,12 @@ impl Inner {
     }
 }
 
-/// Does work that grows with the cluster off the network threads.
+/// Does work that grows with the cluster off the network threads. A panic reaches the caller.
 async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    tokio::task::spawn_blocking(work)
-        .await
-        .inspect_err(|error| tracing::error!(%error, "a duty of the leader failed"))
-        .ok()
+    match tokio::task::spawn_blocking(work).await {
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        outcome => outcome.ok(),
+    }
 }
 
 /// How often lapsed sessions are looked for: a tenth of a session, so it lapses that much late at most.
