@@ -67,7 +67,13 @@ impl Findings {
     }
 }
 
-fn measure(name: &str, unit: &'static str, ancho: f64, peer: (&'static str, f64), aim: Option<f64>) -> Measure {
+pub(crate) fn measure(
+    name: &str,
+    unit: &'static str,
+    ancho: f64,
+    peer: (&'static str, f64),
+    aim: Option<f64>,
+) -> Measure {
     Measure { name: name.to_owned(), unit, better: Better::Lower, ancho, peer: peer.0, peer_figure: peer.1, aim }
 }
 

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::workload::Observed;
 use crate::{
-    findings::percentile,
+    findings::{measure, percentile},
     load::FileFormat,
     storage::{Better, Measure},
 };
@@ -113,11 +113,6 @@ impl StreamFigures {
         measures.extend(nodes);
         measures
     }
-}
-
-/// One for which less is better.
-fn measure(name: &str, unit: &'static str, ancho: f64, other: (&'static str, f64), aim: Option<f64>) -> Measure {
-    Measure { name: name.to_owned(), unit, better: Better::Lower, ancho, peer: other.0, peer_figure: other.1, aim }
 }
 
 /// Of at least one sample. Quarters overlap if the samples do not divide by four.

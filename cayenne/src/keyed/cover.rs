@@ -11,10 +11,10 @@ use crate::keyed::reader::{KeyReader, StoredKeys};
 use crate::keys::bloom::BloomFilter;
 use crate::keys::position::Position;
 use crate::keys::times::time_at;
-use crate::partition::Inner;
 use crate::partition::cold::load_section;
 use crate::partition::keyed::{CommitGuard, Keyed};
 use crate::partition::pin::PinnedVersion;
+use crate::partition::{Inner, Partition};
 use crate::state::VisibleFile;
 
 impl Keyed {
@@ -30,6 +30,14 @@ impl Keyed {
             self.with_index(|indexed| indexed.cold.insert(file.id, filter));
         }
         true
+    }
+
+    /// Indexes new files early. A failure is harmless: whoever needs the index covers what it lacks.
+    pub(crate) async fn try_cover(&self, partition: &Partition, guard: &CommitGuard) {
+        let covered = async { self.cover(&partition.pin(None)?, guard).await };
+        if let Err(error) = covered.await {
+            tracing::debug!(%error, "the keys of new files are not indexed yet");
+        }
     }
 
     /// Takes in the files of the pinned version that the index does not know. The caller holds the guard, so that

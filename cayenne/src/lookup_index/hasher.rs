@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ancho_types::value_type;
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
@@ -20,14 +21,6 @@ const SEED: u64 = 0x616e_6368_6f69_7831;
 pub(crate) struct Hasher {
     converter: RowConverter,
     types: Vec<DataType>,
-}
-
-/// The type of a column's values.
-pub(crate) fn value_type(data_type: &DataType) -> &DataType {
-    match data_type {
-        DataType::Dictionary(_, values) => value_type(values),
-        other => other,
-    }
 }
 
 impl Hasher {

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use ancho_types::value_type;
 use arrow::datatypes::{DataType, Schema};
 use arrow::record_batch::RecordBatch;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, InListExpr, Literal};
-
-use super::hasher::value_type;
 
 /// The values of one column that a row may have if it is to satisfy a condition; `None` if the condition says nothing exact.
 /// NULL is not among them: it equals nothing.

@@ -3,6 +3,7 @@
 //!
 //! Coordinates follow the order of the values. Nothing else depends on them: they only choose where a row is put.
 
+use ancho_types::value_type;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float64Type, Schema};
@@ -57,10 +58,7 @@ impl Scale {
     /// The scale of column `index` over rows whose bounds are `summary`. Without bounds the type's own are taken.
     pub(crate) fn new(schema: &Schema, index: usize, summary: &ColumnSummary) -> ArrowResult<Self> {
         let bounds = summary.min.as_ref().zip(summary.max.as_ref());
-        let data_type = match schema.field(index).data_type() {
-            DataType::Dictionary(_, value) => value.as_ref(),
-            other => other,
-        };
+        let data_type = value_type(schema.field(index).data_type());
         Ok(match data_type {
             DataType::Boolean => Scale::Boolean,
             DataType::Float16 | DataType::Float32 | DataType::Float64 => {

@@ -121,15 +121,8 @@ impl Alignment {
         let (gone, guard) = partition
             .blocking("aligning files", move |inner| swap(inner, &manifest, &here, created).map(|gone| (gone, guard)))
             .await?;
-        // Not needed for what was asked: who needs the index takes in what it does not know.
         if let (Some(keyed), Some(guard)) = (keyed, guard) {
-            let covered = match partition.pin(None) {
-                Ok(pin) => keyed.cover(&pin, &guard).await,
-                Err(error) => Err(error),
-            };
-            if let Err(error) = covered {
-                tracing::debug!(%error, "the keys of new files are not indexed yet");
-            }
+            keyed.try_cover(&partition, &guard).await;
         }
         partition.evict_cached(&gone).await;
         Ok(())

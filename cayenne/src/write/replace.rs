@@ -142,14 +142,7 @@ impl Replacement {
         if partition.inner.unique_key().is_none() {
             return Ok(replaced);
         }
-        // Not needed for what was asked: who needs the index takes in what it does not know.
-        let covered = match partition.pin(None) {
-            Ok(pin) => keyed.cover(&pin, &guard).await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = covered {
-            tracing::debug!(%error, "the keys of new files are not indexed yet");
-        }
+        keyed.try_cover(&partition, &guard).await;
         Ok(replaced)
     }
 }

@@ -1,12 +1,10 @@
 //! `ancho apply`: brings the datasets of a cluster spec into the cluster.
 use std::{
-    fs,
-    io::{self, Read, Write},
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 
 use ancho_common::{error::Error, spec::ClusterSpec};
-use anyhow::Context;
 
 pub use crate::apply::{ApplyReply, Change, send};
 use crate::{
@@ -30,7 +28,7 @@ pub struct Args {
 /// # Errors
 /// The spec is wrong (all problems are listed), the cluster cannot do it, or a dataset failed.
 pub async fn run(args: Args) -> anyhow::Result<()> {
-    let text = read(&args.file)?;
+    let text = super::sql::read(&args.file)?;
     let names: Vec<String> = check(&text, &args.file)?.datasets.into_iter().map(|dataset| dataset.name).collect();
     let mut connection = args.target.connect().await?;
     let reply = progress::of_datasets(connection.clone(), &names, send(&mut connection, &text)).await?;
@@ -61,15 +59,6 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         eprintln!("error: {}", one_line(&failure.into()));
     }
     Err(Reported.into())
-}
-
-fn read(file: &Path) -> anyhow::Result<String> {
-    if file == Path::new("-") {
-        let mut text = String::new();
-        io::stdin().read_to_string(&mut text).context("read standard input")?;
-        return Ok(text);
-    }
-    fs::read_to_string(file).with_context(|| format!("read {}", file.display()))
 }
 
 fn check(text: &str, file: &Path) -> anyhow::Result<ClusterSpec> {

@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::file::ClusterFile;
+use super::{file::ClusterFile, membership::first_status};
 
 const WAIT_LIMIT: Duration = Duration::from_secs(10);
 /// A cluster that does not answer must still stop soon.
@@ -27,10 +27,7 @@ pub(crate) async fn wait_for_journals(dir: &Path) -> Vec<String> {
 }
 
 async fn lagging(cluster: &ClusterFile) -> Option<Vec<String>> {
-    let scheduler = cluster.schedulers.iter().find(|scheduler| scheduler.process.is_alive())?;
-    let mut connection = cluster.connect(&cluster.flight_url(scheduler)).await.ok()?;
-    let reply = connection.act("ancho.cluster_status", Vec::new()).await.ok()?;
-    let status: Value = serde_json::from_slice(&reply).ok()?;
+    let status: Value = first_status(cluster, |_| true).await?;
     let lags = |table: &&Value| table["protection"]["journal"] == "async" && table["protection"]["restores"] != "all";
     let tables = status["tables"].as_array()?.iter().filter(lags);
     Some(tables.filter_map(|table| table["name"].as_str().map(str::to_owned)).collect())

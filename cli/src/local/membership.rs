@@ -1,7 +1,7 @@
 //! Which nodes of `cluster.json` the cluster does not admit: removed ones, and executors that wait for a restore.
 use std::{fmt, fs, path::Path};
 
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::file::{ClusterFile, ExecutorEntry};
@@ -65,15 +65,17 @@ impl Joined {
     }
 }
 
-/// The first status that a majority confirms.
-async fn confirmed_status(cluster: &ClusterFile) -> Option<Confirmed> {
+/// The first status of a running scheduler that is accepted, read as `T`.
+pub(super) async fn first_status<T: DeserializeOwned>(
+    cluster: &ClusterFile,
+    accept: fn(&ClusterStatus) -> bool,
+) -> Option<T> {
     for scheduler in cluster.schedulers.iter().filter(|s| s.process.is_alive()) {
         if let Ok(mut connection) = cluster.connect(&cluster.flight_url(scheduler)).await
             && let Ok(reply) = connection.act("ancho.cluster_status", Vec::new()).await
-            && let Ok(confirmed) = serde_json::from_slice::<Confirmed>(&reply)
-            && confirmed.status.has_leader()
+            && serde_json::from_slice::<ClusterStatus>(&reply).is_ok_and(|status| accept(&status))
         {
-            return Some(confirmed);
+            return serde_json::from_slice(&reply).ok();
         }
     }
     None
@@ -81,14 +83,14 @@ async fn confirmed_status(cluster: &ClusterFile) -> Option<Confirmed> {
 
 /// Names of the schedulers that are no longer members; `None` while no majority answers.
 pub(super) async fn removed_schedulers(cluster: &ClusterFile) -> Option<Vec<String>> {
-    let status = confirmed_status(cluster).await?.status;
+    let status: ClusterStatus = first_status(cluster, ClusterStatus::has_leader).await?;
     let removed = cluster.schedulers.iter().filter(|s| status.schedulers.iter().all(|m| m.node_id != s.node_id));
     Some(removed.map(|s| s.name.clone()).collect())
 }
 
 /// Names of the executors that `ancho cluster remove` has retired; `None` while no majority answers.
 pub(super) async fn removed_executors(dir: &Path, cluster: &ClusterFile) -> Option<Vec<String>> {
-    let confirmed = confirmed_status(cluster).await?;
+    let confirmed: Confirmed = first_status(cluster, ClusterStatus::has_leader).await?;
     let is_removed =
         |e: &&ExecutorEntry| Joined::of_stopped(dir, e).is_some_and(|joined| joined.is_removed(&confirmed));
     Some(cluster.executors.iter().filter(is_removed).map(|e| e.name.clone()).collect())

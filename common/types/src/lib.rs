@@ -13,5 +13,7 @@ mod widen;
 pub use roles::{
     MAX_CLUSTER_COLUMNS, MAX_INDEX_COLUMNS, is_cluster_type, is_index_type, is_key_type, is_sort_type, is_time_type,
 };
+#[doc(hidden)]
+pub use roles::{is_text, value_type};
 pub use storable::{Unstorable, try_for_each_field, unstorable};
 pub use widen::{Widening, widening};

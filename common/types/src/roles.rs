@@ -2,6 +2,19 @@
 
 use arrow::datatypes::DataType;
 
+/// The type without its dictionary encoding.
+pub fn value_type(data_type: &DataType) -> &DataType {
+    match data_type {
+        DataType::Dictionary(_, values) => value_type(values),
+        other => other,
+    }
+}
+
+/// Whether the values are strings, in any encoding.
+pub fn is_text(data_type: &DataType) -> bool {
+    value_type(data_type).is_string()
+}
+
 /// Whether values of a type can be a primary key: those whose equality is the same for SQL and for bytes. Floats have two
 /// zeros and many NaN.
 #[must_use]

@@ -15,6 +15,7 @@ use ancho_core::{
     calendar::instants::is_utc,
     error::{Error, Result},
     literals,
+    storable::is_text,
 };
 use arrow::{
     array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray, new_null_array},
@@ -257,13 +258,6 @@ pub(crate) fn fit(given: &ArrayRef, wanted: &DataType) -> Result<ArrayRef, Arrow
         return Ok(fitted);
     }
     Err(ArrowError::CastError(format!("a value of type {} does not fit {wanted} whole", given.data_type())))
-}
-
-fn is_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => is_text(values),
-        other => other.is_string(),
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use ancho_types::sketch::{Sketch, mix};
+use ancho_types::{
+    is_text,
+    sketch::{Sketch, mix},
+};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt64Array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::{cast, take};
@@ -12,13 +15,6 @@ use xxhash_rust::xxh64::xxh64;
 
 /// Sampled strings are cut to this many characters.
 const MAX_CHARACTERS: usize = 128;
-
-fn is_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => is_text(values),
-        other => matches!(other, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
-    }
-}
 
 pub(crate) fn is_supported(data_type: &DataType) -> bool {
     data_type.is_primitive() || *data_type == DataType::Boolean || is_text(data_type)

@@ -1,6 +1,5 @@
 //! `ancho bench load`: `lineitem` from Parquet files and from one CSV file, beside DuckDB.
 use std::{
-    fs,
     io::{self, Write},
     path::{Path, PathBuf},
     time::Instant,
@@ -15,7 +14,7 @@ use ancho_benchmarks::{
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use super::{Cluster, cores, suite::bucket_count, with_cluster_flags, working_dir};
+use super::{Cluster, OutputArgs, cores, suite::bucket_count, with_processes};
 use crate::{
     apply,
     connection::Connection,
@@ -51,12 +50,8 @@ pub struct Args {
     /// Loads of each format; the median time counts
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     repeat: u32,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the generated files (kept) and the clusters (removed); by default in the cache directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -78,7 +73,7 @@ enum Format {
 /// # Errors
 /// A load failed, or two loads hold different rows.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
-    let dir = working_dir(args.data_dir.as_deref())?;
+    let dir = args.output.dir()?;
     let data = tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
     let python = if args.peers.contains(&Peer::Duckdb) {
         Some(tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await.context("prepare Python")??)
@@ -120,18 +115,14 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         report.formats.push(measured);
     }
     writeln!(out, "load: all row counts and checksums are equal")?;
-    if let Some(file) = &args.json {
-        let json = serde_json::to_string_pretty(&report)? + "\n";
-        fs::write(file, json).with_context(|| format!("write {}", file.display()))?;
-    }
-    Ok(())
+    args.output.write(&report)
 }
 
 /// Each load has a new cluster: its peak memory is this load's, and no background work runs beside the peer.
 async fn load_in_ancho(args: &Args, dir: &Path, input: &Input) -> anyhow::Result<(f64, Vec<ProcessMemory>, Checksum)> {
-    let cluster = Cluster { dir, executors: usize::from(args.executors), streams: None, keep: false };
+    let up = Cluster { dir, executors: usize::from(args.executors), streams: None, keep: false }.options();
     let flag = |memory: u64| ["--memory".to_owned(), memory.to_string()];
-    with_cluster_flags(&cluster, &flag(SCHEDULER_MEMORY), &flag(args.memory), async |url: String, _: Vec<PathBuf>| {
+    with_processes(&up, false, &flag(SCHEDULER_MEMORY), &flag(args.memory), async |url: String, _: Vec<PathBuf>| {
         let mut connection = Connection::open(&url).await?;
         let spec = input.spec(args.buckets);
         let start = Instant::now();
@@ -140,7 +131,7 @@ async fn load_in_ancho(args: &Args, dir: &Path, input: &Input) -> anyhow::Result
         if let Some(failure) = reply.failures().next() {
             return Err(anyhow::Error::from(failure));
         }
-        let memory = peak_memory(&cluster.options().data_dir, args.memory)?;
+        let memory = peak_memory(&up.data_dir, args.memory)?;
         let checksum = Checksum::of(&mut FlightSqlEngine::connect("ancho", &url).await?).await?;
         Ok((seconds, memory, checksum))
     })

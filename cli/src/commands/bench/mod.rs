@@ -117,7 +117,7 @@ pub async fn run(command: BenchCommand) -> anyhow::Result<()> {
         BenchCommand::Partitions(args) => Box::pin(partitions::run(args)).await,
         BenchCommand::Control(args) => control::run(args).await,
         BenchCommand::Storage(args) => {
-            let dir = working_dir(args.data_dir.as_deref())?;
+            let dir = args.output.dir()?;
             Box::pin(storage::run(args, &dir)).await
         }
     }
@@ -142,6 +142,34 @@ async fn tpch(args: TpchArgs) -> anyhow::Result<()> {
     let start_peers =
         async |executor_dirs: Vec<PathBuf>| peers::start(&wanted, &data, &dir, &executor_dirs, &options).await;
     args.suite.measure(&dir, &data.dataset(), args.buckets, Workload::Tpch, &options, start_peers).await
+}
+
+/// Where a benchmark writes.
+#[derive(Debug, clap::Args)]
+struct OutputArgs {
+    /// Write the figures as JSON to this file
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Directory for the generated files (kept) and the clusters (removed); by default in the cache directory
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+impl OutputArgs {
+    fn dir(&self) -> anyhow::Result<PathBuf> {
+        working_dir(self.data_dir.as_deref())
+    }
+
+    fn write(&self, figures: &impl serde::Serialize) -> anyhow::Result<()> {
+        let Some(file) = &self.json else { return Ok(()) };
+        write_file(file, &(serde_json::to_string_pretty(figures)? + "\n"))
+    }
+
+    /// Writes the figures, and fails if a section did.
+    fn conclude(&self, findings: &Findings) -> anyhow::Result<()> {
+        self.write(findings)?;
+        findings.conclude()
+    }
 }
 
 fn working_dir(wanted: Option<&Path>) -> anyhow::Result<PathBuf> {
@@ -181,24 +209,14 @@ impl Cluster<'_> {
 
 /// Starts a cluster of processes, measures it by its Flight SQL address and the executors' directories, and stops it
 /// whatever happens.
-async fn with_cluster(
+async fn with_cluster<T>(
     cluster: &Cluster<'_>,
-    measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    with_cluster_flags(cluster, &[], &[], measure).await
-}
-
-/// As [`with_cluster`], with further flags for the processes.
-async fn with_cluster_flags<T>(
-    cluster: &Cluster<'_>,
-    scheduler_flags: &[String],
-    executor_flags: &[String],
     measure: impl AsyncFnOnce(String, Vec<PathBuf>) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    with_processes(&cluster.options(), cluster.keep, scheduler_flags, executor_flags, measure).await
+    with_processes(&cluster.options(), cluster.keep, &[], &[], measure).await
 }
 
-/// As [`with_cluster_flags`], for any options.
+/// As [`with_cluster`], for any options and with further flags for the processes.
 async fn with_processes<T>(
     options: &UpOptions,
     keep: bool,
@@ -236,14 +254,6 @@ fn nodes(cluster_dir: &Path) -> anyhow::Result<Vec<(String, u32)>> {
     let mut nodes = nodes.collect::<Option<Vec<_>>>().context("a node of the cluster has stopped")?;
     nodes.sort_by_key(|(name, _)| name.starts_with("executor"));
     Ok(nodes)
-}
-
-/// Writes the figures to `json`, and fails if a section did.
-fn conclude(findings: &Findings, json: Option<&Path>) -> anyhow::Result<()> {
-    if let Some(file) = json {
-        write_file(file, &(serde_json::to_string_pretty(findings)? + "\n"))?;
-    }
-    findings.conclude()
 }
 
 fn cores() -> usize {

@@ -13,9 +13,9 @@ use ancho_benchmarks::{
 };
 
 use super::{
-    Cluster, cores, nodes,
+    Cluster, OutputArgs, cores, nodes,
     suite::{bucket_count, query_numbers, write_file},
-    with_cluster, working_dir,
+    with_cluster,
 };
 use crate::{
     connection, tpch,
@@ -55,12 +55,8 @@ pub struct Args {
     /// Streams per task of each executor, the same in every cluster
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1024))]
     streams: u32,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the generated files (kept) and the clusters (removed); by default in the cache directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Measures.
@@ -75,7 +71,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         timeout: args.timeout,
         ..SuiteOptions::new(args.scale, cores())
     });
-    let dir = working_dir(args.data_dir.as_deref())?;
+    let dir = args.output.dir()?;
     let data = tpch::generate(&dir.join(format!("tpch-{}", args.scale)), args.scale).await?;
     for executors in args.executors.iter().copied().map(usize::from) {
         eprintln!("measuring a cluster of size {executors}");
@@ -90,7 +86,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
         with_cluster(&cluster, measure).await?;
     }
     write!(io::stdout(), "{}", measurement.report())?;
-    if let Some(file) = &args.json {
+    if let Some(file) = &args.output.json {
         write_file(file, &(measurement.report().to_json()? + "\n"))?;
     }
     Ok(())

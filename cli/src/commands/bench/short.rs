@@ -12,7 +12,7 @@ use ancho_benchmarks::{
 use anyhow::anyhow;
 use clap::ValueEnum;
 
-use super::{Cluster, conclude, cores, with_cluster, working_dir};
+use super::{Cluster, OutputArgs, cores, with_cluster};
 use crate::{
     tpch,
     values::{duration, scale},
@@ -58,12 +58,8 @@ pub struct Args {
     /// Executors of the cluster to start
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     executors: u16,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the generated files (kept) and the cluster (removed at the end); by default in the cache directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
     /// Leave the cluster's directory in place
     #[arg(long)]
     keep: bool,
@@ -74,7 +70,7 @@ pub struct Args {
 /// # Errors
 /// The cluster does not start, or a section failed; the other sections have run then.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
-    let dir = working_dir(args.data_dir.as_deref())?;
+    let dir = args.output.dir()?;
     let python = tokio::task::spawn_blocking(|| PythonEnv::ensure(None)).await?;
     let work_dir = tempfile::tempdir_in(&dir)?;
     let cluster = Cluster { dir: &dir, executors: usize::from(args.executors), streams: None, keep: args.keep };
@@ -93,7 +89,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
                 bench.findings.check(&format!("{section:?}").to_lowercase(), result);
             }
         }
-        conclude(&bench.findings, args.json.as_deref())
+        args.output.conclude(&bench.findings)
     })
     .await
 }

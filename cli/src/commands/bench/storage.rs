@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow};
 use async_trait::async_trait;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use super::{Cluster, cores, stop_cluster, suite::write_file};
+use super::{Cluster, OutputArgs, cores, stop_cluster, suite::write_file};
 use crate::{
     commands::{apply, server::stop_signal, up::report},
     connection::Connection,
@@ -42,12 +42,8 @@ pub struct StorageArgs {
     /// How long each other rate is measured
     #[arg(long, value_name = "TIME", default_value = "6s", value_parser = duration)]
     duration: Duration,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the generated files (kept) and the cluster (removed at the end); by default in the cache folder
-    #[arg(long, value_name = "DIR")]
-    pub(super) data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
     /// Leave the cluster's directory in place
     #[arg(long)]
     keep: bool,
@@ -91,7 +87,7 @@ pub(super) async fn run(args: StorageArgs, dir: &Path) -> anyhow::Result<()> {
         fs::remove_dir_all(&work_dir).with_context(|| format!("remove {}", work_dir.display()))?;
     }
     ended.and(stopped)?;
-    if let Some(file) = &args.json {
+    if let Some(file) = &args.output.json {
         write_file(file, &(bench.to_json()? + "\n"))?;
     }
     bench.findings.conclude()

@@ -6,6 +6,7 @@ use ancho_common::{
     error::{Error, Result},
     functions::parse_time,
     spec::refresh::TimeFormat,
+    storable::is_text,
 };
 use arrow::datatypes::{DataType, Schema, TimeUnit};
 use chrono::{DateTime, Datelike, NaiveDate, NaiveTime, Utc};
@@ -239,12 +240,5 @@ impl TimeColumn {
                 wide.cast_to(integer).ok().filter(|narrow| !narrow.is_null()).unwrap_or(wide)
             }
         })
-    }
-}
-
-fn is_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => values.is_string(),
-        other => other.is_string(),
     }
 }

@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::error::Error;
+use ancho_common::{error::Error, storable::is_text};
 use ancho_control::state::Table;
 use arrow::{array::RecordBatch, datatypes::DataType};
 use datafusion::{
@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 
 use super::{
     needs::Needs,
-    sample::{MAX_CHARACTERS, MAX_COLUMNS, SAMPLE_ROWS, Sample, column_name, is_text, sampling_rate},
+    sample::{MAX_CHARACTERS, MAX_COLUMNS, SAMPLE_ROWS, Sample, column_name, sampling_rate},
     stored,
     table::{TableStatistics, number, row_count},
 };

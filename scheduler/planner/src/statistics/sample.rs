@@ -4,6 +4,7 @@ use std::{
     slice,
 };
 
+use ancho_common::storable::is_text;
 use ancho_control::state::Table;
 use arrow::{
     array::{Array, ArrayRef, RecordBatch, UInt64Array, new_empty_array},
@@ -55,13 +56,6 @@ impl Sample {
 
 pub(super) fn column_name(column: usize) -> String {
     format!("sampled_{column}")
-}
-
-pub(super) fn is_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => is_text(values),
-        other => matches!(other, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View),
-    }
 }
 
 /// Values of other types have no bounded size.

@@ -17,7 +17,7 @@ use self::{
     side::{Operation, Side},
     usage::Usage,
 };
-use super::{Cluster, conclude, cores, with_processes, working_dir};
+use super::{Cluster, OutputArgs, cores, with_processes};
 use crate::{
     local::{self, UpOptions},
     values::duration,
@@ -42,12 +42,8 @@ pub struct Args {
     /// How long small statements are timed
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = duration)]
     duration: Duration,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the clusters (removed at the end); by default in the cache directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Measures.
@@ -56,7 +52,7 @@ pub struct Args {
 /// A cluster does not start, or an operation failed; the others have run then.
 pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     ensure!(cfg!(target_os = "linux"), "this benchmark reads Linux's /proc");
-    let dir = working_dir(args.data_dir.as_deref())?;
+    let dir = args.output.dir()?;
     let scratch = tempfile::tempdir_in(&dir)?;
     let program = limited_program(scratch.path())?;
     let options = |name: &str| UpOptions {
@@ -74,7 +70,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
                 Side::connect(&many, many_url, args.partitions, rows).await?,
                 Side::connect(&few, few_url, FEW, rows).await?,
             ];
-            conclude(&measure(&mut sides, args.duration).await, args.json.as_deref())
+            args.output.conclude(&measure(&mut sides, args.duration).await)
         });
         Box::pin(inner).await
     })

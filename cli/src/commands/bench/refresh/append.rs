@@ -6,13 +6,13 @@ use anyhow::{Context, ensure};
 
 use super::apply_timed;
 use crate::{
-    commands::bench::{Cluster, with_cluster_flags},
+    commands::bench::{Cluster, with_cluster},
     connection::Connection,
 };
 
 /// Gives the formats that it checked.
 pub(super) async fn check(cluster: &Cluster<'_>) -> anyhow::Result<Vec<FileFormat>> {
-    with_cluster_flags(cluster, &[], &[], async |url: String, _: Vec<PathBuf>| {
+    with_cluster(cluster, async |url: String, _: Vec<PathBuf>| {
         let formats = vec![FileFormat::Parquet, FileFormat::Csv];
         for format in &formats {
             let files = AppendFiles::write(cluster.dir, *format)?;

@@ -8,7 +8,7 @@ use ancho_benchmarks::{
 
 use super::{Args, apply_timed, unless_stopped};
 use crate::{
-    commands::bench::{Cluster, with_cluster_flags},
+    commands::bench::{Cluster, with_cluster},
     connection::Connection,
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn measure(args: &Args, cluster: &Cluster<'_>, orders: &Orders)
 
 /// Each load has a new cluster, so that no background work runs beside the next turn.
 async fn load(cluster: &Cluster<'_>, spec: &str, checksum: &[i64]) -> anyhow::Result<f64> {
-    with_cluster_flags(cluster, &[], &[], async |url: String, _: Vec<PathBuf>| {
+    with_cluster(cluster, async |url: String, _: Vec<PathBuf>| {
         let seconds = apply_timed(&mut Connection::open(&url).await?, spec).await?;
         Orders::verify(&mut FlightSqlEngine::connect("ancho", &url).await?, checksum).await?;
         Ok(seconds)

@@ -4,10 +4,8 @@ mod copy;
 mod stream;
 
 use std::{
-    fs,
     io::{self, Write},
     net::{Ipv4Addr, TcpListener},
-    path::PathBuf,
     time::{Duration, Instant},
 };
 
@@ -17,9 +15,9 @@ use ancho_benchmarks::{
     storage::Measure,
     tpch::DEFAULT_BUCKETS,
 };
-use anyhow::{Context, bail};
+use anyhow::bail;
 
-use super::{Cluster, cores, suite::bucket_count, working_dir};
+use super::{Cluster, OutputArgs, cores, suite::bucket_count};
 use crate::{
     apply,
     commands::server::stop_signal,
@@ -51,12 +49,8 @@ pub struct Args {
     /// How long to change rows
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration)]
     duration: Duration,
-    /// Write the figures as JSON to this file
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Directory for the clusters (removed at the end); by default in the cache directory
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Measures.
@@ -67,7 +61,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     if !cfg!(feature = "postgres") {
         bail!("this build has no PostgreSQL connector; use a release build (`make bench-refresh`)");
     }
-    let dir = working_dir(args.data_dir.as_deref())?;
+    let dir = args.output.dir()?;
     let cluster = Cluster { dir: &dir, executors: usize::from(args.executors), streams: None, keep: false };
     let orders = unless_stopped(start_source(args.scale)).await?;
     let (rows, cores, executors) = (orders.rows, cores(), cluster.executors);
@@ -85,13 +79,8 @@ pub(super) async fn run(args: Args) -> anyhow::Result<()> {
     }
     writeln!(out, "refresh: all row counts and checksums are equal")?;
 
-    if let Some(file) = &args.json {
-        let report =
-            RefreshReport { scale: args.scale, cores, executors, copy, stream, appends_without_reads, measures };
-        let json = serde_json::to_string_pretty(&report)? + "\n";
-        fs::write(file, json).with_context(|| format!("write {}", file.display()))?;
-    }
-    Ok(())
+    let report = RefreshReport { scale: args.scale, cores, executors, copy, stream, appends_without_reads, measures };
+    args.output.write(&report)
 }
 
 async fn start_source(scale: f64) -> anyhow::Result<Orders> {

@@ -10,7 +10,7 @@ use futures::future::try_join;
 
 use super::{Args, apply_timed};
 use crate::{
-    commands::bench::{Cluster, with_cluster_flags},
+    commands::bench::{Cluster, with_cluster},
     connection::Connection,
     local::ClusterFile,
 };
@@ -21,7 +21,7 @@ const GRACE: Duration = Duration::from_secs(120);
 pub(super) async fn measure(args: &Args, cluster: &Cluster<'_>, orders: &Orders) -> anyhow::Result<StreamFigures> {
     let workload = Workload::new(args.rate, args.duration);
     let limit = args.duration.saturating_mul(3).saturating_add(GRACE);
-    with_cluster_flags(cluster, &[], &[], async |url: String, _: Vec<PathBuf>| {
+    with_cluster(cluster, async |url: String, _: Vec<PathBuf>| {
         apply_timed(&mut Connection::open(&url).await?, &orders.spec(Mode::Changes, args.buckets)).await?;
         let mut engine = FlightSqlEngine::connect("ancho", &url).await?;
         let (names, pids) = nodes(cluster)?;
