@@ -1,5 +1,13 @@
 //! The public paths of release 0.1.0 whose items are defined elsewhere. The test `released::api` imports them.
 
+mod computed;
+mod engine;
+mod parsers;
+mod recent;
+mod retry;
+
+mod duties;
+
 pub mod planner {
     pub mod catalog {
         pub use ancho_planner::catalog::{
@@ -142,10 +150,10 @@ pub mod query {
         pub use crate::statements::dml::{Change, Planned, every_row, with_typed_parameters};
     }
     pub mod computed {
-        pub use crate::service::computed::Computed;
+        pub use crate::compat::computed::Computed;
     }
     pub mod copy {
-        pub use crate::statements::copy::{Copy, is_copy};
+        pub use crate::{compat::parsers::is_copy, statements::copy::Copy};
     }
     pub mod csv_format {
         pub use ancho_connectors::file::csv_format::WholeCsvFormat;
@@ -162,7 +170,7 @@ pub mod query {
         };
     }
     pub mod engine {
-        pub use crate::context::{Patience, QueryEngine};
+        pub use crate::{compat::engine::QueryEngine, context::Patience};
     }
     pub mod explain {
         pub use ancho_planner::explain::{analyze, explain, schema, without_plan};
@@ -177,10 +185,13 @@ pub mod query {
         pub use ancho_sql::ast::duplicate_columns::{mark_duplicates, shown};
     }
     pub mod recent {
-        pub use crate::plan_cache::{Planned, RecentPlans};
+        pub use crate::compat::recent::{Planned, RecentPlans};
     }
     pub mod retry {
-        pub use crate::retry::{surface, until_alone, until_served};
+        pub use crate::{
+            compat::retry::until_served,
+            retry::{surface, until_alone},
+        };
     }
     pub mod rows {
         pub use ancho_sql::ast::row_values::{ROWS, take_apart};
@@ -204,21 +215,21 @@ pub mod snapshots {
     pub use crate::snapshot::{Made, Publisher};
     pub use ancho_control::state::locations::{check_place, location_of};
     pub mod automatic {
-        pub use crate::snapshot::automatic::run;
+        pub use crate::compat::duties::automatic as run;
     }
     pub mod contents {
         pub use crate::snapshot::contents::{Contents, head_of};
     }
     pub mod journals {
-        pub use crate::snapshot::journals::{clean, run};
+        pub use crate::{compat::duties::journals as run, snapshot::journals::clean};
     }
     pub mod mirroring {
-        pub use crate::datasets::mirroring::run;
+        pub use crate::compat::duties::mirroring as run;
     }
     pub mod publisher {
         pub use crate::snapshot::publisher::{Made, Publisher};
     }
     pub mod reloading {
-        pub use crate::datasets::reloading::run;
+        pub use crate::compat::duties::reloading as run;
     }
 }

@@ -1,5 +1,5 @@
 //! What statements, datasets and admin actions run on: the state, sessions, retries and the current transaction.
-use std::{borrow::Cow, path::PathBuf, sync::Arc, time::Duration};
+use std::{borrow::Cow, ops::Deref, path::PathBuf, sync::Arc, time::Duration};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result, is_join_out_of_memory},
@@ -17,7 +17,9 @@ use ancho_frontend::{
 };
 use ancho_planner::{
     attempt::Attempt,
-    catalog::{files::FileTables, loads::RunningLoads, scope::Scope, session_functions::SessionValues},
+    catalog::{
+        files::FileTables, loads::RunningLoads, past::PastTables, scope::Scope, session_functions::SessionValues,
+    },
     distribute::suspects::Suspects,
     optimizer::hints::DisabledRules,
     options::PlanOptions,
@@ -37,7 +39,7 @@ use crate::{
     filter_counts::ClusterFilterCounts,
     peers::Peers,
     permit::Permit,
-    plan_cache::{RecentPlans, queries::QueryCache},
+    plan_cache::PlanCache,
     queries::Queries,
     snapshot::Publisher,
     temporary::TemporarySchemas,
@@ -49,9 +51,10 @@ use crate::{
     },
 };
 
-/// Runs statements on one scheduler.
-#[derive(Debug, Clone)]
-pub struct QueryEngine {
+/// What all statements of a scheduler share. It has no user, so it runs none itself.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Engine {
     node: RaftNode,
     sessions: Sessions,
     channels: Channels,
@@ -61,30 +64,41 @@ pub struct QueryEngine {
     pub(crate) registry: Queries,
     pub(crate) filter_counts: Arc<ClusterFilterCounts>,
     pub(crate) working_columns: Arc<WorkingColumns>,
-    pub(crate) recent: RecentPlans,
-    pub(crate) queries: Arc<QueryCache>,
+    pub(crate) plans: PlanCache,
     pub(crate) temporary: Arc<TemporarySchemas>,
     pub(crate) version_pins: Arc<crate::version_pins::VersionPins>,
-    /// Wakes the task that applies retention policies.
-    pub(crate) evictions: Arc<tokio::sync::Notify>,
     patience: Patience,
     pub(crate) transactions: Transactions,
-    /// The transaction whose statements it runs; otherwise each commits by itself.
-    within: Option<Arc<Transaction>>,
-    /// Optimizer rules that the statement at hand switches off.
-    disabled_rules: DisabledRules,
     /// Folders with local files that statements may read and write.
     pub(crate) local_files: LocalFiles,
-    /// The files that the statement at hand has opened, if it keeps them from step to step.
-    kept_files: Option<Arc<FileTables>>,
     announced_files: Arc<AnnouncedFiles>,
     /// See [`PlacementPolicy::tolerance`](ancho_control::placement::PlacementPolicy::tolerance).
     pub(crate) balance_tolerance: u8,
+    pub(crate) audit: AuditLog,
+}
+
+/// The engine as one statement sees it. Each is made for a request, or explicitly for the cluster.
+#[derive(Debug, Clone)]
+pub struct StatementContext {
+    engine: Arc<Engine>,
     /// The request that it serves: the user and the session's settings.
     pub(crate) request: RequestContext,
     /// What the request's statement needs. Clones for the same request share it.
     pub(crate) permit: Arc<Mutex<Permit>>,
-    pub(crate) audit: AuditLog,
+    /// The transaction whose statements it runs; otherwise each commits by itself.
+    within: Option<Arc<Transaction>>,
+    /// Optimizer rules that the statement at hand switches off.
+    disabled_rules: DisabledRules,
+    /// The files that the statement at hand has opened, if it keeps them from step to step.
+    kept_files: Option<Arc<FileTables>>,
+}
+
+impl Deref for StatementContext {
+    type Target = Engine;
+
+    fn deref(&self) -> &Engine {
+        &self.engine
+    }
 }
 
 /// How long statements wait, and how often they say that they go on.
@@ -98,10 +112,9 @@ pub struct Patience {
     pub transaction_idle: Duration,
 }
 
-impl QueryEngine {
+impl Engine {
     /// Over this scheduler's part of the group.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         node: RaftNode,
         sessions: Sessions,
         channels: Channels,
@@ -115,7 +128,6 @@ impl QueryEngine {
             .with_sessions(sessions.clone())
             .waiting(patience.partition_wait);
         let transactions = Transactions::new(writer.clone(), patience.transaction_idle);
-        let recent = RecentPlans::default();
         let registry = Queries::new(node.clone(), channels.clone());
         Self {
             registry,
@@ -126,41 +138,36 @@ impl QueryEngine {
             channels,
             writer,
             publisher,
-            recent,
-            queries: Arc::default(),
+            plans: PlanCache::default(),
             temporary: Arc::default(),
             version_pins: Arc::default(),
-            evictions: Arc::default(),
             patience,
             transactions,
-            within: None,
-            disabled_rules: DisabledRules::default(),
             local_files: LocalFiles { directories: local_files, ..LocalFiles::default() },
-            kept_files: None,
             announced_files: Arc::default(),
             balance_tolerance,
-            request: RequestContext::default(),
-            permit: Arc::default(),
             audit: AuditLog::default(),
         }
     }
 
-    /// The same, for one request.
-    pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
-        Self { request: request.clone(), permit: Arc::default(), ..self.clone() }
+    /// The context of a request's statement, outside of any transaction.
+    pub(crate) fn for_request(self: &Arc<Self>, request: &RequestContext) -> StatementContext {
+        StatementContext {
+            engine: Arc::clone(self),
+            request: request.clone(),
+            permit: Arc::default(),
+            within: None,
+            disabled_rules: DisabledRules::default(),
+            kept_files: None,
+        }
     }
 
-    /// The same, for what the cluster does itself on behalf of a request.
-    pub(crate) fn as_cluster(&self) -> Self {
-        Self { within: None, ..self.for_request(&RequestContext::default()) }
+    /// The context of the cluster's own work, which has every privilege.
+    pub(crate) fn as_cluster(self: &Arc<Self>) -> StatementContext {
+        self.for_request(&RequestContext::default())
     }
 
-    /// What the request's user and session change about the meaning of a statement.
-    pub(crate) fn scope(&self) -> Scope {
-        self.scope_of(&self.request)
-    }
-
-    /// The same for any request.
+    /// What a request's user and session change about the meaning of a statement.
     pub(crate) fn scope_of(&self, request: &RequestContext) -> Scope {
         let RequestContext { principal, settings, session, .. } = request;
         Scope {
@@ -169,6 +176,75 @@ impl QueryEngine {
             temporary: session.as_ref().and_then(|session| self.temporary.of(session)),
             time_zone: settings.time_zone.as_deref().map(Arc::from),
         }
+    }
+
+    /// Longest time that a statement is tried again.
+    pub(crate) fn partition_wait(&self) -> Duration {
+        self.patience.partition_wait
+    }
+
+    /// The dataset loads that this scheduler runs.
+    pub(crate) fn loads(&self) -> &RunningLoads {
+        self.sessions.loads()
+    }
+
+    /// The executors that this scheduler avoids.
+    pub(crate) fn suspects(&self) -> &Suspects {
+        self.sessions.suspects()
+    }
+
+    /// Looks for slow and unreachable executors until it is dropped.
+    pub(crate) async fn probe_executors(self: Arc<Self>) {
+        self.suspects().probe(&scheduler_name(&self.node), &self.channels, self.node.watch()).await;
+    }
+
+    /// What the nodes say of their disks.
+    pub(crate) async fn disks(&self) -> Vec<ancho_planner::catalog::disks::DiskReport> {
+        crate::disks::gather(&self.node, &self.channels).await
+    }
+
+    /// The replicated state behind this engine.
+    pub(crate) fn node(&self) -> &RaftNode {
+        &self.node
+    }
+
+    /// Creates a table and begins its load.
+    pub(crate) async fn begin_load(&self, table: NewTable) -> Result<TableLoad> {
+        match TableLoad::begin(&self.node, table, self.patience.load_renewal).await? {
+            Begun::Load(load) => Ok(load),
+            Begun::Exists(_) => Err(Error::internal("a table that was to be made anew was kept")),
+        }
+    }
+
+    /// How often a load is renewed.
+    pub(crate) fn load_renewal(&self) -> Duration {
+        self.patience.load_renewal
+    }
+
+    /// What makes snapshots of tables.
+    pub(crate) fn publisher(&self) -> &Publisher {
+        &self.publisher
+    }
+
+    pub(crate) fn writer(&self) -> &Writer {
+        &self.writer
+    }
+}
+
+impl StatementContext {
+    /// The context of another statement in the same transaction.
+    pub(crate) fn for_request(&self, request: &RequestContext) -> Self {
+        Self { within: self.within.clone(), ..self.engine.for_request(request) }
+    }
+
+    /// The same, for what the cluster does itself on behalf of a request.
+    pub(crate) fn as_cluster(&self) -> Self {
+        self.engine.as_cluster()
+    }
+
+    /// What the request's user and session change about the meaning of a statement.
+    pub(crate) fn scope(&self) -> Scope {
+        self.scope_of(&self.request)
     }
 
     /// The isolation level of statements outside a transaction, and of transactions that choose none.
@@ -187,14 +263,9 @@ impl QueryEngine {
         settings
     }
 
-    /// Longest time that a statement is tried again.
-    pub(crate) fn partition_wait(&self) -> Duration {
-        self.patience.partition_wait
-    }
-
     /// The same, inside a transaction.
     pub(crate) fn inside(&self, transaction: &Arc<Transaction>) -> Self {
-        Self { within: Some(Arc::clone(transaction)), recent: RecentPlans::default(), ..self.clone() }
+        Self { within: Some(Arc::clone(transaction)), ..self.clone() }
     }
 
     /// The same, for a statement that may begin with a hint.
@@ -229,26 +300,6 @@ impl QueryEngine {
     pub(crate) fn file_guard(&self) -> FileGuard {
         let principal = self.request.principal.clone();
         FileGuard { local_files: self.local_files.clone(), node: self.node.clone(), principal }
-    }
-
-    /// The dataset loads that this scheduler runs.
-    pub(crate) fn loads(&self) -> &RunningLoads {
-        self.sessions.loads()
-    }
-
-    /// The executors that this scheduler avoids.
-    pub(crate) fn suspects(&self) -> &Suspects {
-        self.sessions.suspects()
-    }
-
-    /// Looks for slow and unreachable executors until it is dropped.
-    pub(crate) async fn probe_executors(self: Arc<Self>) {
-        self.suspects().probe(&scheduler_name(&self.node), &self.channels, self.node.watch()).await;
-    }
-
-    /// What the nodes say of their disks.
-    pub(crate) async fn disks(&self) -> Vec<ancho_planner::catalog::disks::DiskReport> {
-        crate::disks::gather(&self.node, &self.channels).await
     }
 
     /// What statements read, the newest state being this.
@@ -349,17 +400,17 @@ impl QueryEngine {
         Fut: Future<Output = PlanResult<T>>,
     {
         let files = self.file_tables();
-        let fallback = &crate::snapshot::past::StoreFallback::default();
-        until_served(&self.node, self.patience.partition_wait, |state, options| {
+        until_served(&self.node, self.patience.partition_wait, |state, retry| {
             let state = self.seen(state);
-            let attempt = self.attempt_with(&state, options, Arc::clone(&files)).inspect(|next| fallback.prepare(next));
+            let attempt = self.attempt_with(&state, retry.options, Arc::clone(&files));
+            if retry.prefers_store()
+                && let Ok(attempt) = &attempt
+            {
+                PastTables::prefer(attempt.session());
+            }
             let work = &work;
             // Boxed, here and at the entries: the nested futures of a statement are too deep for the compiler otherwise.
-            async move {
-                let outcome =
-                    Box::pin(work(state, attempt?)).await.inspect_err(|failure| fallback.note(&failure.error));
-                outcome.map_err(|failure| self.after_failure(failure))
-            }
+            async move { Box::pin(work(state, attempt?)).await.map_err(|failure| self.after_failure(failure)) }
         })
         .await
     }
@@ -385,11 +436,6 @@ impl QueryEngine {
         }
     }
 
-    /// The replicated state behind this engine.
-    pub(crate) fn node(&self) -> &RaftNode {
-        &self.node
-    }
-
     /// What statements read now.
     pub(crate) async fn state(&self) -> Result<Arc<ClusterState>> {
         let state = self.seen(self.node.linearizable().await?);
@@ -400,29 +446,6 @@ impl QueryEngine {
     /// The transaction that statements are part of.
     pub(crate) fn transaction(&self) -> Option<&Arc<Transaction>> {
         self.within.as_ref()
-    }
-
-    /// Creates a table and begins its load.
-    pub(crate) async fn begin_load(&self, table: NewTable) -> Result<TableLoad> {
-        match TableLoad::begin(&self.node, table, self.patience.load_renewal).await? {
-            Begun::Load(load) => Ok(load),
-            Begun::Exists(_) => Err(Error::internal("a table that was to be made anew was kept")),
-        }
-    }
-
-    /// How often a load is renewed.
-    pub(crate) fn load_renewal(&self) -> Duration {
-        self.patience.load_renewal
-    }
-
-    /// What makes snapshots of tables.
-    #[must_use]
-    pub fn publisher(&self) -> &Publisher {
-        &self.publisher
-    }
-
-    pub(crate) fn writer(&self) -> &Writer {
-        &self.writer
     }
 
     /// Makes, drops or alters a table, once if the client named its request.

@@ -10,29 +10,44 @@ use tokio::time::Instant;
 /// Pause before the next try, unless the state changes first.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// What the failures of a statement's earlier attempts change for the next.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Retry {
+    pub(crate) options: PlanOptions,
+    stale_routes: usize,
+}
+
+impl Retry {
+    /// Whether to read former versions from the object store. The cluster state does not tell that an owner has lost
+    /// them, by restoring a partition or by freeing a full disk. A single refusal is usual during a move.
+    pub(crate) fn prefers_store(self) -> bool {
+        self.stale_routes > 1
+    }
+}
+
 /// Runs `attempt` on the newest state, again and again while it fails for a reason that passes: an owner that is down,
 /// a partition that is being loaded, a route that is out of date. A plan that is refused is made again as the refusal
 /// says.
 ///
 /// # Errors
 /// What the last attempt raised; `Unavailable` at once where no majority of schedulers is reached.
-pub async fn until_served<T, F, Fut>(node: &RaftNode, wait: Duration, mut attempt: F) -> Result<T>
+pub(crate) async fn until_served<T, F, Fut>(node: &RaftNode, wait: Duration, mut attempt: F) -> Result<T>
 where
-    F: FnMut(Arc<ClusterState>, PlanOptions) -> Fut,
+    F: FnMut(Arc<ClusterState>, Retry) -> Fut,
     Fut: Future<Output = PlanResult<T>>,
 {
     let deadline = Instant::now() + wait;
-    let mut options = PlanOptions::default();
+    let mut retry = Retry::default();
     let mut changes = node.watch();
     loop {
         let state = node.linearizable().await?;
         changes.borrow_and_update();
-        let failure = match attempt(state, options).await {
+        let failure = match attempt(state, retry).await {
             Ok(value) => return Ok(value),
             Err(failure) => failure,
         };
-        if let Some(next) = failure.replan.and_then(|replan| replan.next(options)) {
-            options = next;
+        if let Some(next) = failure.replan.and_then(|replan| replan.next(retry.options)) {
+            retry.options = next;
             continue;
         }
         let error = failure.error;
@@ -40,8 +55,9 @@ where
             return Err(surface(error));
         }
         tracing::debug!(%error, "trying a statement again");
+        retry.stale_routes += usize::from(error.kind == ErrorKind::StaleRoute);
         // A replica has no version from before it was copied; the primary is mostly the oldest.
-        options.any_replica &= error.kind != ErrorKind::StaleRoute;
+        retry.options.any_replica = retry.stale_routes == 0;
         // A changed state is tried at once, but not in a hot loop.
         tokio::time::sleep(Duration::from_millis(20)).await;
         let _ = tokio::time::timeout(PAUSE, changes.changed()).await;

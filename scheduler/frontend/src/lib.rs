@@ -1,14 +1,13 @@
 //! What clients talk to: Flight SQL, HTTP and Prometheus, as thin adapters over one trait.
 //!
 //! * [`service`] – the trait, implemented by the query side of the scheduler
-//! * `boxed` – how a type implements it
 //! * [`statements`] – rules that hold for every front end: rows per binding, updates run as queries
 //! * [`script`] – a whole transaction in one request
 //! * [`request`] – the principal, settings and deadline of a call
 //! * [`session`] – the settings that a client keeps between statements
 //! * [`jobs`] – statements that run in the background
 //! * [`caller`] – whether somebody still waits for a statement
-//! * [`placeholders`], [`binding`], [`handle`] – parameters numbered, in the types wanted, and carried by the client
+//! * [`binding`], [`handle`] – parameters in the types wanted, and carried by the client
 //! * [`edge`], [`split`] – Arrow types that leave the cluster, and how much of them at a time
 //! * [`flight`] – Flight SQL over gRPC
 //! * [`ingest_options`] – Ancho's own options of bulk ingestion
@@ -20,8 +19,8 @@
 //! * [`server`] – sockets, and an orderly end
 pub mod auth;
 pub mod binding;
-mod boxed;
 pub mod caller;
+mod compat;
 pub mod connection;
 mod console;
 pub mod edge;
@@ -32,7 +31,6 @@ pub mod ingest_options;
 pub mod jobs;
 mod message_size;
 pub mod metrics;
-pub mod placeholders;
 mod probes;
 mod query_stream;
 pub mod request;
@@ -46,6 +44,7 @@ pub mod statements;
 pub mod status;
 
 pub use self::{
+    compat::placeholders,
     server::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle},
     service::{
         CatalogListing, PreparedStatement, QueryStream, Readiness, SharedService, SqlService, StatementKind, TableInfo,

@@ -6,7 +6,9 @@ use std::{
 };
 
 use ancho_core::{
+    duty::Supervisor,
     error::{Error, Result},
+    recorder::fold_histograms,
     rpc,
     tls::{Listener, Port},
 };
@@ -25,11 +27,11 @@ use tower::util::MapResponseLayer;
 use super::{
     auth::{ProtectedFlight, SharedAuthenticator, protect_http},
     flight::{FlightFrontend, undecodable_as_invalid},
-    http::{SharedPeers, router_with},
+    http::{SharedPeers, router_over},
     jobs::Jobs,
-    metrics::{UPKEEP_INTERVAL, install_recorder},
+    metrics::install_recorder,
     probes,
-    service::{Readiness, SharedService},
+    service::{Readiness, Service},
     session::Sessions,
 };
 
@@ -72,6 +74,9 @@ pub struct FrontendExtras {
     pub transaction_idle: Duration,
     /// What `/v1/quorum` on the metrics port answers.
     pub has_quorum: Arc<AtomicBool>,
+    /// The node's supervisor.
+    #[doc(hidden)]
+    pub duties: Supervisor,
 }
 
 /// Starts front ends.
@@ -82,16 +87,9 @@ impl Frontends {
     ///
     /// # Errors
     /// A socket cannot be opened, or the metrics recorder cannot be installed.
-    pub async fn start(service: SharedService, options: FrontendOptions) -> Result<FrontendsHandle> {
-        Self::start_with(service, options, FrontendExtras::default()).await
-    }
-
-    /// As [`Self::start`], with the optional parts.
-    ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_with(
-        service: SharedService,
+    #[doc(hidden)]
+    pub async fn serve(
+        service: Arc<dyn Service>,
         options: FrontendOptions,
         extras: FrontendExtras,
     ) -> Result<FrontendsHandle> {
@@ -109,7 +107,7 @@ impl Frontends {
             FrontendsHandle { flight_addr, http_addr: None, metrics_addr: None, stop, draining, tasks: Vec::new() };
         if let Some((listener, addr)) = http {
             handle.http_addr = Some(addr);
-            let routes = router_with(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
+            let routes = router_over(service, extras.sessions.clone(), extras.jobs.clone(), extras.peers.clone())
                 .layer(from_fn_with_state(handle.draining.clone(), not_ready_while_draining));
             let routes = protect_http(routes, extras.authenticator.clone());
             tasks.push(serve_http("http", Listener::new(listener, Port::Http), routes, handle.stop.clone()));
@@ -118,7 +116,9 @@ impl Frontends {
             handle.metrics_addr = Some(addr);
             let listener = Listener::new(listener, Port::Metrics);
             let probes = probes::router(Arc::clone(&extras.has_quorum), handle.draining.clone());
-            let routes = metrics_router(handle.stop.clone())?.merge(probes);
+            let duties = extras.duties.scope(handle.stop.clone());
+            duties.always("histograms", &(), |()| fold_histograms());
+            let routes = metrics_router()?.merge(probes);
             tasks.push(serve_http("metrics", listener, routes, handle.stop.clone()));
         }
         handle.tasks = tasks;
@@ -193,13 +193,13 @@ async fn listen_if(name: &str, addr: Option<SocketAddr>) -> Result<Option<(TcpLi
 
 fn serve_flight(
     listener: TcpListener,
-    service: SharedService,
+    service: Arc<dyn Service>,
     extras: &FrontendExtras,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
     let incoming = Listener::new(listener, Port::Flight).incoming();
     let flight =
-        FlightFrontend::new(service).sharing(extras.sessions.clone(), extras.jobs.clone(), extras.transaction_idle);
+        FlightFrontend::over(service).sharing(extras.sessions.clone(), extras.jobs.clone(), extras.transaction_idle);
     let server = rpc::plain_server()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
@@ -222,15 +222,8 @@ fn serve_http(name: &'static str, listener: Listener, router: Router, stop: Canc
     })
 }
 
-fn metrics_router(stop: CancellationToken) -> Result<Router> {
+fn metrics_router() -> Result<Router> {
     let recorder = install_recorder()?;
-    let upkeep = recorder.clone();
-    tokio::spawn(async move {
-        let mut interval = tokio::time::interval(UPKEEP_INTERVAL);
-        while stop.run_until_cancelled(interval.tick()).await.is_some() {
-            upkeep.run_upkeep();
-        }
-    });
     let render =
         async move || ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], recorder.render());
     Ok(Router::new().route("/metrics", get(render)))

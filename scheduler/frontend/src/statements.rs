@@ -4,11 +4,13 @@ use std::{sync::Arc, time::Duration};
 use ancho_core::{
     error::{Error, ErrorKind, Result},
     notice::Notices,
+    sql_text::Text,
 };
 use arrow::{
     array::{Int64Array, RecordBatch, RecordBatchOptions, new_null_array},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
+use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
     future::BoxFuture,
@@ -21,11 +23,10 @@ use super::{
     caller::{Caller, RequestId},
     edge::{announced_schema, edge_stream},
     handle::StatementHandle,
-    placeholders::number_placeholders,
     request::RequestContext,
-    returned::{ReturnedRows, may_return},
+    returned::ReturnedRows,
     script::Script,
-    service::{Ingest, QueryStream, SharedService, StatementKind},
+    service::{Ingest, Operation, Outcome, PreparedStatement, QueryStream, Request, Service, StatementKind},
     split::{encoded_bytes, split_batch},
 };
 
@@ -50,7 +51,7 @@ pub struct Prepared {
 /// The service seen through the rules that hold for every front end.
 #[derive(Clone)]
 pub struct Statements {
-    service: SharedService,
+    pub(crate) service: Arc<dyn Service>,
     /// Aim for the encoded size of one slice of rows.
     slice_bytes: usize,
     context: RequestContext,
@@ -58,8 +59,8 @@ pub struct Statements {
 
 impl Statements {
     /// Runs statements on `service`, rows in slices of about `slice_bytes`.
-    pub fn new(service: SharedService, slice_bytes: usize) -> Self {
-        Self { service, slice_bytes, context: RequestContext::default() }
+    pub(crate) fn over(service: Arc<dyn Service>, slice_bytes: usize, context: RequestContext) -> Self {
+        Self { service, slice_bytes, context }
     }
 
     /// The same for one request: every call of the service carries its context.
@@ -79,38 +80,55 @@ impl Statements {
         (caller.with_context(self.context.clone()), here)
     }
 
-    /// The service itself, for what is no statement.
-    #[must_use]
-    pub fn service(&self) -> &SharedService {
-        &self.service
+    pub(crate) async fn action(&self, name: &str, body: Bytes) -> Result<Bytes> {
+        self.service.action(&self.context, name, body).await
     }
 
-    /// The service that runs the statements of a transaction, or those of none.
-    fn service_in(&self, transaction: Option<&str>) -> Result<SharedService> {
-        transaction.map_or_else(|| Ok(Arc::clone(&self.service)), |id| self.service.within(id))
+    async fn execute(
+        &self,
+        operation: Operation,
+        sql: &Text,
+        transaction: Option<&str>,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<Outcome> {
+        self.service.execute(Request { context: &self.context, transaction, sql, parameters }, operation).await
+    }
+
+    async fn plan(
+        &self,
+        sql: &Text,
+        transaction: Option<&str>,
+        row: Option<&RecordBatch>,
+    ) -> Result<PreparedStatement> {
+        self.execute(Operation::Prepare, sql, transaction, row).await?.prepared()
+    }
+
+    async fn query(&self, sql: &Text, transaction: Option<&str>, row: Option<&RecordBatch>) -> Result<QueryStream> {
+        self.execute(Operation::Query, sql, transaction, row).await?.rows()
     }
 
     /// Plans a statement without effect.
     ///
     /// # Errors
-    /// As [`SqlService::prepare`](super::service::SqlService::prepare).
+    /// As [`Service::execute`].
     pub async fn prepare(&self, sql: &str, transaction: Option<String>) -> Result<Prepared> {
-        let sql = number_placeholders(sql)?.into_owned();
+        let sql = Text::new(sql).numbered()?;
         if transaction.is_none()
             && let Some(script) = Script::of_several(&sql)?
         {
-            let (handle, none) = (StatementHandle::plain(sql, StatementKind::Update), Arc::new(Schema::empty()));
+            let (handle, none) =
+                (StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update), Arc::new(Schema::empty()));
             let schema = self.script_schema(&script).await.unwrap_or_else(|| Arc::clone(&none));
             return Ok(Prepared { handle, schema, parameters: none });
         }
-        let prepared = self.service_in(transaction.as_deref())?.prepare_with(&self.context, &sql, None).await?;
+        let prepared = self.plan(&sql, transaction.as_deref(), None).await?;
         let schema = match prepared.kind {
             StatementKind::Query => announced_schema(&prepared.schema, !prepared.parameters.fields().is_empty()),
-            StatementKind::Update if may_return(&sql) => announced_schema(&prepared.schema, true),
+            StatementKind::Update if sql.may_return() => announced_schema(&prepared.schema, true),
             // Drivers tell updates from queries by the absence of result columns.
             StatementKind::Update => Arc::new(Schema::empty()),
         };
-        let plain = StatementHandle::plain(sql, prepared.kind);
+        let plain = StatementHandle::plain(sql.as_str().to_owned(), prepared.kind);
         let wanted = parameters_without_zone(prepared.parameters, self.context.settings.time_zone.as_deref());
         let handle = StatementHandle { wanted, transaction, ..plain };
         Ok(Prepared { schema, parameters: announced_parameters(&self.wanted_in_session(&handle)), handle })
@@ -150,17 +168,17 @@ impl Statements {
     /// The schema of the rows that [`Statements::run`] yields for the handle, found without running it.
     ///
     /// # Errors
-    /// As [`SqlService::prepare`](super::service::SqlService::prepare).
+    /// As [`Service::execute`].
     pub async fn announced(&self, handle: &StatementHandle) -> Result<SchemaRef> {
         if handle.kind == StatementKind::Update {
-            return Ok(self.returned_schema(handle).await?.unwrap_or_else(count_schema));
+            return Ok(self.returned_schema(handle, &Text::new(&handle.sql)).await?.unwrap_or_else(count_schema));
         }
         let row = handle.parameters.as_ref().map(planning_row);
-        let service = self.service_in(handle.transaction.as_deref())?;
-        let planned = match service.prepare_with(&self.context, &handle.sql, row.as_ref()).await {
+        let (sql, transaction) = (Text::new(&handle.sql), handle.transaction.as_deref());
+        let planned = match self.plan(&sql, transaction, row.as_ref()).await {
             // NULLs stand in for the values of a binding without rows; where NULL is not allowed (LIMIT), plan without.
             Err(_) if handle.parameters.as_ref().is_some_and(|p| p.num_rows() == 0) => {
-                service.prepare_with(&self.context, &handle.sql, None).await?
+                self.plan(&sql, transaction, None).await?
             }
             planned => planned?,
         };
@@ -168,26 +186,25 @@ impl Statements {
     }
 
     /// The columns of an update's `RETURNING` clause, if it has one.
-    async fn returned_schema(&self, handle: &StatementHandle) -> Result<Option<SchemaRef>> {
+    async fn returned_schema(&self, handle: &StatementHandle, sql: &Text) -> Result<Option<SchemaRef>> {
         if handle.changed.is_some() {
             return Ok(handle.parameters.as_ref().map(RecordBatch::schema));
         }
         if let Some(script) = script_of(handle)? {
             return Ok(self.script_schema(&script).await);
         }
-        if !may_return(&handle.sql) {
+        if !sql.may_return() {
             return Ok(None);
         }
-        let service = self.service_in(handle.transaction.as_deref())?;
-        let schema = service.prepare_with(&self.context, &handle.sql, None).await?.schema;
+        let schema = self.plan(sql, handle.transaction.as_deref(), None).await?.schema;
         Ok((!schema.fields().is_empty()).then(|| announced_schema(&schema, true)))
     }
 
     /// The columns of a script's last statement, if it gives rows and can be planned before the others have run.
     async fn script_schema(&self, script: &Script) -> Option<SchemaRef> {
-        let last = script.statements.last()?;
-        let prepared = self.service.prepare_with(&self.context, last, None).await.ok()?;
-        let gives_rows = prepared.kind == StatementKind::Query || may_return(last);
+        let last = Text::new(script.statements.last()?);
+        let prepared = self.plan(&last, None, None).await.ok()?;
+        let gives_rows = prepared.kind == StatementKind::Query || last.may_return();
         (gives_rows && !prepared.schema.fields().is_empty()).then(|| announced_schema(&prepared.schema, true))
     }
 
@@ -204,20 +221,20 @@ impl Statements {
             return self.run_update(handle).await;
         }
         let has_parameters = !handle.wanted.fields().is_empty();
-        let service = self.service_in(handle.transaction.as_deref())?;
+        let (sql, transaction) = (Text::new(&handle.sql), handle.transaction.as_deref());
         let Some(parameters) = handle.parameters.clone() else {
-            let query = service.query_with(&self.context, &handle.sql, None).await?;
+            let query = self.query(&sql, transaction, None).await?;
             return Ok(self.edge_rows(query, has_parameters));
         };
         if parameters.num_rows() == 0 {
             return Ok(EdgeRows { schema: self.announced(&handle).await?, rows: stream::empty().boxed() });
         }
         if parameters.num_rows() > 1
-            && let Some(all) = service.query_many(&self.context, &handle.sql, &parameters).await?
+            && let Outcome::Rows(all) = self.execute(Operation::QueryMany, &sql, transaction, Some(&parameters)).await?
         {
             return Ok(self.edge_rows(all, has_parameters));
         }
-        let first = service.query_with(&self.context, &handle.sql, Some(parameters.slice(0, 1))).await?;
+        let first = self.query(&sql, transaction, Some(&parameters.slice(0, 1))).await?;
         let first = self.edge_rows(first, has_parameters);
         let schema = Arc::clone(&first.schema);
         if parameters.num_rows() == 1 {
@@ -225,11 +242,10 @@ impl Statements {
         }
         let (this, announced) = (self.clone(), Arc::clone(&schema));
         let rest = stream::iter(1..parameters.num_rows()).then(move |row| {
-            let (this, sql, schema) = (this.clone(), handle.sql.clone(), Arc::clone(&announced));
-            let service = Arc::clone(&service);
-            let parameters = parameters.slice(row, 1);
+            let (this, sql, schema) = (this.clone(), sql.clone(), Arc::clone(&announced));
+            let (transaction, parameters) = (handle.transaction.clone(), parameters.slice(row, 1));
             async move {
-                let query = service.query_with(&this.context, &sql, Some(parameters)).await?;
+                let query = this.query(&sql, transaction.as_deref(), Some(&parameters)).await?;
                 Ok::<_, Error>(edge_stream(query, schema, this.slice_bytes))
             }
         });
@@ -242,9 +258,9 @@ impl Statements {
     /// given up. A handle that says that the update was applied already applies nothing.
     ///
     /// # Errors
-    /// As [`SqlService::update`](super::service::SqlService::update).
+    /// As [`Service::execute`].
     pub async fn update(&self, handle: StatementHandle, request: RequestId) -> Result<i64> {
-        self.update_returning(handle, request, None).await
+        self.update_returning(Text::new(&handle.sql), handle, request, None).await
     }
 
     /// Applies an update as [`Statements::update`] does, for a client that takes messages of `limit` bytes. The handle that
@@ -261,15 +277,17 @@ impl Statements {
             let done = StatementHandle::plain(String::new(), StatementKind::Update);
             return Ok(StatementHandle { changed: Some(changed), parameters, ..done });
         }
-        let schema = self.returned_schema(&handle).await?;
+        let sql = Text::new(&handle.sql);
+        let schema = self.returned_schema(&handle, &sql).await?;
         let returned = schema.is_some().then(|| Arc::new(ReturnedRows::new(limit)));
-        let changed = Some(self.update_returning(handle, request, returned.clone()).await?);
+        let changed = Some(self.update_returning(sql, handle, request, returned.clone()).await?);
         let parameters = returned.zip(schema).map(|(returned, schema)| returned.take(schema)).transpose()?;
         Ok(StatementHandle { changed, parameters, ..StatementHandle::plain(String::new(), StatementKind::Update) })
     }
 
     async fn update_returning(
         &self,
+        sql: Text,
         handle: StatementHandle,
         request: RequestId,
         returned: Option<Arc<ReturnedRows>>,
@@ -280,16 +298,11 @@ impl Statements {
         if let Some(script) = script_of(&handle)? {
             return Ok(self.apply_script(&script, request, None).await?.0);
         }
-        let service = self.service_in(handle.transaction.as_deref())?;
         let request = request.asking(&handle.sql, handle.parameters.as_ref())?;
         let (caller, _here) = self.caller(request);
-        let caller = caller.returning(returned);
+        let (this, update) = (self.clone(), Operation::Update(caller.returning(returned)));
         let update = async move {
-            match handle.parameters {
-                None => service.update(&handle.sql, None, &caller).await,
-                Some(parameters) if parameters.num_rows() == 0 => Ok(0),
-                Some(parameters) => service.update_many(&handle.sql, parameters, &caller).await,
-            }
+            this.execute(update, &sql, handle.transaction.as_deref(), handle.parameters.as_ref()).await?.changed()
         };
         tokio::spawn(update).await.map_err(|e| Error::internal(format!("the update ended abnormally: {e}")))?
     }
@@ -297,11 +310,13 @@ impl Statements {
     /// Writes rows that a client sends, in a task of its own like an update.
     ///
     /// # Errors
-    /// As [`SqlService::ingest`](super::service::SqlService::ingest).
+    /// As [`Service::execute`].
     pub async fn ingest(&self, ingest: Ingest, transaction: Option<String>, request: RequestId) -> Result<i64> {
-        let service = self.service_in(transaction.as_deref())?;
         let (caller, _here) = self.caller(request.asking(&ingest.to_string(), None)?);
-        let work = async move { service.ingest(ingest, &caller).await };
+        let schema = ingest.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
+        let text = Text::new(&format!("INGEST INTO {schema}{}", ingest.table));
+        let (this, ingest) = (self.clone(), Operation::Ingest(Box::new(ingest), caller));
+        let work = async move { this.execute(ingest, &text, transaction.as_deref(), None).await?.changed() };
         tokio::spawn(work).await.map_err(|e| Error::internal(format!("taking in rows ended abnormally: {e}")))?
     }
 
@@ -310,22 +325,22 @@ impl Statements {
     /// # Errors
     /// As [`Statements::update`].
     pub async fn update_text(&self, sql: &str, transaction: Option<String>, request: RequestId) -> Result<i64> {
-        let sql = number_placeholders(sql)?.into_owned();
-        let plain = StatementHandle::plain(sql, StatementKind::Update);
-        self.update(StatementHandle { transaction, ..plain }, request).await
+        let sql = Text::new(sql).numbered()?;
+        let plain = StatementHandle::plain(sql.as_str().to_owned(), StatementKind::Update);
+        self.update_returning(sql, StatementHandle { transaction, ..plain }, request, None).await
     }
 
     /// Applies a transaction, in a task of its own: once it has begun it goes on whether or not the client is there.
     ///
     /// # Errors
-    /// As [`SqlService::commit`](super::service::SqlService::commit).
+    /// As [`Service::commit`].
     pub async fn commit(&self, transaction: String, request: RequestId) -> Result<()> {
         let service = Arc::clone(&self.service);
         let (caller, here) = Caller::while_held(request.asking("COMMIT", None)?);
         let caller = caller.with_context(RequestContext { deadline: None, ..self.context.clone() });
         let commit = async move {
             let _here = here;
-            service.commit(&transaction, &caller).await
+            service.commit(&caller, &transaction).await
         };
         tokio::spawn(commit).await.map_err(|e| Error::internal(format!("the commit ended abnormally: {e}")))?
     }
@@ -333,10 +348,10 @@ impl Statements {
     /// Ends a transaction without effect.
     ///
     /// # Errors
-    /// As [`SqlService::roll_back`](super::service::SqlService::roll_back).
+    /// As [`Service::roll_back`].
     pub async fn roll_back(&self, transaction: String) -> Result<()> {
         let (service, context) = (Arc::clone(&self.service), self.context.clone());
-        let work = async move { service.roll_back_with(&context, &transaction).await };
+        let work = async move { service.roll_back(&context, &transaction).await };
         tokio::spawn(work).await.map_err(|e| Error::internal(format!("the rollback ended abnormally: {e}")))?
     }
 
@@ -382,7 +397,7 @@ impl Statements {
 
     /// Begins the transaction of a script and runs its statements.
     async fn run_statements(&self, script: &Script) -> Result<(OpenScript, ScriptResult)> {
-        let id = self.service.begin_with(&self.context).await?;
+        let id = self.service.begin(&self.context).await?;
         let open = OpenScript { statements: self.clone(), transaction: id.clone() };
         let error = match self.run_each(script, &id).await {
             Ok(result) => return Ok((open, result)),

@@ -34,7 +34,7 @@ pub(crate) enum State {
 }
 
 impl State {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Queued => "queued",
             Self::Running => "running",
@@ -93,11 +93,11 @@ impl Viewer {
 }
 
 /// Not `Debug`: its text may hold a password.
-pub(super) struct Entry {
+pub(crate) struct Entry {
     pub(super) id: Arc<str>,
     pub(super) principal: Principal,
     /// Cancelled at its end.
-    pub(super) ended: CancellationToken,
+    pub(crate) ended: CancellationToken,
     client: Option<SocketAddr>,
     application: Option<String>,
     text: String,
@@ -133,7 +133,7 @@ impl Status {
 }
 
 impl Entry {
-    pub(super) fn new(id: Arc<str>, context: &RequestContext, sql: &str) -> Self {
+    pub(crate) fn new(id: Arc<str>, context: &RequestContext, sql: &str) -> Self {
         let started = Instant::now();
         let status = Status {
             state: State::Running,
@@ -160,15 +160,15 @@ impl Entry {
         }
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.status.lock().state
     }
 
-    pub(super) fn set_state(&self, state: State) {
+    pub(crate) fn set_state(&self, state: State) {
         self.status.lock().enter(state);
     }
 
-    pub(super) fn add_rows(&self, rows: u64) {
+    pub(crate) fn add_rows(&self, rows: u64) {
         self.status.lock().rows += rows;
     }
 
@@ -186,12 +186,12 @@ impl Entry {
         self.stop.cancel();
     }
 
-    pub(super) fn stop_reason(&self) -> Option<&Error> {
+    pub(crate) fn stop_reason(&self) -> Option<&Error> {
         self.stop_reason.get()
     }
 
     /// Returns once the statement is killed or has timed out.
-    pub(super) async fn stopped(&self) -> Error {
+    pub(crate) async fn stopped(&self) -> Error {
         let timed_out = async {
             let end = self.timeout.and_then(|timeout| Some((self.started.checked_add(timeout)?, timeout)));
             let Some((end, timeout)) = end else { return pending::<()>().await };
@@ -203,7 +203,7 @@ impl Entry {
     }
 
     /// Notes the outcome, and returns the time spent in the queue.
-    pub(super) fn end(&self, error: Option<&Error>) -> Duration {
+    pub(crate) fn end(&self, error: Option<&Error>) -> Duration {
         let mut status = self.status.lock();
         status.enter(match error {
             None => State::Finished,
@@ -255,7 +255,7 @@ impl Entry {
     }
 }
 
-pub(super) fn timeout_passed(timeout: Duration) -> Error {
+fn timeout_passed(timeout: Duration) -> Error {
     Error::new(ErrorKind::Deadline, format!("the statement timeout of {timeout:?} has passed"))
 }
 

@@ -1,16 +1,12 @@
 //! The registry of statements: seeing and stopping them from any scheduler.
 //!
-//! * [`service`] – registers, admits and times every statement of the front ends
-//! * `run` – one statement on its way through that
 //! * `registry`, `entry` – the statements of this scheduler, in memory
 //! * `jobs` – asynchronous queries over HTTP, from any scheduler
 //! * `table` – the rows of `system.queries`
 mod entry;
 mod jobs;
 mod registry;
-mod run;
-pub(crate) mod service;
-mod span;
+pub(crate) mod span;
 mod table;
 
 use std::{sync::Arc, time::Duration};
@@ -28,7 +24,7 @@ use futures::StreamExt;
 use serde::Deserialize;
 use uuid::Uuid;
 
-pub(crate) use self::run::describe_metrics;
+pub(crate) use self::entry::{Entry, State};
 use self::{
     entry::{QueryInfo, Viewer},
     registry::{Ask, KILL_WAIT, Registry},
@@ -36,7 +32,7 @@ use self::{
 use crate::peers::Peers;
 
 const CALL: &str = "Queries";
-const KILL_ACTION: &str = "ancho.kill_query";
+pub(crate) const KILL_ACTION: &str = "ancho.kill_query";
 const MAX_ID_BYTES: usize = 128;
 /// How long another scheduler may take to answer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,7 +40,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The statements of all schedulers, as seen from one.
 #[derive(Debug, Clone)]
 pub(crate) struct Queries {
-    local: Arc<Registry>,
+    pub(crate) local: Arc<Registry>,
     peers: Peers,
 }
 
@@ -107,7 +103,7 @@ impl Queries {
     }
 
     /// Runs an action, if it is one of the registry's.
-    async fn action(&self, principal: &Principal, name: &str, body: &[u8]) -> Result<Option<Bytes>> {
+    pub(crate) async fn action(&self, principal: &Principal, name: &str, body: &[u8]) -> Result<Option<Bytes>> {
         #[derive(Deserialize)]
         struct Named {
             id: String,

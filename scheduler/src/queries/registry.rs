@@ -41,7 +41,7 @@ impl Ask {
     }
 }
 
-pub(super) struct Registry {
+pub(crate) struct Registry {
     scheduler: u64,
     channels: Channels,
     entries: Mutex<Entries>,
@@ -69,7 +69,7 @@ impl Registry {
     }
 
     /// Returns the number to [`retire`](Self::retire) it by.
-    pub(super) fn add(&self, entry: Arc<Entry>) -> u64 {
+    pub(crate) fn add(&self, entry: Arc<Entry>) -> u64 {
         let mut entries = self.entries.lock();
         entries.added += 1;
         let number = entries.added;
@@ -77,7 +77,7 @@ impl Registry {
         number
     }
 
-    pub(super) fn retire(&self, number: u64) {
+    pub(crate) fn retire(&self, number: u64) {
         let mut entries = self.entries.lock();
         let Some(entry) = entries.active.remove(&number) else { return };
         let bytes = entry.bytes();
@@ -91,7 +91,7 @@ impl Registry {
     }
 
     /// Removes a statement that turned out not to run.
-    pub(super) fn forget(&self, number: u64) {
+    pub(crate) fn forget(&self, number: u64) {
         self.entries.lock().active.remove(&number);
     }
 

@@ -1,16 +1,12 @@
 //! The span of a statement, with the attributes of OpenTelemetry's conventions for databases.
-use ancho_common::{error::Error, sql_text::skip_to_word, trace::Span};
+use ancho_common::{error::Error, sql_text::Verb, trace::Span};
 use ancho_frontend::request::RequestContext;
 
 use super::entry::Entry;
 
 const SYSTEM: &str = "ancho";
 
-/// Backends index spans by name, so only these words become one.
-const OPERATIONS: &str = "ALTER ANALYZE COMMENT COMMIT COPY CREATE DELETE DESCRIBE DROP EXPLAIN GRANT INGEST INSERT KILL \
-                          MERGE OPTIMIZE PIN RESET RESTORE REVOKE SELECT SET SHOW TRUNCATE UNPIN UPDATE VALUES WITH";
-
-pub(super) fn start(context: &RequestContext, sql: &str) -> Span {
+pub(crate) fn start(context: &RequestContext, sql: &str) -> Span {
     let span = context.trace.server_span(SYSTEM);
     if !span.is_recording() {
         return span;
@@ -28,7 +24,7 @@ pub(super) fn start(context: &RequestContext, sql: &str) -> Span {
 }
 
 /// Adds what `system.queries` shows of a statement that has ended, which holds no secret.
-pub(super) fn describe(span: &Span, entry: &Entry, error: Option<&Error>) {
+pub(crate) fn describe(span: &Span, entry: &Entry, error: Option<&Error>) {
     if !span.is_recording() {
         return;
     }
@@ -43,10 +39,9 @@ pub(super) fn describe(span: &Span, entry: &Entry, error: Option<&Error>) {
     }
 }
 
-/// The first keyword, after any comments.
+/// The first keyword. Backends index spans by name, so an unknown word does not become one.
 fn operation(sql: &str) -> Option<&'static str> {
-    let word = skip_to_word(sql).split(|c: char| !c.is_ascii_alphabetic()).next()?;
-    OPERATIONS.split(' ').find(|known| known.eq_ignore_ascii_case(word))
+    Verb::of(sql).keywords().split_whitespace().next()
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@ use ancho_common::error::{ErrorKind, Result};
 use ancho_sql::redact::{redacted, redacted_error};
 use serde_json::Value;
 
-use crate::{authorization::actions::is_audited, context::QueryEngine};
+use crate::{authorization::actions::is_audited, context::StatementContext};
 
-impl QueryEngine {
+impl StatementContext {
     /// The outcome of preparing a statement, which changes nothing.
     pub(super) fn prepared<T>(&self, sql: &str, outcome: Result<T>) -> Result<T> {
         self.audited(sql, false, outcome)
@@ -13,6 +13,7 @@ impl QueryEngine {
 
     /// The outcome of running a statement.
     pub(super) fn ran<T>(&self, sql: &str, outcome: Result<T>) -> Result<T> {
+        self.record_applied(sql, &outcome);
         self.audited(sql, true, outcome)
     }
 

@@ -11,13 +11,12 @@ use ancho_planner::catalog::{
 };
 use arrow::datatypes::{Field, Schema, SchemaRef};
 
-use crate::context::QueryEngine;
-use ancho_frontend::request::RequestContext;
+use crate::context::StatementContext;
 
-impl QueryEngine {
-    pub(super) fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
-        let (engine, state) = (self.for_request(context), self.node().state());
-        let (scope, access) = (engine.scope(), engine.access(&state)?);
+impl StatementContext {
+    pub(crate) fn listing(&self) -> Result<CatalogListing> {
+        let state = self.node().state();
+        let (scope, access) = (self.scope(), self.access(&state)?);
         let mut tables: Vec<TableInfo> = state
             .listed()
             .filter(|t| state.has_schema(&t.name.schema) && scope.sees(&t.name.schema))

@@ -1,125 +1,109 @@
-//! The service that the front ends call. It dispatches each call to the engine of its request.
+//! The service that the front ends call.
+//!
+//! * `execute` – the path of every statement, from its request to its result
+//! * `run` – a statement's place in the registry and in admission, and the delivery of its rows
+//! * `statement`, `transaction`, `audited` – the part of the path on the compute runtime
+//! * `listing` – the catalog as clients see it
 mod audited;
-pub mod computed;
-pub(crate) mod dispatch;
+mod execute;
 mod listing;
+mod run;
+mod statement;
 mod transaction;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::Result;
+use ancho_common::{compute::Compute, error::Result};
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
-    service::{Ingest, PreparedStatement, QueryStream, Readiness, SharedService, WhereThere},
-    sql_service,
+    service::{CatalogListing, Operation, Outcome, Readiness, Request, Service},
 };
-use arrow::array::RecordBatch;
 use bytes::Bytes;
+use futures::future::BoxFuture;
+use tracing::Instrument;
 
-use self::transaction::InTransaction;
-use crate::{admin::status, context::QueryEngine, retry::surface, write::transaction::Transaction};
+pub(crate) use self::{execute::drawn, run::describe_metrics};
+use crate::{
+    admin::status,
+    admission::{Admission, AdmissionOptions},
+    context::Engine,
+    queries::{KILL_ACTION, span},
+    short::ShortPaths,
+};
 
-sql_service!(
-    QueryEngine: prepare, query, update, update_many, ingest, begin, commit, roll_back, within, catalog, action, ready
-);
+/// The service of one scheduler. Only statements are admitted: commits, rollbacks and actions wait for no slot.
+pub(crate) struct SchedulerSql {
+    engine: Arc<Engine>,
+    short: ShortPaths,
+    compute: Compute,
+    admission: Arc<Admission>,
+    prepares: Arc<Admission>,
+    /// For sessions that set none.
+    statement_timeout: Duration,
+    planning_timeout: Duration,
+}
 
-impl QueryEngine {
-    async fn prepare(
-        &self,
-        context: &RequestContext,
-        sql: &str,
-        parameters: Option<&RecordBatch>,
-    ) -> Result<PreparedStatement> {
-        let engine = self.for_request(context);
-        let outcome = context.before_deadline(engine.plan_statement(sql, parameters)).await;
-        engine.prepared(sql, outcome)
+impl SchedulerSql {
+    pub(crate) fn new(
+        engine: Arc<Engine>,
+        compute: Compute,
+        admission: AdmissionOptions,
+        statement_timeout: Duration,
+        planning_timeout: Duration,
+    ) -> Self {
+        let short = ShortPaths::new(Arc::clone(&engine), compute.clone(), planning_timeout);
+        let admission = Admission::new(admission);
+        let prepares = admission.for_prepares();
+        Self { engine, short, compute, admission, prepares, statement_timeout, planning_timeout }
     }
 
-    async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let engine = self.for_request(context);
-        let outcome = context.before_deadline(engine.run_query(sql, parameters)).await;
-        engine.record_applied(sql, &outcome);
-        engine.ran(sql, outcome)
+    /// Runs `work` on the compute runtime.
+    async fn computed<T: Send + 'static>(&self, work: BoxFuture<'static, Result<T>>) -> Result<T> {
+        self.compute.run(work.in_current_span()).await
+    }
+}
+
+impl Service for SchedulerSql {
+    fn execute<'a>(&'a self, request: Request<'a>, operation: Operation) -> BoxFuture<'a, Result<Outcome>> {
+        Box::pin(self.serve(request, operation))
     }
 
-    pub(crate) async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        let engine = self.for_request(caller.context());
-        let outcome = engine.run_update(sql, parameters, caller).await;
-        engine.record_applied(sql, &outcome);
-        engine.ran(sql, outcome)
+    fn begin<'a>(&'a self, context: &'a RequestContext) -> BoxFuture<'a, Result<String>> {
+        Box::pin(async move { self.engine.transactions.begin(context.principal.owner()) })
     }
 
-    async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        self.update_many_rows(sql, parameters, caller).await
+    fn commit<'a>(&'a self, caller: &'a Caller, transaction: &'a str) -> BoxFuture<'a, Result<()>> {
+        let span = span::start(caller.context(), "COMMIT");
+        let (statement, id, caller) =
+            (self.engine.for_request(caller.context()), transaction.to_owned(), caller.clone());
+        let work = Box::pin(async move { statement.commit_transaction(&id, &caller).await });
+        span.run(Box::pin(self.computed(work)))
     }
 
-    async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
-        let engine = self.for_request(context);
-        let outcome = context.before_deadline(engine.run_action(name, body.clone())).await;
-        engine.acted(name, &body, outcome)
+    fn roll_back<'a>(&'a self, context: &'a RequestContext, transaction: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { self.engine.for_request(context).roll_back_transaction(transaction).await })
     }
 
-    async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
-        let engine = self.for_request(caller.context());
-        let table = ingest.schema.iter().chain([&ingest.table]).cloned().collect::<Vec<_>>().join(".");
-        let verb = if ingest.there == WhereThere::Replace { "CREATE OR REPLACE" } else { "CREATE" };
-        let outcome = Box::pin(engine.ingest_rows(ingest, caller)).await.map_err(surface);
-        engine.record_applied(&format!("{verb} TABLE {table} by bulk ingestion"), &outcome);
-        let rows = engine.ingested(&table, outcome)?;
-        Ok(i64::try_from(rows).unwrap_or(i64::MAX))
+    fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
+        self.engine.for_request(context).listing()
     }
 
-    async fn begin(&self, context: &RequestContext) -> Result<String> {
-        self.transactions.begin(context.principal.owner())
-    }
-
-    async fn commit(&self, transaction: &str, caller: &Caller) -> Result<()> {
-        self.check_ending(caller.context(), transaction)?;
-        if caller.may_repeat()
-            && let state = self.node().linearizable().await?
-            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
-        {
-            return self.node().confirm_repeated(written).await;
-        }
-        Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface).map_err(|mut error| {
-            if let Some(notice) = self.transactions.not_rolled_back(transaction, caller.context().principal.owner()) {
-                error.message = format!("{}; {notice}", error.message);
+    fn action<'a>(&'a self, context: &'a RequestContext, name: &'a str, body: Bytes) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            // The registry answers here, so that a query can be stopped however busy the compute threads are.
+            let answer = self.engine.registry.action(&context.principal, name, &body).await;
+            if name == KILL_ACTION {
+                self.engine.audit.record(context, name, &String::from_utf8_lossy(&body), answer.as_ref().map(|_| ()));
             }
-            error
+            if let Some(answer) = answer? {
+                return Ok(answer);
+            }
+            context.trace.scope(self.computed(self.engine.for_request(context).act(name.to_owned(), body))).await
         })
     }
 
-    async fn roll_back(&self, context: &RequestContext, transaction: &str) -> Result<()> {
-        self.check_ending(context, transaction)?;
-        let tell = || {
-            if let Some(notice) = self.transactions.not_rolled_back(transaction, context.principal.owner()) {
-                context.notices.add(notice);
-            }
-        };
-        // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
-        tell();
-        self.transactions.roll_back(transaction).await;
-        tell();
-        Ok(())
-    }
-
-    /// Only its user ends an open transaction.
-    fn check_ending(&self, context: &RequestContext, transaction: &str) -> Result<()> {
-        self.transactions.get(transaction).map_or(Ok(()), |open| self.check_owner(context, &open))
-    }
-
-    fn check_owner(&self, context: &RequestContext, transaction: &Transaction) -> Result<()> {
-        let checked = transaction.check_owner(context.principal.owner());
-        checked.inspect_err(|error| self.audit.record(context, "statement", "transaction", Err(error)))
-    }
-
-    fn within(&self, transaction: &str) -> Result<SharedService> {
-        let transaction = self.transactions.get(transaction)?;
-        Ok(Arc::new(InTransaction::new(self.inside(&transaction), transaction)))
-    }
-
     fn ready(&self) -> Readiness {
-        status::readiness(self.node())
+        status::readiness(self.engine.node())
     }
 }

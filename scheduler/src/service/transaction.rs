@@ -1,21 +1,57 @@
-//! Statements inside a transaction: they come one after the other, and the first that fails ends it.
+//! Transactions: their statements come one after the other, the first that fails ends them, and only their user has access.
 use std::{sync::Arc, time::Instant};
 
-use ancho_common::error::{Error, Result};
+use ancho_common::{
+    error::{Error, Result},
+    sql_text::Text,
+};
 use ancho_frontend::{
     caller::Caller,
-    request::RequestContext,
-    service::{CatalogListing, Ingest, PreparedStatement, QueryStream, Readiness},
-    sql_service,
+    service::{Operation, Outcome, QueryStream},
 };
 use arrow::array::RecordBatch;
-use bytes::Bytes;
 use datafusion::{error::DataFusionError, physical_plan::stream::RecordBatchStreamAdapter};
-use futures::{StreamExt, future::BoxFuture};
+use futures::TryStreamExt;
 
-use crate::{context::QueryEngine, write::transaction::Transaction};
+use crate::{context::StatementContext, retry::surface, write::transaction::Transaction};
 
-impl QueryEngine {
+impl StatementContext {
+    /// Runs a statement in its turn. That of another user is refused and leaves the transaction as it is.
+    pub(super) async fn in_turn(
+        &self,
+        transaction: &Arc<Transaction>,
+        sql: &Text,
+        parameters: Option<RecordBatch>,
+        operation: Operation,
+    ) -> Result<Outcome> {
+        self.check_owner(transaction)?;
+        let _turn = transaction.begin_statement().await?;
+        if matches!(operation, Operation::Prepare) && parameters.is_some() {
+            // The statement is known to be right, and running it will tell whether its parameters are.
+            return self.perform(sql, parameters, operation).await;
+        }
+        let is_update = matches!(operation, Operation::Update(_));
+        if is_update || matches!(operation, Operation::Query) {
+            self.transactions.reserve_for_retry(transaction, sql).await;
+        }
+        let started = Instant::now();
+        let outcome = self.perform(sql, parameters, operation).await;
+        if is_update {
+            // This time is lost if the transaction has a conflict.
+            self.transactions.note_outcome(transaction, started.elapsed(), outcome.as_ref().err());
+        }
+        let outcome = outcome.inspect_err(|error| transaction.fail(error))?;
+        let Outcome::Rows(QueryStream { schema, stream }) = outcome else { return Ok(outcome) };
+        let transaction = Arc::clone(transaction);
+        let rows = stream.map_err(move |error| {
+            let error = Error::from(error);
+            transaction.fail(&error);
+            DataFusionError::from(error)
+        });
+        let stream = Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&schema), rows));
+        Ok(Outcome::Rows(QueryStream { schema, stream }))
+    }
+
     /// Records a statement that a rollback will not undo. These are the ones that the audit log has an event for.
     pub(super) fn record_applied<T>(&self, sql: &str, outcome: &Result<T>) {
         let Some(transaction) = self.transaction() else { return };
@@ -23,98 +59,44 @@ impl QueryEngine {
             self.transactions.record_applied(transaction, sql, outcome.as_ref().err().map(|error| error.kind));
         }
     }
-}
 
-/// The service of one transaction.
-#[derive(Debug)]
-pub(crate) struct InTransaction {
-    /// Sees what the transaction sees.
-    engine: QueryEngine,
-    transaction: Arc<Transaction>,
-}
-
-impl InTransaction {
-    pub(crate) fn new(engine: QueryEngine, transaction: Arc<Transaction>) -> Self {
-        Self { engine, transaction }
-    }
-
-    /// Runs a statement in its turn. That of another user is refused and leaves the transaction as it is.
-    async fn statement<T>(&self, context: &RequestContext, work: impl Future<Output = Result<T>>) -> Result<T> {
-        self.engine.check_owner(context, &self.transaction)?;
-        let _turn = self.transaction.begin_statement().await?;
-        work.await.inspect_err(|error| self.transaction.fail(error))
-    }
-
-    /// The same for an update, whose time is lost if the transaction has a conflict.
-    async fn change(&self, sql: &str, caller: &Caller, work: BoxFuture<'_, Result<i64>>) -> Result<i64> {
-        let timed = async {
-            self.engine.transactions.reserve_for_retry(&self.transaction, sql).await;
-            let started = Instant::now();
-            let outcome = work.await;
-            self.engine.transactions.note_outcome(&self.transaction, started.elapsed(), outcome.as_ref().err());
-            outcome
-        };
-        self.statement(caller.context(), timed).await
-    }
-}
-
-impl InTransaction {
-    async fn prepare(
-        &self,
-        context: &RequestContext,
-        sql: &str,
-        parameters: Option<&RecordBatch>,
-    ) -> Result<PreparedStatement> {
-        if parameters.is_some() {
-            self.engine.check_owner(context, &self.transaction)?;
-            // The statement is known to be right, and running it will tell whether its parameters are.
-            let _turn = self.transaction.begin_statement().await?;
-            return self.engine.prepare(context, sql, parameters).await;
+    pub(crate) async fn commit_transaction(&self, transaction: &str, caller: &Caller) -> Result<()> {
+        self.check_ending(transaction)?;
+        if caller.may_repeat()
+            && let state = self.node().linearizable().await?
+            && let Some(written) = state.written.repeated(caller.request(), caller.statement())?
+        {
+            return self.node().confirm_repeated(written).await;
         }
-        self.statement(context, self.engine.prepare(context, sql, None)).await
+        Box::pin(self.transactions.commit(transaction, caller)).await.map_err(surface).map_err(|mut error| {
+            if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
+                error.message = format!("{}; {notice}", error.message);
+            }
+            error
+        })
     }
 
-    async fn query(&self, context: &RequestContext, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let started = async {
-            self.engine.transactions.reserve_for_retry(&self.transaction, sql).await;
-            self.engine.query(context, sql, parameters).await
+    pub(crate) async fn roll_back_transaction(&self, transaction: &str) -> Result<()> {
+        self.check_ending(transaction)?;
+        let tell = || {
+            if let Some(notice) = self.transactions.not_rolled_back(transaction, self.request.principal.owner()) {
+                self.request.notices.add(notice);
+            }
         };
-        let QueryStream { schema, stream } = self.statement(context, started).await?;
-        let transaction = Arc::clone(&self.transaction);
-        let rows = stream.map(move |batch| {
-            batch.map_err(|error| {
-                let error = Error::from(error);
-                transaction.fail(&error);
-                DataFusionError::from(error)
-            })
-        });
-        Ok(QueryStream { schema: Arc::clone(&schema), stream: Box::pin(RecordBatchStreamAdapter::new(schema, rows)) })
+        // Before, since a failed script does not wait for slow owners; after, since a statement may still be running.
+        tell();
+        self.transactions.roll_back(transaction).await;
+        tell();
+        Ok(())
     }
 
-    async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
-        self.change(sql, caller, Box::pin(self.engine.update(sql, parameters, caller))).await
+    /// Only its user ends an open transaction.
+    fn check_ending(&self, transaction: &str) -> Result<()> {
+        self.transactions.get(transaction).map_or(Ok(()), |open| self.check_owner(&open))
     }
 
-    async fn update_many(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
-        self.change(sql, caller, Box::pin(self.engine.update_many_rows(sql, parameters, caller))).await
-    }
-
-    async fn ingest(&self, ingest: Ingest, caller: &Caller) -> Result<i64> {
-        self.statement(caller.context(), self.engine.ingest(ingest, caller)).await
-    }
-
-    fn catalog(&self, context: &RequestContext) -> Result<CatalogListing> {
-        self.engine.catalog(context)
-    }
-
-    async fn action(&self, context: &RequestContext, name: &str, body: Bytes) -> Result<Bytes> {
-        self.engine.check_owner(context, &self.transaction)?;
-        self.engine.action(context, name, body).await
-    }
-
-    fn ready(&self) -> Readiness {
-        self.engine.ready()
+    pub(crate) fn check_owner(&self, transaction: &Transaction) -> Result<()> {
+        let checked = transaction.check_owner(self.request.principal.owner());
+        checked.inspect_err(|error| self.audit.record(&self.request, "statement", "transaction", Err(error)))
     }
 }
-
-sql_service!(InTransaction: prepare, query, update, update_many, ingest, catalog, action, ready);

@@ -1,20 +1,14 @@
 //! Opens snapshots and former versions for the planner.
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
-};
+use std::sync::Arc;
 
 use ancho_common::{
     clock::now_ms,
-    error::{Error, ErrorKind, Result},
+    error::{Error, Result},
     ids::TableId,
     notice::Notices,
 };
 use ancho_control::state::{ClusterState, undo::Point};
-use ancho_planner::{
-    attempt::Attempt,
-    catalog::past::{Lookup, Past, PastOpener, PastTables},
-};
+use ancho_planner::catalog::past::{Lookup, Past, PastOpener, PastTables};
 use chrono::DateTime;
 use futures::future::BoxFuture;
 use uuid::Uuid;
@@ -24,26 +18,6 @@ use super::{contents::Contents, filed, history::table_at};
 /// The extension for a session that reads `state`.
 pub(crate) fn tables(state: &Arc<ClusterState>, notices: &Notices) -> Arc<PastTables> {
     Arc::new(PastTables::new(Box::new(Opener(notices.clone())), Arc::clone(state)))
-}
-
-/// Sends a statement to the store for its former versions once executors keep refusing it. The cluster state does not tell
-/// that an owner has lost them, by restoring a partition or by freeing a full disk.
-#[derive(Default)]
-pub(crate) struct StoreFallback {
-    refusals: AtomicUsize,
-}
-
-impl StoreFallback {
-    pub(crate) fn note(&self, error: &Error) {
-        self.refusals.fetch_add(usize::from(error.kind == ErrorKind::StaleRoute), Ordering::Relaxed);
-    }
-
-    pub(crate) fn prepare(&self, attempt: &Attempt) {
-        // A single refusal is usual during a move.
-        if self.refusals.load(Ordering::Relaxed) > 1 {
-            PastTables::prefer(attempt.session());
-        }
-    }
 }
 
 /// The ID of a snapshot.

@@ -128,12 +128,10 @@ impl Call {
                 let request: RenewFlightEndpointRequest = decode(&action.r#type, &action.body)?;
                 Ok(answer(&self.renew(request.endpoint)?))
             }
-            name if name.starts_with(OWN_PREFIX) => {
-                self.statements.service().action_with(self.statements.context(), name, action.body).await.map(Some)
-            }
+            name if name.starts_with(OWN_PREFIX) => self.statements.action(name, action.body).await.map(Some),
             BEGIN_TRANSACTION => {
                 unpack::<ActionBeginTransactionRequest>(&action)?;
-                let transaction_id = self.statements.service().begin_with(self.statements.context()).await?.into();
+                let transaction_id = self.statements.service.begin(self.statements.context()).await?.into();
                 Ok(Some(ActionBeginTransactionResult { transaction_id }.as_any().encode_to_vec().into()))
             }
             END_TRANSACTION => {

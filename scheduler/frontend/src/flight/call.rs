@@ -12,13 +12,14 @@ use tonic::{
 use super::{
     bindings::{Bindings, statement_id},
     deadline::deadline,
-    encode::message_limit,
+    encode::{TARGET_MESSAGE_BYTES, message_limit},
 };
 use crate::{
     caller::{REQUEST_ID_HEADER, RequestId},
     handle::StatementHandle,
     jobs::Jobs,
     request::{Protocol, RequestContext},
+    service::Service,
     session::{Lease, Sessions},
     statements::Statements,
 };
@@ -48,16 +49,17 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn new(
-        statements: &Statements,
+        service: &Arc<dyn Service>,
         shared: &Arc<Shared>,
         metadata: &MetadataMap,
         extensions: &Extensions,
     ) -> Result<Self> {
         let (context, lease) =
             RequestContext::of_request(Protocol::Flight, metadata.as_ref(), extensions, &shared.sessions)?;
+        let context = RequestContext { deadline: deadline(metadata), ..context };
         let agent = metadata.get("user-agent").and_then(|agent| agent.to_str().ok());
         Ok(Self {
-            statements: statements.for_request(RequestContext { deadline: deadline(metadata), ..context }),
+            statements: Statements::over(Arc::clone(service), TARGET_MESSAGE_BYTES, context),
             shared: Arc::clone(shared),
             lease,
             chosen: metadata.contains_key(REQUEST_ID_HEADER).then(|| RequestId::of_call(metadata)).transpose()?,

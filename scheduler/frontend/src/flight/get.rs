@@ -38,7 +38,7 @@ impl Call {
 
     /// The answer to a metadata command.
     fn metadata(&self, command: &Command) -> Result<RecordBatch> {
-        let (service, context) = (self.statements.service().as_ref(), self.statements.context());
+        let (service, context) = (self.statements.service.as_ref(), self.statements.context());
         metadata_batch(command, service, context, self.shared.transaction_idle)?.ok_or_else(|| refused(command))
     }
 

@@ -14,7 +14,7 @@ use arrow_flight::{
 use super::{columns::described_columns, sql_info::sql_info, type_info::type_info};
 use crate::{
     request::RequestContext,
-    service::{CatalogListing, SqlService, TableInfo, TableType},
+    service::{CatalogListing, Service, TableInfo, TableType},
 };
 
 /// The whole answer to a metadata command; `None` if the command is none.
@@ -25,18 +25,18 @@ use crate::{
 /// The catalog cannot be read.
 pub fn metadata_batch(
     command: &Command,
-    service: &dyn SqlService,
+    service: &dyn Service,
     context: &RequestContext,
     transaction_idle: Duration,
 ) -> Result<Option<RecordBatch>> {
     let batch = match command {
-        Command::CommandGetCatalogs(command) => catalogs(*command, &service.catalog_with(context)?)?,
-        Command::CommandGetDbSchemas(command) => schemas(command.clone(), &service.catalog_with(context)?)?,
-        Command::CommandGetTables(command) => tables(command.clone(), &service.catalog_with(context)?)?,
+        Command::CommandGetCatalogs(command) => catalogs(*command, &service.catalog(context)?)?,
+        Command::CommandGetDbSchemas(command) => schemas(command.clone(), &service.catalog(context)?)?,
+        Command::CommandGetTables(command) => tables(command.clone(), &service.catalog(context)?)?,
         Command::CommandGetTableTypes(_) => table_types()?,
         Command::CommandGetSqlInfo(command) => sql_info(command.clone(), transaction_idle)?,
         Command::CommandGetXdbcTypeInfo(command) => type_info(*command)?,
-        Command::CommandGetPrimaryKeys(command) => primary_keys(command, &service.catalog_with(context)?)?,
+        Command::CommandGetPrimaryKeys(command) => primary_keys(command, &service.catalog(context)?)?,
         // Tables have no foreign keys, so there is nothing to list, in the schema that the protocol fixes.
         Command::CommandGetImportedKeys(_)
         | Command::CommandGetExportedKeys(_)

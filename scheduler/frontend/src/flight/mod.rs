@@ -49,9 +49,8 @@ use self::{
 use super::{
     jobs::Jobs,
     metrics::{Measured, StatementMeter},
-    service::SharedService,
+    service::Service,
     session::{Lease, Sessions},
-    statements::Statements,
     status::to_status,
 };
 
@@ -68,15 +67,13 @@ type BoxedStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send + 'sta
 
 /// The Flight SQL service of a scheduler.
 pub struct FlightFrontend {
-    statements: Statements,
+    service: Arc<dyn Service>,
     shared: Arc<Shared>,
 }
 
 impl FlightFrontend {
-    /// Adapts a service.
-    #[must_use]
-    pub fn new(service: SharedService) -> Self {
-        Self { statements: Statements::new(service, TARGET_MESSAGE_BYTES), shared: Arc::default() }
+    pub(crate) fn over(service: Arc<dyn Service>) -> Self {
+        Self { service, shared: Arc::default() }
     }
 
     /// The same with sessions and jobs that other front ends share, and the idle timeout of transactions to report.
@@ -93,7 +90,7 @@ impl FlightFrontend {
     }
 
     fn call<T>(&self, request: &Request<T>) -> Result<Call, Status> {
-        Call::new(&self.statements, &self.shared, request.metadata(), request.extensions()).map_err(to_status)
+        Call::new(&self.service, &self.shared, request.metadata(), request.extensions()).map_err(to_status)
     }
 }
 

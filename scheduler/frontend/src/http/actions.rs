@@ -19,7 +19,7 @@ use super::{
 use crate::{service::DATASET_REASON, statements::Statements};
 
 pub(super) async fn ready(Extension(statements): Extension<Arc<Statements>>, uri: Uri) -> Response {
-    let mut readiness = statements.service().ready();
+    let mut readiness = statements.service.ready();
     if !readiness.ready && uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "scope=node")) {
         readiness.reasons.retain(|reason| !reason.starts_with(DATASET_REASON));
         readiness.ready = readiness.reasons.is_empty();
@@ -48,7 +48,7 @@ pub(super) fn of_statement(method: MethodFilter, action: &'static str) -> Method
 }
 
 async fn acted(statements: &Statements, action: &str, body: Bytes) -> Result<Response, HttpError> {
-    let answer = statements.service().action_with(statements.context(), action, body).await?;
+    let answer = statements.action(action, body).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], answer).into_response())
 }
 

@@ -8,17 +8,18 @@ use axum::{
 };
 use http::{HeaderValue, header};
 
-use super::error::HttpError;
+use super::{SLICE_BYTES, error::HttpError};
 use crate::{
     connection::Connection,
     request::{Protocol, RequestContext},
+    service::Service,
     session::Sessions,
     statements::Statements,
 };
 
 /// Adds the extension `Arc<Statements>` to the request, and the notices and the session cookie to the response.
 pub(super) async fn with_context(
-    State((statements, sessions)): State<(Statements, Sessions)>,
+    State((service, sessions)): State<(Arc<dyn Service>, Sessions)>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, HttpError> {
@@ -26,7 +27,7 @@ pub(super) async fn with_context(
         RequestContext::of_request(Protocol::Http, request.headers(), request.extensions(), &sessions)?;
     let secure = request.extensions().get::<Connection>().is_some_and(Connection::is_tls);
     let notices = context.notices.clone();
-    request.extensions_mut().insert(Arc::new(statements.for_request(context)));
+    request.extensions_mut().insert(Arc::new(Statements::over(service, SLICE_BYTES, context)));
     let mut response = next.run(request).await;
     if response.status().is_success() {
         notices.write_to(response.headers_mut());

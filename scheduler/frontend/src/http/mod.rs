@@ -21,10 +21,13 @@ mod routes;
 mod sql;
 mod typed;
 
+use std::sync::Arc;
+
 use axum::{Extension, Router, extract::DefaultBodyLimit, middleware::from_fn_with_state};
 
 pub use self::queries::{QueryPeers, SharedPeers, answer_peer};
-use crate::{jobs::Jobs, service::SharedService, session::Sessions, statements::Statements};
+pub use crate::compat::adapter::{router, router_with};
+use crate::{jobs::Jobs, service::Service, session::Sessions};
 
 /// Size that parts of an answer aim for.
 const SLICE_BYTES: usize = 256 * 1024;
@@ -32,17 +35,17 @@ const SLICE_BYTES: usize = 256 * 1024;
 /// Name of this front end in metrics.
 const FRONTEND: &str = "http";
 
-/// The routes over a service.
-pub fn router(service: SharedService) -> Router {
-    router_with(service, Sessions::default(), Jobs::default(), None)
-}
-
-/// As [`router`], with sessions and jobs that other front ends share, and the other schedulers.
-pub fn router_with(service: SharedService, sessions: Sessions, jobs: Jobs, peers: Option<SharedPeers>) -> Router {
+/// The routes over a service, with the sessions and jobs that other front ends share, and the other schedulers.
+pub(crate) fn router_over(
+    service: Arc<dyn Service>,
+    sessions: Sessions,
+    jobs: Jobs,
+    peers: Option<SharedPeers>,
+) -> Router {
     routes::all()
         .fallback(error::no_such_path)
         .method_not_allowed_fallback(error::no_such_method)
         .layer(Extension(queries::Directory::new(jobs, peers)))
         .layer(DefaultBodyLimit::max(extract::MAX_BODY_BYTES))
-        .layer(from_fn_with_state((Statements::new(service, SLICE_BYTES), sessions), context::with_context))
+        .layer(from_fn_with_state((service, sessions), context::with_context))
 }

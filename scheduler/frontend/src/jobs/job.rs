@@ -152,7 +152,7 @@ impl Job {
     /// The fraction of its work that is done, if that is known.
     pub async fn progress(&self, statements: &Statements) -> Option<f64> {
         let body = json!({ "id": self.query_id() }).to_string().into();
-        let status = statements.service().action_with(statements.context(), "ancho.query_status", body).await.ok()?;
+        let status = statements.action("ancho.query_status", body).await.ok()?;
         Some(serde_json::from_slice::<Value>(&status).ok()?.get("progress")?.as_f64()?.clamp(0.0, 1.0))
     }
 
@@ -249,7 +249,7 @@ impl Job {
 /// Those of the action `ancho.kill_query`.
 pub async fn kill_query(statements: &Statements, id: &str) -> Result<bool> {
     let body = json!({ "id": id }).to_string().into();
-    match statements.service().action_with(statements.context(), "ancho.kill_query", body).await {
+    match statements.action("ancho.kill_query", body).await {
         Err(error) if error.kind == ErrorKind::Deadline => Ok(false),
         Err(error) if error.kind != ErrorKind::NotFound => Err(error),
         _ => Ok(true),

@@ -43,11 +43,13 @@ const DRIVER_ADVICE: &str = "with a driver, call rollback(), or connect with aut
 /// One transaction.
 #[derive(Debug)]
 pub struct Transaction {
-    id: String,
+    pub(crate) id: String,
     /// The `Principal::owner` that began it.
     owner: String,
     /// Held by the statement that runs: they come one after the other.
     turn: tokio::sync::Mutex<()>,
+    /// Its statements wait here for each other before admission, so that they hold no slots meanwhile.
+    pub(crate) queue: tokio::sync::Mutex<()>,
     reads: Arc<ReadSet>,
     inner: Mutex<Inner>,
 }
@@ -101,6 +103,7 @@ impl Transaction {
             id,
             owner: String::new(),
             turn: tokio::sync::Mutex::default(),
+            queue: tokio::sync::Mutex::default(),
             reads: Arc::default(),
             inner: Mutex::new(inner),
         }

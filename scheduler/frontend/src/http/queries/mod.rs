@@ -163,7 +163,7 @@ struct Registered {
 
 async fn registered(statements: &Statements, query_id: &str) -> Option<Registered> {
     let body = json!({ "id": query_id }).to_string().into();
-    let status = statements.service().action_with(statements.context(), "ancho.query_status", body).await.ok()?;
+    let status = statements.action("ancho.query_status", body).await.ok()?;
     serde_json::from_slice(&status).ok()
 }
 

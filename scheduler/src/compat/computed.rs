@@ -1,4 +1,4 @@
-//! The service of the front ends, on the compute runtime.
+//! Any released service, on the compute runtime.
 use std::{sync::Arc, time::Duration};
 
 use ancho_common::{compute::Compute, error::Result, limits::watch::DEFAULT_PLANNING_TIME};
@@ -10,14 +10,9 @@ use ancho_frontend::{
 };
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
-use futures::StreamExt;
 use tracing::Instrument;
 
-use crate::planning;
-
-/// Batches that a query may be ahead of its client.
-const AHEAD: usize = 1;
+use crate::{planning, service::drawn};
 
 /// Plans and runs statements on the compute runtime, so that the threads of the front ends only carry rows. A future or
 /// a stream that is dropped ends what it stands for.
@@ -64,22 +59,6 @@ impl Computed {
     {
         self.compute.run(work(Arc::clone(&self.inner)).in_current_span()).await
     }
-
-    /// The stream, drawn by a task of the compute runtime.
-    fn drawn(&self, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
-        let mut drawn = RecordBatchReceiverStreamBuilder::new(rows.schema(), AHEAD);
-        let ahead = drawn.tx();
-        let draw = async move {
-            while let Some(batch) = rows.next().await {
-                if ahead.send(batch).await.is_err() {
-                    break;
-                }
-            }
-            Ok(())
-        };
-        drawn.spawn_on(draw, self.compute.handle());
-        drawn.build()
-    }
 }
 
 impl Computed {
@@ -103,7 +82,7 @@ impl Computed {
         let query = self
             .run_statement(context, sql, |inner, sql| async move { inner.query_with(&own, &sql, parameters).await })
             .await?;
-        Ok(QueryStream { schema: query.schema, stream: self.drawn(query.stream) })
+        Ok(QueryStream { schema: query.schema, stream: drawn(&self.compute, query.stream) })
     }
 
     async fn update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {

@@ -1,30 +1,33 @@
 //! One statement from its arrival to its end: registered, admitted, and stoppable at every step.
-use std::{future::ready, sync::Arc};
+use std::{
+    future::{pending, ready},
+    sync::Arc,
+};
 
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
+    sql_text::Text,
     trace,
 };
 use ancho_frontend::{
-    request::RequestContext,
-    service::{QueryStream, SharedService},
+    service::{QueryStream, Request},
     split::encoded_bytes,
 };
 use arrow::array::RecordBatch;
 use datafusion::{
     error::DataFusionError, execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchStreamAdapter,
 };
-use futures::{Stream, StreamExt, stream};
+use futures::{FutureExt, Stream, StreamExt, stream};
 use metrics::{counter, describe_counter, describe_histogram, histogram};
-use tokio::sync::mpsc;
+use tokio::sync::{MutexGuard, mpsc};
 use tracing::{Instrument, Span, field::Empty};
 use uuid::Uuid;
 
-use super::{
-    entry::{Entry, State},
-    registry::Registry,
+use crate::{
+    admission::{Class, Ticket},
+    context::StatementContext,
+    queries::{Entry, State, span},
 };
-use crate::admission::{Class, Ticket};
 
 const ENDED: &str = "ancho_statements_ended_total";
 const WAIT: &str = "ancho_admission_wait_seconds";
@@ -37,94 +40,121 @@ pub(crate) fn describe_metrics() {
     crate::admission::describe_metrics();
 }
 
-/// The transaction of a statement, and the service that can end it.
-#[derive(Clone)]
-pub(super) struct Within {
-    pub(super) id: Arc<str>,
-    pub(super) service: SharedService,
-    /// Its statements run one by one. They wait for that here, so that they hold no slots meanwhile.
-    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
-}
-
-impl Within {
-    /// Rolls the transaction back because of an error, which then says so.
-    pub(super) async fn abort(&self, context: &RequestContext, error: Error) -> Error {
-        match self.service.roll_back_with(context, &self.id).await {
-            Ok(()) => Error { message: format!("{}; the transaction was rolled back", error.message), ..error },
-            Err(_) => error,
-        }
-    }
+/// Decides how a statement is listed, admitted and stopped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Prepare,
+    Query,
+    QueryMany,
+    Write,
 }
 
 /// A registered statement. If it is dropped before [`end`](Self::end), its client has gone.
 pub(super) struct Run {
+    pub(super) kind: Kind,
     pub(super) entry: Arc<Entry>,
-    /// The request's context with the statement's ID.
-    pub(super) context: RequestContext,
+    /// Its request has the statement's ID.
+    pub(super) statement: StatementContext,
     pub(super) span: Span,
     /// The span that is exported; `span` is the log's.
     pub(super) trace: trace::Span,
-    registry: Arc<Registry>,
-    number: u64,
-    within: Option<Within>,
+    /// Its place in the registry. Prepares are not listed.
+    number: Option<u64>,
 }
 
 impl Run {
-    pub(super) fn begin(
-        registry: &Arc<Registry>,
-        mut context: RequestContext,
-        sql: &str,
-        within: Option<Within>,
-    ) -> Self {
+    pub(super) fn register(mut statement: StatementContext, sql: &str, kind: Kind) -> Self {
+        let context = &mut statement.request;
+        if kind == Kind::Prepare {
+            let (entry, trace) = (Arc::new(Entry::new(Arc::default(), context, sql)), context.trace.child("prepare"));
+            return Self { kind, entry, statement, span: Span::none(), trace, number: None };
+        }
         // A new allocation in any case: see `Registry::of_request`.
         let id: Arc<str> = context.query_id.as_deref().map_or_else(|| Uuid::now_v7().to_string().into(), Arc::from);
         context.query_id = Some(Arc::clone(&id));
         let span = tracing::info_span!("statement", query_id = %id, user = context.principal.name(), state = Empty);
-        let entry = Arc::new(Entry::new(id, &context, sql));
-        let number = registry.add(Arc::clone(&entry));
-        let trace = super::span::start(&context, sql);
-        Self { entry, context, span, trace, registry: Arc::clone(registry), number, within }
+        let (entry, trace) = (Arc::new(Entry::new(id, context, sql)), span::start(context, sql));
+        let number = Some(statement.registry.local.add(Arc::clone(&entry)));
+        Self { kind, entry, statement, span, trace, number }
     }
 
-    /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and for a slot.
-    /// `bytes` is the size of its text and parameters.
-    pub(super) async fn admit(
-        &self,
-        ticket: &mut Ticket,
-        sql: &str,
-        bytes: usize,
-        is_query: bool,
-    ) -> Result<Option<tokio::sync::OwnedMutexGuard<()>>> {
-        ticket.hold(bytes)?;
-        let _queue = self.trace.context().child("queue");
-        let turn = match &self.within {
-            Some(within) => Some(Arc::clone(&within.turn).lock_owned().await),
+    /// Waits for the statement's turn in its transaction, which lasts until the result is dropped, and then for a slot.
+    pub(super) async fn admit(&self, ticket: &mut Ticket, request: Request<'_>) -> Result<Option<MutexGuard<'_, ()>>> {
+        ticket.hold(request.sql.len() + request.parameters.map_or(0, encoded_bytes))?;
+        if self.kind == Kind::QueryMany {
+            // It is registered only once it has a slot.
+            return Ok(None);
+        }
+        let _queue = self.queue_span();
+        let turn = match self.statement.transaction() {
+            Some(transaction) => Some(transaction.queue.lock().await),
             None => None,
         };
         if !ticket.try_enter() {
+            let class = match Class::of(request.sql, self.kind != Kind::Write) {
+                // Planning a write has no effects.
+                Class::Write if self.kind == Kind::Prepare => Class::Read,
+                class => class,
+            };
             self.entry.set_state(State::Queued);
-            ticket.enter(Class::of(sql, is_query)).await?;
+            ticket.enter(class).await?;
             self.entry.set_state(State::Running);
         }
         Ok(turn)
     }
 
+    /// Waits for another slot after it was preempted.
+    pub(super) async fn readmit(&self, ticket: &mut Ticket) -> Result<()> {
+        let _queue = self.queue_span();
+        self.entry.set_state(State::Queued);
+        self.statement.request.before_deadline(ticket.restart()).await?;
+        self.entry.set_state(State::Running);
+        Ok(())
+    }
+
+    fn queue_span(&self) -> Option<trace::Span> {
+        self.number.map(|_| self.trace.context().child("queue"))
+    }
+
+    /// Returns once the statement is killed or has timed out.
+    pub(super) async fn stopped(&self, sql: &Text) -> Error {
+        if self.kind != Kind::Prepare {
+            return self.entry.stopped().await;
+        }
+        let timed_out = async {
+            let reason = self.entry.stopped().await;
+            // A `SET` may be meant to raise the timeout.
+            if Class::of(sql, true) == Class::Control { pending().await } else { Ok::<_, Error>(reason) }
+        };
+        self.statement.request.before_deadline(timed_out).await.unwrap_or_else(|late| late)
+    }
+
     /// Notes the outcome. A statement that is refused or stopped ends its transaction, as any failure does.
     pub(super) async fn end<T>(self, outcome: Result<T>) -> Result<T> {
         self.note(outcome.as_ref().err());
-        let Err(error) = outcome else { return outcome };
-        let is_ours = error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some();
-        let Some(within) = self.within.as_ref().filter(|_| is_ours) else { return Err(error) };
-        Err(within.abort(&self.context, error).await)
+        let Err(mut error) = outcome else { return outcome };
+        if (error.condition == Some(Condition::Overloaded) || self.entry.stop_reason().is_some())
+            && let Some(transaction) = self.statement.transaction()
+            && self.statement.roll_back_transaction(&transaction.id).boxed().await.is_ok()
+        {
+            error.message.push_str("; the transaction was rolled back");
+        }
+        Err(error)
     }
 
     fn note(&self, error: Option<&Error>) {
+        let Some(number) = self.number else {
+            if let Some(error) = error {
+                self.trace.fail_with(error);
+            }
+            return;
+        };
         let queued = self.entry.end(error);
         let state = self.entry.state().name();
-        self.registry.retire(self.number);
+        self.statement.registry.local.retire(number);
         self.entry.ended.cancel();
         self.span.record("state", state);
-        super::span::describe(&self.trace, &self.entry, error);
+        span::describe(&self.trace, &self.entry, error);
         counter!(ENDED, "state" => state).increment(1);
         if !queued.is_zero() {
             histogram!(WAIT).record(queued.as_secs_f64());
@@ -133,19 +163,15 @@ impl Run {
 
     /// Leaves no record of a statement that was not run after all.
     pub(super) fn forget(self) {
-        self.registry.forget(self.number);
+        if let Some(number) = self.number {
+            self.statement.registry.local.forget(number);
+        }
         self.entry.ended.cancel();
     }
 
     /// Hands the rows of a query to its client. A small result that is complete ends the statement at once.
-    pub(super) async fn answer(self, ticket: Ticket, started: Result<QueryStream>) -> Result<QueryStream> {
-        let QueryStream { schema, stream: mut rows } = match started {
-            Ok(started) => started,
-            Err(error) => {
-                drop(ticket);
-                return self.end(Err(error)).await;
-            }
-        };
+    pub(super) async fn answer(self, ticket: Ticket, started: QueryStream) -> Result<QueryStream> {
+        let QueryStream { schema, stream: mut rows } = started;
         if matches!(rows.size_hint(), (0, Some(0)) | (1, Some(1))) {
             let only = rows.next().await;
             let small = match &only {
@@ -188,7 +214,7 @@ impl Run {
 
 impl Drop for Run {
     fn drop(&mut self) {
-        if !self.entry.ended.is_cancelled() {
+        if self.number.is_some() && !self.entry.ended.is_cancelled() {
             self.note(Some(&client_gone()));
         }
     }
@@ -217,6 +243,21 @@ async fn forward(
         room.map_err(|_| client_gone())?.send(batch);
         entry.add_rows(count);
     }
+}
+
+/// The rows that a client sends, counted. They keep the slot, except while the client sends nothing.
+pub(super) fn received(
+    rows: SendableRecordBatchStream,
+    ticket: Ticket,
+    entry: Arc<Entry>,
+) -> SendableRecordBatchStream {
+    let schema = rows.schema();
+    let rows = stream::try_unfold((rows, ticket, entry), |(mut rows, mut ticket, entry)| async move {
+        let Some(batch) = ticket.await_client(rows.next(), || 0).await?.transpose()? else { return Ok(None) };
+        entry.add_rows(batch.num_rows() as u64);
+        Ok::<_, DataFusionError>(Some((batch, (rows, ticket, entry))))
+    });
+    Box::pin(RecordBatchStreamAdapter::new(schema, rows))
 }
 
 fn client_gone() -> Error {

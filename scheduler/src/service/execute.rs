@@ -1,0 +1,198 @@
+//! The path of every statement: register, admit, look up, authorize, run.
+//!
+//! The first three steps stay on the network threads, so they are served however busy the compute threads are.
+use std::{pin::pin, sync::Arc};
+
+use ancho_common::{compute::Compute, error::Result};
+use ancho_frontend::service::{Operation, Outcome, Request};
+use datafusion::{execution::SendableRecordBatchStream, physical_plan::stream::RecordBatchReceiverStreamBuilder};
+use futures::{FutureExt, StreamExt, future::BoxFuture};
+use tracing::Instrument;
+
+use super::{
+    SchedulerSql,
+    run::{Kind, Run, received},
+};
+use crate::{admission::Ticket, context::StatementContext, planning, statements::explain::with_short_path};
+
+/// Batches that a query may be ahead of its client.
+const AHEAD: usize = 1;
+
+impl SchedulerSql {
+    /// Takes a statement from its request to its result.
+    pub(super) async fn serve(&self, request: Request<'_>, mut operation: Operation) -> Result<Outcome> {
+        let mut statement = self.engine.for_request(request.context);
+        statement.request.settings.statement_timeout.get_or_insert(self.statement_timeout);
+        if let Some(id) = request.transaction {
+            statement = statement.inside(&self.engine.transactions.get(id)?);
+        }
+        let (kind, ticket) = match operation {
+            Operation::Prepare => (Kind::Prepare, self.prepares.ticket()),
+            Operation::Query => (Kind::Query, self.admission.ticket()),
+            Operation::QueryMany => (Kind::QueryMany, self.admission.ticket()),
+            Operation::Update(_) if request.parameters.is_some_and(|rows| rows.num_rows() == 0) => {
+                return Ok(Outcome::Changed(0));
+            }
+            Operation::Update(_) | Operation::Ingest(..) => (Kind::Write, self.admission.ticket()),
+        };
+        // Bound rows are one statement only if a slot is free. Otherwise they queue one by one.
+        if kind == Kind::QueryMany && (request.transaction.is_some() || !ticket.try_enter()) {
+            return Ok(Outcome::Declined);
+        }
+
+        let run = Run::register(statement, request.sql, kind);
+        let mut stopper = None;
+        if let Operation::Update(caller) | Operation::Ingest(_, caller) = &mut operation {
+            let (stoppable, stop) = caller.clone().with_context(run.statement.request.clone()).stoppable();
+            (*caller, stopper) = (stoppable, Some(stop));
+        }
+        let started = {
+            let request = Request { context: &run.statement.request, ..request };
+            let mut work = pin!(self.admit(&run, ticket, request, operation).instrument(run.span.clone()));
+            tokio::select! {
+                biased;
+                started = &mut work => started,
+                reason = run.stopped(request.sql) => match stopper {
+                    None => Err(reason),
+                    // A write is never dropped, but told to stop, which it does only before its commit.
+                    Some(stopper) => {
+                        stopper.stop(reason);
+                        work.await
+                    }
+                },
+            }
+        };
+        match started {
+            Ok((Outcome::Rows(rows), Some(ticket))) => run.answer(ticket, rows).await.map(Outcome::Rows),
+            Ok((Outcome::Declined, _)) => {
+                run.forget();
+                Ok(Outcome::Declined)
+            }
+            other => run.end(other.map(|(outcome, _ticket)| outcome)).await,
+        }
+    }
+
+    /// Runs a statement in a slot, a query up to its first rows. Returns the ticket too if rows may still need it.
+    async fn admit(
+        &self,
+        run: &Run,
+        mut ticket: Ticket,
+        request: Request<'_>,
+        operation: Operation,
+    ) -> Result<(Outcome, Option<Ticket>)> {
+        let caller = match &operation {
+            Operation::Update(caller) | Operation::Ingest(_, caller) => Some(caller),
+            _ => None,
+        };
+        let _turn = match caller {
+            Some(caller) => caller.unless_gone(run.admit(&mut ticket, request)).await?,
+            None => request.context.before_deadline(run.admit(&mut ticket, request)).await?,
+        };
+        let start = |operation| run.trace.context().scope(self.look_up(&run.statement, request, operation));
+        loop {
+            let read = match operation {
+                Operation::Prepare => Operation::Prepare,
+                Operation::Query => Operation::Query,
+                Operation::QueryMany => Operation::QueryMany,
+                Operation::Update(_) => {
+                    ticket.pin();
+                    let rows = start(operation).await?.changed()?;
+                    run.entry.add_rows(rows.unsigned_abs());
+                    return Ok((Outcome::Changed(rows), None));
+                }
+                Operation::Ingest(mut ingest, caller) => {
+                    ticket.pin();
+                    ingest.rows = received(ingest.rows, ticket, Arc::clone(&run.entry));
+                    return Ok((start(Operation::Ingest(ingest, caller)).await?, None));
+                }
+            };
+            // A read has no effects, so it starts again if it is preempted.
+            tokio::select! {
+                biased;
+                outcome = start(read) => return Ok((outcome?, Some(ticket))),
+                () = ticket.preempted() => run.readmit(&mut ticket).await?,
+            }
+        }
+    }
+
+    /// Runs a statement from the template of its shape if it can, and otherwise by the ordinary path.
+    fn look_up<'a>(
+        &'a self,
+        statement: &'a StatementContext,
+        request: Request<'a>,
+        operation: Operation,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        let Request { context, transaction, sql, parameters } = request;
+        let ordinary = move |operation| self.plan_and_run(statement, request, operation).boxed();
+        match operation {
+            // A transaction has its own view of the tables.
+            _ if transaction.is_some() => ordinary(operation),
+            Operation::Ingest(..) => ordinary(operation),
+            Operation::Prepare => Box::pin(async move {
+                match self.short.prepare(context, sql, parameters).await {
+                    Some(prepared) => prepared.map(Outcome::Prepared),
+                    None => ordinary(Operation::Prepare).await,
+                }
+            }),
+            Operation::Update(caller) => Box::pin(async move {
+                match self.short.update(sql, parameters, &caller).await {
+                    Some(changed) => changed.map(Outcome::Changed),
+                    None => ordinary(Operation::Update(caller)).await,
+                }
+            }),
+            Operation::Query | Operation::QueryMany => Box::pin(async move {
+                if let Some(rows) = self.short.query(context, sql, parameters).await? {
+                    return Ok(Outcome::Rows(rows));
+                }
+                if matches!(operation, Operation::QueryMany) {
+                    return Ok(Outcome::Declined);
+                }
+                match Box::pin(self.short.explain(context, sql, parameters)).await {
+                    Some(path) => Ok(Outcome::Rows(with_short_path(ordinary(operation).await?.rows()?, path))),
+                    None => ordinary(operation).await,
+                }
+            }),
+        }
+    }
+
+    /// The ordinary path, on the compute runtime and under the limits on a statement's text and on planning. Dropping
+    /// the future or the rows ends it.
+    async fn plan_and_run(
+        &self,
+        statement: &StatementContext,
+        request: Request<'_>,
+        operation: Operation,
+    ) -> Result<Outcome> {
+        let mut statement = statement.for_request(request.context);
+        let limit = planning::time_limit(request.context, self.planning_timeout);
+        if matches!(operation, Operation::Query) {
+            // SHOW reports the limit that applies.
+            statement.request.settings.planning_timeout = Some(limit);
+        }
+        let is_sql = !matches!(operation, Operation::Ingest(..));
+        let work = statement.execute(request.sql.clone(), request.parameters.cloned(), operation);
+        let outcome = match is_sql {
+            true => planning::run(&self.compute, limit, request.sql.as_str().into(), work).await?,
+            false => self.computed(work).await?,
+        };
+        let Outcome::Rows(mut rows) = outcome else { return Ok(outcome) };
+        rows.stream = drawn(&self.compute, rows.stream);
+        Ok(Outcome::Rows(rows))
+    }
+}
+
+/// The stream, drawn by a task of the compute runtime.
+pub(crate) fn drawn(compute: &Compute, mut rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    let mut drawn = RecordBatchReceiverStreamBuilder::new(rows.schema(), AHEAD);
+    let ahead = drawn.tx();
+    let draw = async move {
+        while let Some(batch) = rows.next().await {
+            if ahead.send(batch).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    };
+    drawn.spawn_on(draw, compute.handle());
+    drawn.build()
+}

@@ -1,0 +1,79 @@
+//! The ordinary path: a statement is parsed, authorized and run, and its outcome is audited.
+use ancho_common::{error::Result, sql_text::Text};
+use ancho_frontend::{
+    caller::Caller,
+    service::{Ingest, Operation, Outcome, WhereThere},
+};
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+
+use crate::{context::StatementContext, retry::surface};
+
+impl StatementContext {
+    /// Runs a statement, as a part of the context's transaction if it has one.
+    pub(crate) fn execute(
+        self,
+        sql: Text,
+        parameters: Option<RecordBatch>,
+        operation: Operation,
+    ) -> BoxFuture<'static, Result<Outcome>> {
+        Box::pin(async move {
+            match self.transaction() {
+                Some(transaction) => self.in_turn(transaction, &sql, parameters, operation).await,
+                None => self.perform(&sql, parameters, operation).await,
+            }
+        })
+    }
+
+    // Each operation is boxed apart: their futures are large, and only one of them runs.
+    pub(super) fn perform<'a>(
+        &'a self,
+        sql: &'a Text,
+        parameters: Option<RecordBatch>,
+        operation: Operation,
+    ) -> BoxFuture<'a, Result<Outcome>> {
+        match operation {
+            Operation::Prepare => Box::pin(async move {
+                let outcome = self.request.before_deadline(self.plan_statement(sql, parameters.as_ref())).await;
+                self.prepared(sql, outcome).map(Outcome::Prepared)
+            }),
+            Operation::Query => Box::pin(async move {
+                let outcome = self.request.before_deadline(self.run_query(sql, parameters)).await;
+                self.ran(sql, outcome).map(Outcome::Rows)
+            }),
+            Operation::QueryMany => Box::pin(async { Ok(Outcome::Declined) }),
+            Operation::Update(caller) => Box::pin(async move {
+                Ok(Outcome::Changed(match parameters {
+                    Some(rows) => self.update_many_rows(sql, rows, &caller).await?,
+                    None => self.update_row(sql, None, &caller).await?,
+                }))
+            }),
+            Operation::Ingest(ingest, caller) => Box::pin(self.run_ingest(*ingest, caller)),
+        }
+    }
+
+    /// Runs an update with at most one row of parameters. Each row is authorized and audited by itself.
+    pub(crate) async fn update_row(&self, sql: &Text, row: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+        let statement = self.for_request(&self.request);
+        let outcome = statement.run_update(sql, row, caller).await;
+        statement.ran(sql, outcome)
+    }
+
+    async fn run_ingest(&self, ingest: Ingest, caller: Caller) -> Result<Outcome> {
+        let table = ingest.schema.iter().chain([&ingest.table]).cloned().collect::<Vec<_>>().join(".");
+        let verb = if ingest.there == WhereThere::Replace { "CREATE OR REPLACE" } else { "CREATE" };
+        let outcome = Box::pin(self.ingest_rows(ingest, &caller)).await.map_err(surface);
+        self.record_applied(&format!("{verb} TABLE {table} by bulk ingestion"), &outcome);
+        let rows = self.ingested(&table, outcome)?;
+        Ok(Outcome::Changed(i64::try_from(rows).unwrap_or(i64::MAX)))
+    }
+
+    /// Runs an admin action.
+    pub(crate) fn act(self, name: String, body: Bytes) -> BoxFuture<'static, Result<Bytes>> {
+        Box::pin(async move {
+            let outcome = self.request.before_deadline(self.run_action(&name, body.clone())).await;
+            self.acted(&name, &body, outcome)
+        })
+    }
+}
