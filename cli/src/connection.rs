@@ -7,10 +7,11 @@ mod session;
 
 use std::sync::Arc;
 
+pub use ancho_common::sql_text::TransactionWord;
 use ancho_common::{
     error::{Error, ErrorKind, Result},
     notice::Notices,
-    sql_text::{Kind, Scanner, Token},
+    sql_text::{Group, Verb, transaction_word},
 };
 use ancho_scheduler::frontend::{request::QUERY_ID_HEADER, script::modes_of_begin};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
@@ -130,6 +131,7 @@ impl Connection {
     }
 
     /// Its channel and its token, for another client.
+    #[cfg(feature = "bench")]
     pub(crate) fn channel_and_token(&self) -> (Channel, Option<&str>) {
         let token = self.link.authorization.as_ref().and_then(|header| header.expose().strip_prefix("Bearer "));
         (self.link.channel.clone(), token)
@@ -145,7 +147,7 @@ impl Connection {
 
     /// As [`Connection::run`], with the statement's ID in `system.queries`. With an ID, its notices are kept.
     pub(crate) async fn run_as(&mut self, sql: &str, id: Option<&str>) -> Result<Outcome> {
-        if let Some(word) = TransactionWord::of(sql) {
+        if let Some((word, _)) = transaction_word(sql) {
             self.transaction(word).await?;
             if let Some(modes) = modes_of_begin(sql)
                 && let Err(error) = Box::pin(self.set_modes(&modes)).await
@@ -335,44 +337,10 @@ fn with_query_id(mut client: Client, id: Option<&str>) -> Client {
     client
 }
 
-/// A statement that begins or ends a transaction: the connection's business, and not sent as a statement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TransactionWord {
-    /// `BEGIN`
-    Begin,
-    /// `COMMIT`
-    Commit,
-    /// `ROLLBACK`
-    RollBack,
-}
-
-impl TransactionWord {
-    fn of(sql: &str) -> Option<Self> {
-        let words: Vec<String> =
-            without_comments(sql).trim_end().trim_end_matches(';').split_whitespace().map(str::to_uppercase).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        match words.as_slice() {
-            ["BEGIN"] | ["BEGIN" | "START", "TRANSACTION"] | ["BEGIN", "WORK"] => Some(Self::Begin),
-            ["COMMIT" | "END"] | ["COMMIT" | "END", "TRANSACTION" | "WORK"] => Some(Self::Commit),
-            ["ROLLBACK"] | ["ROLLBACK", "TRANSACTION" | "WORK"] => Some(Self::RollBack),
-            _ => modes_of_begin(sql).map(|_| Self::Begin),
-        }
-    }
-}
-
 /// Whether the statement is DDL, a setting or transaction control, for which a count of no rows says nothing.
 pub(crate) fn is_command(sql: &str) -> bool {
-    let text = without_comments(sql);
-    let first = text.split_whitespace().next().unwrap_or_default();
-    TransactionWord::of(sql).is_some()
-        || ["CREATE", "ALTER", "DROP", "UNDROP", "PURGE", "COMMENT", "GRANT", "REVOKE", "SET", "RESET", "USE"]
-            .iter()
-            .any(|word| first.eq_ignore_ascii_case(word))
-}
-
-fn without_comments(sql: &str) -> String {
-    let is_comment = |token: &Token| matches!(token.kind, Kind::LineComment | Kind::BlockComment);
-    Scanner::DEFAULT.tokens(sql).map(|token| if is_comment(&token) { " " } else { token.text }).collect()
+    let verb = Verb::of(sql);
+    verb != Verb::Kill && !matches!(verb.group(), Group::Query | Group::Metadata | Group::Data)
 }
 
 impl Rows {
@@ -412,7 +380,7 @@ mod tests {
             ("rollback to savepoint a", None),
             ("select 'begin'", None),
         ] {
-            assert_eq!(TransactionWord::of(sql), word, "{sql}");
+            assert_eq!(transaction_word(sql).map(|found| found.0), word, "{sql}");
         }
     }
 

@@ -1,5 +1,5 @@
 //! What the client has done to its session, which ends with the connection.
-use ancho_common::sql_text::{Kind, Scanner};
+use ancho_common::sql_text::{Group, Kind, Verb, significant};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Session {
@@ -11,12 +11,12 @@ pub(super) struct Session {
 impl Session {
     /// Takes note of a statement that has succeeded.
     pub(super) fn record(&mut self, sql: &str) {
-        let words = Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word);
+        let words = significant(sql).filter(|token| token.kind == Kind::Word);
         let words: Vec<String> = words.take(8).map(|token| token.text.to_ascii_uppercase()).collect();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.as_slice() {
             ["RESET", "ALL"] => self.settings.clear(),
-            ["SET" | "RESET" | "USE", ..] => {
+            _ if Verb::of(sql).group() == Group::Setting => {
                 self.settings.retain(|earlier| earlier != sql);
                 self.settings.push(sql.to_owned());
             }
@@ -37,8 +37,8 @@ impl Session {
 
 /// Whether a statement sets a mode of the open transaction, which ends with that.
 pub(super) fn sets_transaction(sql: &str) -> bool {
-    let name = Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word).nth(1);
-    name.is_some_and(|name| ["transaction", "transaction_isolation"].iter().any(|n| name.text.eq_ignore_ascii_case(n)))
+    let name = significant(sql).filter(|token| token.kind == Kind::Word).nth(1);
+    name.is_some_and(|name| name.is("transaction") || name.is("transaction_isolation"))
 }
 
 #[cfg(test)]

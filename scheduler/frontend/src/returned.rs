@@ -1,8 +1,5 @@
 //! The rows of `RETURNING` on their way from a write to the client.
-use ancho_core::{
-    error::{Condition, Error, Result},
-    sql_text::{Kind, Scanner},
-};
+use ancho_core::error::{Condition, Error, Result};
 use arrow::{
     array::RecordBatch,
     compute::concat_batches,
@@ -18,8 +15,6 @@ use crate::{
 
 /// Most bytes that the statements of one request return. A Flight ticket carries them back to the server.
 pub const MAX_RETURNED_BYTES: usize = 56 << 20;
-
-const KEYWORD: &str = "returning";
 
 /// Collects what a request's writes return. A write is [admitted](Self::admit) before its commit, so that rows which
 /// cannot be sent fail the statement, and [added](Self::add) after it.
@@ -87,14 +82,6 @@ pub fn not_kept(changed: u64) -> Error {
     ))
 }
 
-/// Whether a statement has the word `RETURNING`. It spares all others a second planning.
-pub(crate) fn may_return(sql: &str) -> bool {
-    sql.as_bytes().windows(KEYWORD.len()).any(|word| word.eq_ignore_ascii_case(KEYWORD.as_bytes()))
-        && Scanner::DEFAULT
-            .tokens(sql)
-            .any(|token| token.kind == Kind::Word && token.text.eq_ignore_ascii_case(KEYWORD))
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -111,11 +98,5 @@ mod tests {
         returned.add(returned.admit(&schema, &rows).unwrap());
         assert_eq!(returned.admit(&schema, &rows).unwrap_err().sqlstate(), "54000");
         assert_eq!(returned.take(schema).unwrap().num_rows(), 50_000);
-    }
-
-    #[test]
-    fn only_the_keyword_counts() {
-        assert!(may_return("DELETE FROM t Returning *"));
-        assert!(!may_return("INSERT INTO t (\"returning\", returning_user) VALUES ('returning', 1) -- returning"));
     }
 }

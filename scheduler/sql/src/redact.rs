@@ -1,10 +1,10 @@
 //! Hides passwords and secret options in the text of statements. It does not parse, so it also works on text with errors.
 use std::ops::Range;
 
-use ancho_common::{
+use ancho_core::{
     error::Error,
     redact::{HIDDEN, hide, is_secret_name, tokens, urls},
-    sql_text::skip_comments,
+    sql_text::{self, Scanner, skip_comments},
     table_options::SNAPSHOTS_PARAMS,
 };
 
@@ -66,7 +66,7 @@ fn secrets(sql: &str) -> Vec<Range<usize>> {
         match kind {
             Kind::Sign if text == ";" => (head, is_next) = (Vec::new(), false),
             Kind::Sign => is_next &= ["=", ">", ":"].contains(&text),
-            Kind::Word if is_next && is(text, &["by", "to", "as", "e"]) => {}
+            Kind::Word if is_next && is(text, &["by", "to", "as"]) => {}
             Kind::Literal if is_next || of_user => {
                 found.push(span);
                 is_next = false;
@@ -95,55 +95,32 @@ fn secrets(sql: &str) -> Vec<Range<usize>> {
 
 /// The next token at or after `at`: its kind, its content and its end. One that is not closed ends with the text.
 fn token(sql: &str, mut at: usize, comments_nest: &mut bool) -> Option<(Kind, Range<usize>, usize)> {
-    let until = |from: usize, closing: &str| match sql[from..].find(closing) {
-        Some(found) => (from + found, from + found + closing.len()),
-        None => (sql.len(), sql.len()),
-    };
+    const SCANNER: Scanner =
+        Scanner { is_word: |c| c.is_alphanumeric() || c == '_', digit_tags: true, ..Scanner::DEFAULT };
+    let after = |from: usize, closing: &str| sql[from..].find(closing).map_or(sql.len(), |i| from + i + closing.len());
     let rest = loop {
         let rest = if *comments_nest { skip_comments(&sql[at..]) } else { sql[at..].trim_start() };
         at = sql.len() - rest.len();
         if rest.starts_with("--") {
-            at = until(at, "\n").1;
+            at = after(at, "\n");
         } else if rest.starts_with("/*") {
             // Its writer may not know that comments nest, so secrets can follow.
             *comments_nest = false;
-            at = until(at + 2, "*/").1;
+            at = after(at + 2, "*/");
         } else {
             break rest;
         }
     };
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let word_bytes = |text: &str| text.find(|c| !is_word(c)).unwrap_or(text.len());
-    let first = rest.chars().next()?;
-    Some(match first {
-        '\'' | '"' | '`' => {
-            let escapes =
-                first == '\'' && sql[..at].strip_suffix(['e', 'E']).is_some_and(|sql| !sql.ends_with(is_word));
-            let close = closing_quote(sql.as_bytes(), at, escapes);
-            let kind = if first == '\'' { Kind::Literal } else { Kind::QuotedName };
-            (kind, at + 1..close, (close + 1).min(sql.len()))
-        }
-        '$' if rest[1 + word_bytes(&rest[1..])..].starts_with('$') => {
-            let tag = &rest[..word_bytes(&rest[1..]) + 2];
-            let (close, end) = until(at + tag.len(), tag);
-            (Kind::Literal, at + tag.len()..close, end)
-        }
-        _ if is_word(first) => (Kind::Word, at..at + word_bytes(rest), at + word_bytes(rest)),
-        _ => (Kind::Sign, at..at + first.len_utf8(), at + first.len_utf8()),
-    })
-}
-
-/// The position of the quote that closes the one at `open`, or the end.
-fn closing_quote(bytes: &[u8], open: usize, backslash_escapes: bool) -> usize {
-    let (quote, mut at) = (bytes[open], open + 1);
-    while let Some(&byte) = bytes.get(at) {
-        let is_escape = (byte == quote && bytes.get(at + 1) == Some(&quote)) || (backslash_escapes && byte == b'\\');
-        if byte == quote && !is_escape {
-            return at;
-        }
-        at += if is_escape { 2 } else { 1 };
-    }
-    bytes.len()
+    let token = SCANNER.tokens(rest).next()?;
+    let (kind, opening, closing) = match (token.kind, rest.as_bytes()[0]) {
+        (sql_text::Kind::Quoted, b'"' | b'`') => (Kind::QuotedName, 1, 1),
+        (sql_text::Kind::Quoted, b'$') => rest[1..].find('$').map(|tag| (Kind::Literal, tag + 2, tag + 2))?,
+        (sql_text::Kind::Quoted, _) => (Kind::Literal, rest.find('\'')? + 1, 1),
+        (sql_text::Kind::Word, _) => (Kind::Word, 0, 0),
+        _ => (Kind::Sign, 0, 0),
+    };
+    let end = at + token.text.len();
+    Some((kind, at + opening..if token.unterminated { end } else { end - closing }, end))
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-pub(crate) use self::class::{Class, next_word};
+pub(crate) use self::class::Class;
 use self::{
     budget::{Budget, Share},
     slots::{Claim, Id, Slot, Slots},

@@ -5,13 +5,14 @@ use ancho_common::{
     dialect::folded,
     error::{Error, Result},
     release::ClusterVersion,
+    sql_text::Text,
 };
 use ancho_control::state::{
     Command, CommentTarget, DropBehavior, ObjectChange, TableName, is_temporary_schema, lookup::existing,
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{CATALOG, names::Names, object_name};
-use ancho_sql::parse::{after_word, parse_with};
+use ancho_sql::parse::statement::after_keywords;
 use datafusion::{
     error::DataFusionError,
     logical_expr::sqlparser::{
@@ -24,7 +25,7 @@ use datafusion::{
 };
 
 use super::views::CreateView;
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// Such a statement, with full names.
 #[derive(Debug, Clone)]
@@ -45,17 +46,16 @@ pub enum CatalogStatement {
 }
 
 impl CatalogStatement {
-    /// Parses `ALTER VIEW [IF EXISTS] name RENAME TO name`, which the parser does not know; `None` for other statements.
-    pub(super) fn parse_alter_view(sql: &str, names: &Names<'_>) -> Result<Option<Self>> {
-        let Some(rest) = after_word(sql, "ALTER").and_then(|rest| after_word(rest, "VIEW")) else { return Ok(None) };
-        let read = parse_with(rest, |parser| Ok(read_rename(&mut parser.parser).map_err(DataFusionError::from)?))?;
+    /// Parses `ALTER VIEW [IF EXISTS] name RENAME TO name`, which the parser does not know.
+    pub(super) fn alter_view(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let read = after_keywords(text, |parser| Ok(read_rename(parser).map_err(DataFusionError::from)?))?;
         let Some((if_exists, mut name, mut to)) = read else {
             return Err(Error::unsupported("ALTER VIEW supports only RENAME TO; use CREATE OR REPLACE VIEW"));
         };
         names.existing(&mut name)?;
         names.renamed(&name, &mut to)?;
         let change = ObjectChange::RenameView { name: object_name(&name)?, to: object_name(&to)?, if_exists };
-        Ok(Some(Self::Change(Box::new(change))))
+        Ok(Self::Change(Box::new(change)))
     }
 
     /// The statement that was parsed from `text`, if it is one of these.
@@ -125,7 +125,7 @@ impl CatalogStatement {
     }
 
     /// Carries it out.
-    pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+    pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let state = engine.node().linearizable().await?;
         if !matches!(self, Self::DropTables { .. }) {
             state.require(ClusterVersion::V2, self.name())?;

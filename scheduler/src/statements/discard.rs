@@ -1,36 +1,23 @@
 //! `DISCARD PENDING WRITES OF dataset`: gives up the writes that its source has not confirmed.
 use ancho_common::{
-    error::{Condition, Error, Result},
+    error::{Error, Result},
     spec::Writes,
 };
 use ancho_control::{
     raft::submit::propose,
     state::{Command, TableName, lookup::existing},
 };
-use ancho_planner::catalog::names::Names;
-use ancho_sql::parse::after_word;
-use datafusion::logical_expr::sqlparser::{ast::ObjectName, dialect::GenericDialect, parser::Parser, tokenizer::Token};
+use ancho_sql::parse::statement::{expect, table};
+use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser};
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
-/// The dataset that the statement names; `None` for any other statement.
-pub(super) fn parse(sql: &str, names: &Names<'_>) -> Option<Result<ObjectName>> {
-    let rest = after_word(after_word(sql, "DISCARD")?, "PENDING")?;
-    let Some(mut name) = named(rest) else {
-        return Some(Err(Error::invalid("write DISCARD PENDING WRITES OF dataset").with(Condition::Syntax)));
-    };
-    Some(names.existing(&mut name).map(|_| name))
+pub(super) fn dataset(parser: &mut Parser<'_>) -> Result<ObjectName, String> {
+    expect(parser, "WRITES OF")?;
+    table(parser)
 }
 
-fn named(rest: &str) -> Option<ObjectName> {
-    let rest = after_word(after_word(rest, "WRITES")?, "OF")?;
-    let mut parser = Parser::new(&GenericDialect {}).try_with_sql(rest).ok()?;
-    let name = parser.parse_object_name(false).ok()?;
-    while parser.consume_token(&Token::SemiColon) {}
-    (parser.peek_token().token == Token::EOF).then_some(name)
-}
-
-impl QueryEngine {
+impl StatementContext {
     /// Returns how many writes were pending.
     pub(super) async fn discard_pending(&self, name: &TableName) -> Result<u64> {
         let state = self.state().await?;

@@ -6,12 +6,14 @@ use ancho_common::{
     error::{Error, Result},
     identity::Role,
     release::ClusterVersion,
+    sql_text::{Text, Verb},
 };
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, EVERYONE, GrantChange, Privilege, Securable, Update, UserChange},
 };
 use ancho_planner::catalog::{names::Names, object_name};
+use ancho_sql::parse::statement::after_keywords;
 use datafusion::logical_expr::sqlparser::{
     ast::ObjectName,
     keywords::Keyword,
@@ -19,7 +21,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 const ROLES: [(&str, Role); 3] = [("read", Role::Read), ("write", Role::Write), ("admin", Role::Admin)];
 
@@ -48,14 +50,15 @@ enum Objects {
 }
 
 impl GrantStatement {
-    /// Parses one; `None` for any other statement.
-    pub fn parse(sql: &str) -> Option<Result<Self>> {
-        let revoke = begins_with(sql, &["REVOKE"]);
-        (revoke || begins_with(sql, &["GRANT"])).then(|| parsed(sql, &|parser| Self::read(parser, revoke)))
+    pub(super) fn of(text: &Text, session: &Names<'_>) -> Result<Self> {
+        let mut statement = parsed(text, |parser| Self::read(parser, text.verb() == Verb::Revoke))?;
+        if let Granted::Privileges(_, Objects::Tables(tables)) = &mut statement.what {
+            tables.iter_mut().try_for_each(|name| session.existing(name))?;
+        }
+        Ok(statement)
     }
 
     fn read(parser: &mut Parser<'_>, revoke: bool) -> Result<Self, ParserError> {
-        parser.next_token();
         let what = if parser.parse_keyword(Keyword::ALL) {
             let _ = parser.parse_keyword(Keyword::PRIVILEGES);
             Granted::Privileges(None, objects(parser)?)
@@ -95,15 +98,7 @@ impl GrantStatement {
         if self.revoke { "REVOKE" } else { "GRANT" }
     }
 
-    /// The same, with the schema of each table.
-    pub(super) fn qualified(mut self, session: &Names<'_>) -> Result<Self> {
-        if let Granted::Privileges(_, Objects::Tables(tables)) = &mut self.what {
-            tables.iter_mut().try_for_each(|name| session.existing(name))?;
-        }
-        Ok(self)
-    }
-
-    pub(super) async fn run(&self, engine: &QueryEngine) -> Result<u64> {
+    pub(super) async fn run(&self, engine: &StatementContext) -> Result<u64> {
         let state = engine.node().linearizable().await?;
         state.require(ClusterVersion::V2, self.name())?;
         for command in self.commands(&state)? {
@@ -196,36 +191,25 @@ impl GrantStatement {
     }
 }
 
-/// `SHOW GRANTS [FOR user]` as a query of `system.grants`; `None` for any other statement.
-pub(super) fn show_grants(sql: &str) -> Option<Result<String>> {
-    let read = |parser: &mut Parser<'_>| -> Result<String, ParserError> {
-        parser.next_token();
-        parser.next_token();
+/// `SHOW GRANTS [FOR user]` as a query of `system.grants`.
+pub(super) fn show_grants(text: &Text) -> Result<String> {
+    parsed(text, |parser| {
         let mut filter = String::new();
         if parser.parse_one_of_keywords(&[Keyword::FOR, Keyword::TO]).is_some() {
             let _ = parser.parse_keyword(Keyword::USER);
             filter = format!(" WHERE grantee = '{}'", folded(&parser.parse_identifier()?).replace('\'', "''"));
         }
         Ok(format!("SELECT * FROM system.grants{filter} ORDER BY grantee, table_schema, table_name, privilege_type"))
-    };
-    begins_with(sql, &["SHOW", "GRANTS"]).then(|| parsed(sql, &read))
+    })
 }
 
-/// Whether these are the first words, comments aside.
-fn begins_with(sql: &str, words: &[&str]) -> bool {
-    words.iter().try_fold(sql, |rest, word| ancho_sql::parse::after_word(rest, word)).is_some()
-}
-
-fn parsed<T>(sql: &str, read: &dyn Fn(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
-    ancho_sql::limits::with_dialect(sql.len(), |dialect| {
-        let whole = || -> Result<T, ParserError> {
-            let mut parser = Parser::new(dialect).try_with_sql(sql)?;
-            let statement = read(&mut parser)?;
-            while parser.consume_token(&Token::SemiColon) {}
-            parser.expect_token(&Token::EOF)?;
-            Ok(statement)
-        };
-        whole().map_err(|error| Error::invalid(error.to_string()))
+fn parsed<T>(text: &Text, read: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>) -> Result<T> {
+    let invalid = |error: ParserError| Error::invalid(error.to_string());
+    after_keywords(text, |parser| {
+        let statement = read(parser).map_err(invalid)?;
+        while parser.consume_token(&Token::SemiColon) {}
+        parser.expect_token(&Token::EOF).map_err(invalid)?;
+        Ok(statement)
     })
 }
 
@@ -329,7 +313,7 @@ mod tests {
             let message = commands(sql).unwrap_err().message;
             assert!(message.contains(cause), "{sql}: {message}");
         }
-        assert!(GrantStatement::parse("granted").is_none() && show_grants("SHOW TABLES").is_none());
-        assert!(show_grants("show grants for \"o'x\"").unwrap().unwrap().contains("grantee = 'o''x'"));
+        assert!(GrantStatement::parse("granted").is_none() && Verb::of("SHOW TABLES") == Verb::Show);
+        assert!(show_grants(&Text::new("show grants for \"o'x\"")).unwrap().contains("grantee = 'o''x'"));
     }
 }

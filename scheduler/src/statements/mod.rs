@@ -13,7 +13,7 @@ pub mod ddl;
 mod discard;
 pub mod dml;
 pub(crate) mod explain;
-mod grants;
+pub(crate) mod grants;
 pub(crate) mod ingest;
 mod kill;
 mod names;

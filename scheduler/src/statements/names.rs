@@ -1,7 +1,7 @@
 //! Parses statements with the names of the session: its search path and its temporary schema.
 use std::sync::Arc;
 
-use ancho_common::{error::Result, ignored, release::ClusterVersion};
+use ancho_common::{error::Result, ignored, release::ClusterVersion, sql_text::Text};
 use ancho_control::{
     raft::submit::propose,
     state::{ClusterState, Command, ObjectChange, TableName},
@@ -12,16 +12,16 @@ use ancho_planner::catalog::{
 };
 
 use super::statement::Statement;
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
-impl QueryEngine {
+impl StatementContext {
     /// Parses a statement, and gives each name of a table or view its schema.
-    pub(crate) fn parse(&self, sql: &str, state: &ClusterState) -> Result<Statement> {
+    pub(crate) fn parse(&self, sql: &Text, state: &ClusterState) -> Result<Statement> {
         ignored::collect(&self.request.notices, || self.with_names(state, |names| Statement::parse_in(sql, names)))
     }
 
     /// The same for a statement that is to run, which is also authorized.
-    pub(crate) async fn parsed(&self, sql: &str) -> Result<Statement> {
+    pub(crate) async fn parsed(&self, sql: &Text) -> Result<Statement> {
         let state = self.state_for_names().await?;
         let statement = self.parse(sql, &state)?;
         self.admit(&statement).await?;

@@ -16,7 +16,7 @@ use arrow::{
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// A statement about the session's settings. Names are canonical.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl SettingStatement {
     }
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Runs `SHOW`.
     pub(super) fn show_settings(&self, statement: &SettingStatement) -> Result<RecordBatch> {
         let settings = self.settings();

@@ -1,17 +1,14 @@
 //! Statements about snapshots: `CREATE SNAPSHOT OF t`, `PIN SNAPSHOT 'id' OF t`, `UNPIN SNAPSHOT OF t`, and those of `undo`.
 //! The parser of the query engine knows none of them.
-use ancho_common::{
-    error::{Error, Result},
-    identity::Role,
-};
+use ancho_common::{error::Result, identity::Role};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name};
-use ancho_sql::parse::after_word;
-use datafusion::logical_expr::sqlparser::{ast::ObjectName, dialect::GenericDialect, parser::Parser, tokenizer::Token};
+use ancho_sql::parse::statement::{expect, string, table};
+use datafusion::logical_expr::sqlparser::{ast::ObjectName, parser::Parser};
 use uuid::Uuid;
 
 use super::{catalog::CatalogStatement, undo::UndoStatement};
-use crate::{context::QueryEngine, permit::Need, snapshot::past::snapshot_id};
+use crate::{context::StatementContext, permit::Need, snapshot::past::snapshot_id};
 
 /// A statement about snapshots or the history of tables.
 #[derive(Debug, Clone)]
@@ -44,51 +41,27 @@ impl Ask {
         }
     }
 
-    fn form(self) -> &'static str {
-        match self {
-            Self::Create => "CREATE SNAPSHOT OF table",
-            Self::Pin(_) => "PIN SNAPSHOT 'id' OF table",
-            Self::Unpin => "UNPIN SNAPSHOT OF table",
-        }
+    fn of_table(self, parser: &mut Parser<'_>) -> Result<SnapshotStatement, String> {
+        expect(parser, "OF")?;
+        Ok(SnapshotStatement(Kind::Snapshot(self, table(parser)?)))
     }
 }
 
 impl SnapshotStatement {
-    /// Parses one; `None` for any other statement.
-    pub fn parse(sql: &str) -> Option<Result<Self>> {
-        let first = |word, next| after_word(sql, word).and_then(|rest| after_word(rest, next));
-        let none = Uuid::nil();
-        let (ask, rest) = if let Some(rest) = first("CREATE", "SNAPSHOT") {
-            (Ask::Create, rest)
-        } else if let Some(rest) = first("PIN", "SNAPSHOT") {
-            (Ask::Pin(none), rest)
-        } else if let Some(rest) = first("UNPIN", "SNAPSHOT") {
-            (Ask::Unpin, rest)
-        } else {
-            return UndoStatement::parse(sql).map(|parsed| parsed.map(Kind::Undo).map(Self));
-        };
-        Some(Self::rest(ask, rest).map_err(|why| Error::invalid(format!("write {}: {why}", ask.form()))))
+    pub(super) fn create(parser: &mut Parser<'_>) -> Result<Self, String> {
+        Ask::Create.of_table(parser)
     }
 
-    fn rest(ask: Ask, rest: &str) -> Result<Self, String> {
-        let mut parser = Parser::new(&GenericDialect {}).try_with_sql(rest).map_err(|e| e.to_string())?;
-        let (ask, table) = match ask {
-            Ask::Create | Ask::Unpin => {
-                word(&mut parser, "OF")?;
-                (ask, table(&mut parser)?)
-            }
-            Ask::Pin(_) => {
-                let id = id(&mut parser)?;
-                word(&mut parser, "OF")?;
-                (Ask::Pin(id), table(&mut parser)?)
-            }
-        };
-        end(&mut parser).map(|()| Self(Kind::Snapshot(ask, table)))
+    pub(super) fn pin(parser: &mut Parser<'_>) -> Result<Self, String> {
+        Ask::Pin(id(parser)?).of_table(parser)
     }
 
-    /// A `DROP` with `PURGE`.
-    pub(super) fn drop_and_purge(drop: CatalogStatement) -> Self {
-        Self(Kind::Undo(UndoStatement::DropAndPurge(drop)))
+    pub(super) fn unpin(parser: &mut Parser<'_>) -> Result<Self, String> {
+        Ask::Unpin.of_table(parser)
+    }
+
+    pub(super) fn undo(statement: UndoStatement) -> Self {
+        Self(Kind::Undo(statement))
     }
 
     /// The same, with the schema in the name of its table.
@@ -127,7 +100,7 @@ impl SnapshotStatement {
     ///
     /// # Errors
     /// As the methods of [`Publisher`](crate::snapshot::Publisher), and those of a write.
-    pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+    pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let (ask, table) = match &self.0 {
             Kind::Snapshot(ask, table) => (*ask, table),
             Kind::Undo(statement) => return Box::pin(statement.run(engine, caller)).await,
@@ -146,31 +119,8 @@ impl SnapshotStatement {
     }
 }
 
-pub(super) fn word(parser: &mut Parser<'_>, wanted: &str) -> Result<(), String> {
-    match parser.next_token().token {
-        Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted) => Ok(()),
-        Token::EOF => Err(format!("{wanted} is missing")),
-        other => Err(format!("{wanted} is missing before {other}")),
-    }
-}
-
 pub(super) fn id(parser: &mut Parser<'_>) -> Result<Uuid, String> {
-    match parser.next_token().token {
-        Token::SingleQuotedString(text) => snapshot_id(&text).map_err(|error| error.message),
-        other => Err(format!("the id of a snapshot in quotes is needed, not {other}")),
-    }
-}
-
-pub(super) fn table(parser: &mut Parser<'_>) -> Result<ObjectName, String> {
-    parser.parse_object_name(false).map_err(|e| e.to_string())
-}
-
-pub(super) fn end(parser: &mut Parser<'_>) -> Result<(), String> {
-    while parser.consume_token(&Token::SemiColon) {}
-    match parser.peek_token().token {
-        Token::EOF => Ok(()),
-        other => Err(format!("{other} is too much")),
-    }
+    snapshot_id(&string(parser, "the id of a snapshot")?).map_err(|error| error.message)
 }
 
 #[cfg(test)]

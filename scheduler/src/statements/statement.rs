@@ -1,9 +1,15 @@
 //! What a text asks for.
-use ancho_common::error::{Error, Result, unknown_explain_format};
+use ancho_common::{
+    error::{Error, Result, unknown_explain_format},
+    sql_text::{Text, Verb},
+};
 use ancho_frontend::service::StatementKind;
 use ancho_planner::catalog::names::Names;
 use ancho_sql::{
-    parse::{after_word, as_of, parse_query, parse_with},
+    parse::{
+        parse_query,
+        statement::{simple, standard, whole},
+    },
     passes::{self, of_query},
 };
 use datafusion::{
@@ -16,13 +22,13 @@ use datafusion::{
 use super::{
     alter::AlterTable,
     catalog::CatalogStatement,
-    constraints::like,
-    copy::{self, Copy},
+    copy::Copy,
     dml::{self, Change},
     grants::{GrantStatement, show_grants},
     settings::SettingStatement,
     snapshot_sql::SnapshotStatement,
-    users::UserStatement,
+    undo::{UndoStatement, parse as undo},
+    users::{UserStatement, parse as users},
 };
 
 /// A statement, sorted by what runs it.
@@ -90,45 +96,47 @@ impl Statement {
     /// # Errors
     /// `Invalid` for bad syntax, nothing, or several statements; `Unsupported` for statements that are not offered.
     pub fn parse(sql: &str) -> Result<Self> {
-        Self::parse_in(sql, &Names::Public)
+        Self::parse_in(&Text::new(sql), &Names::Public)
     }
 
     /// The same, giving each name of a table or view its schema.
-    pub(crate) fn parse_in(sql: &str, names: &Names<'_>) -> Result<Self> {
-        // First, since the errors of other parsers would quote a password.
-        if let Some(statement) = UserStatement::parse(sql) {
-            return statement.map(Self::User);
+    pub(crate) fn parse_in(text: &Text, names: &Names<'_>) -> Result<Self> {
+        let of_snapshot = |statement: SnapshotStatement| statement.qualified(names).map(Self::Snapshot);
+        let of_undo = |statement: UndoStatement| of_snapshot(SnapshotStatement::undo(statement));
+        match text.verb() {
+            Verb::CreateUser => users::whole(text, users::create).map(Self::User),
+            Verb::AlterUser => users::whole(text, users::alter).map(Self::User),
+            Verb::DropUser => users::whole(text, users::drop_user).map(Self::User),
+            Verb::CreateKey => users::whole(text, users::create_key).map(Self::User),
+            Verb::DropKey => users::whole(text, users::drop_key).map(Self::User),
+            Verb::Grant | Verb::Revoke => GrantStatement::of(text, names).map(Self::Grant),
+            Verb::ShowGrants => Self::parse_standard(&show_grants(text)?, names),
+            Verb::Set | Verb::Reset | Verb::Use | Verb::Show => match SettingStatement::parse(text) {
+                Some(statement) => statement.map(Self::Setting),
+                None => Self::parse_standard(text, names),
+            },
+            Verb::CreateSnapshot => of_snapshot(whole(text, SnapshotStatement::create)?),
+            Verb::PinSnapshot => of_snapshot(whole(text, SnapshotStatement::pin)?),
+            Verb::UnpinSnapshot => of_snapshot(whole(text, SnapshotStatement::unpin)?),
+            Verb::Restore => of_undo(whole(text, undo::restore)?),
+            Verb::Undrop => of_undo(whole(text, undo::undrop)?),
+            Verb::Purge => of_undo(whole(text, undo::purge)?),
+            Verb::AlterSystem => of_undo(whole(text, undo::setting)?),
+            Verb::Copy => Ok(Self::Copy(Box::new(Copy::parse(text)?.qualified(names)?))),
+            Verb::Kill => simple(text, super::kill::id).map(Self::Kill),
+            Verb::DiscardPending => {
+                let mut name = simple(text, super::discard::dataset)?;
+                names.existing(&mut name).map(|()| Self::DiscardPending(name))
+            }
+            Verb::AlterView => Ok(Self::Catalog(Box::new(CatalogStatement::alter_view(text, names)?))),
+            Verb::Explain => users::refuse_explain(text).and_then(|()| Self::parse_standard(text, names)),
+            _ => Self::parse_standard(text, names),
         }
-        if let Some(statement) = GrantStatement::parse(sql) {
-            return statement?.qualified(names).map(Self::Grant);
-        }
-        if let Some(query) = show_grants(sql) {
-            return Self::parse_in(&query?, names);
-        }
-        if let Some(statement) = SettingStatement::parse(sql) {
-            return statement.map(Self::Setting);
-        }
-        if let Some(statement) = SnapshotStatement::parse(sql) {
-            return statement?.qualified(names).map(Self::Snapshot);
-        }
-        let sql = like::rewritten(as_of::rewritten(sql)?)?;
-        if copy::is_copy(&sql) {
-            return Ok(Self::Copy(Box::new(Copy::parse(&sql)?.qualified(names)?)));
-        }
-        if let Some(id) = super::kill::parse(&sql) {
-            return id.map(Self::Kill);
-        }
-        if let Some(name) = super::discard::parse(&sql, names) {
-            return name.map(Self::DiscardPending);
-        }
-        if let Some(statement) = CatalogStatement::parse_alter_view(&sql, names)? {
-            return Ok(Self::Catalog(Box::new(statement)));
-        }
-        if let Some(rest) = after_word(&sql, "TABLE") {
-            // `TABLE t` stands for this, but the parser does not know it.
-            return Self::parse_in(&format!("SELECT * FROM {rest}"), names);
-        }
-        let mut parsed = parse_with(&sql, |parser| parser.parse_statements().map_err(unreadable))?;
+    }
+
+    /// A statement in sqlparser's grammar.
+    fn parse_standard(sql: &str, names: &Names<'_>) -> Result<Self> {
+        let mut parsed = standard(sql, |parser| parser.parse_statements().map_err(unreadable))?;
         let mut first = parsed.pop_front().ok_or_else(|| Error::invalid("the statement is empty"))?;
         if !parsed.is_empty() {
             return Err(Error::invalid(format!(
@@ -137,12 +145,12 @@ impl Statement {
             )));
         }
         ancho_sql::ast::clauses::resolve_drop(&mut first)?;
-        if let Some(statement) = CatalogStatement::of(&first, &sql, names)? {
+        if let Some(statement) = CatalogStatement::of(&first, sql, names)? {
             if let DfStatement::Statement(sql) = &first
                 && let Sql::Drop { object_type: ast::ObjectType::Table | ast::ObjectType::Schema, purge: true, .. } =
                     **sql
             {
-                return Ok(Self::Snapshot(SnapshotStatement::drop_and_purge(statement)));
+                return Ok(Self::Snapshot(SnapshotStatement::undo(UndoStatement::DropAndPurge(statement))));
             }
             return Ok(Self::Catalog(Box::new(statement)));
         }
@@ -177,11 +185,8 @@ impl Statement {
         }
         match sql {
             Sql::CreateTable(mut create) => {
-                let checked = super::constraints::options::check(&create.columns);
-                // They are checked again if the table does not exist.
-                if !create.if_not_exists {
-                    checked?;
-                }
+                // For the notices. A wrong definition is refused when the statement runs.
+                let _ = super::constraints::options::check(&create.columns);
                 if let Some(query) = &mut create.query {
                     if create.columns.is_empty() {
                         passes::run_on_result(query);
@@ -446,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_may_stand_around_every_word() {
+    fn comments_and_any_white_space_may_stand_around_every_word() {
         for sql in [
             "COPY t TO 'file:///x.csv'",
             "CREATE SNAPSHOT OF t",
@@ -464,11 +469,61 @@ mod tests {
             "CREATE TABLE u ( LIKE t INCLUDING ALL , key TEXT )",
             "CREATE VIEW v AS SELECT 1",
             "SELECT * FROM s.t FOR VERSION AS OF 1",
+            "COPY ( SELECT * FROM `t;` VERSION AS OF 1 ) TO 'file:///x.csv'",
+            "( VALUES ( '--' , $$/*$$ ) )",
+            "WITH \"set\" AS ( SELECT 1 ) DELETE FROM t",
+            "FROM t",
+            "EXPLAIN ANALYZE SELECT 1",
+            "DESCRIBE t",
+            "DESC t",
+            "ASSERT true",
+            "INSERT INTO \"user\" VALUES ( E';' ) RETURNING *",
+            "UPDATE t SET a = 1",
+            "MERGE INTO t USING u ON t.a = u.a WHEN MATCHED THEN DELETE",
+            "TRUNCATE t",
+            "OPTIMIZE TABLE t",
+            "ANALYZE t",
+            "SHOW TABLES",
+            "SHOW TIME ZONE",
+            "RESET ALL",
+            "USE \"a;\"",
+            "REVOKE CREATE , ALTER ON SCHEMA s FROM ann",
+            "ALTER USER \"a--\" PASSWORD $p$';$p$",
+            "DROP USER IF EXISTS `ann`",
+            "CREATE API KEY k FOR ann",
+            "PIN SNAPSHOT '018f0000-0000-7000-8000-000000000001' OF t",
+            "RESTORE TABLE t TO VERSION AS OF 1",
+            "PURGE DROPPED TABLES",
+            "ALTER SYSTEM RESET undo_retention",
+            "ALTER TABLE t ADD c INT",
+            "DROP TABLE t PURGE",
+            "COMMENT ON TABLE t IS 'a'",
         ] {
             let kind = |sql: &str| std::mem::discriminant(&Statement::parse(sql).expect(sql));
-            for comment in ["/**/", "-- it's\n", " /* a /* ; */ ' */ "] {
-                assert_eq!(kind(&format!(" {sql} ; ").replace(' ', comment)), kind(sql), "{sql}");
+            for gap in ["/**/", "-- it's\n", " /* a /* ; */ ' */ ", "\r\n\t", "\u{b}\u{c}", "\u{a0}\u{2003}"] {
+                let spaced = format!(" {sql} ; ").replace(' ', gap);
+                assert_eq!([kind(&spaced), kind(&spaced.to_lowercase())], [kind(sql); 2], "{spaced}");
             }
+        }
+    }
+
+    #[test]
+    fn errors_have_their_position_in_the_text_as_written() {
+        for sql in [
+            "SELECT 'ä' FROM t WHERE ]",
+            "SELECT * FROM t FOR VERSION AS OF 1 WHERE ]",
+            "SELECT * FROM t FOR VERSION AS OF ]",
+            "TABLE t ORDER BY ]",
+            "CREATE TABLE c (LIKE u INCLUDING ALL, a ])",
+            "ALTER VIEW v RENAME TO ]",
+            "CREATE SNAPSHOT OF ]",
+            "RESTORE TABLE ]",
+            "GRANT SELECT ON ]",
+            "COPY t TO ]",
+        ] {
+            let error = Statement::parse(&format!("-- first\n{sql}")).unwrap_err();
+            let position = format!("Line: 2, Column: {}", sql.chars().position(|c| c == ']').unwrap() + 1);
+            assert!(error.kind == ErrorKind::Invalid && error.message.contains(&position), "{sql}: {error}");
         }
     }
 

@@ -6,6 +6,7 @@ use ancho_common::{
     ids::TableId,
     plan::changes::WriteForm,
     release::ClusterVersion,
+    sql_text::Text,
 };
 use ancho_control::state::{CONSTRAINTS, ClusterState, Command, Table, lookup::still_loading};
 use ancho_frontend::{caller::Caller, returned::not_kept};
@@ -29,7 +30,7 @@ use super::{
     statement::Statement,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     retry::surface,
     write::{
         WriteKind,
@@ -39,13 +40,13 @@ use crate::{
     },
 };
 
-impl QueryEngine {
-    pub(crate) async fn run_update(&self, sql: &str, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
+impl StatementContext {
+    pub(crate) async fn run_update(&self, sql: &Text, parameters: Option<RecordBatch>, caller: &Caller) -> Result<i64> {
         let rows = Box::pin(self.hinted(sql)?.changed(sql, parameters.as_ref(), caller)).await.map_err(surface)?;
         Ok(i64::try_from(rows).unwrap_or(i64::MAX))
     }
 
-    async fn changed(&self, sql: &str, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
+    async fn changed(&self, sql: &Text, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         let statement = self.parsed(sql).await?;
         // Inside a transaction the id is that of the commit.
         let unnamed = self.transaction().is_some().then(|| caller.unnamed());

@@ -1,5 +1,5 @@
 //! `CREATE`, `ALTER` and `DROP USER`, `CREATE` and `DROP API KEY`.
-mod parse;
+pub(crate) mod parse;
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ use datafusion::common::ScalarValue;
 
 use crate::{
     authentication::{api_keys, passwords},
-    context::QueryEngine,
+    context::StatementContext,
 };
 
 /// The end of the year 9999, in milliseconds since the epoch.
@@ -123,7 +123,7 @@ impl UserStatement {
     }
 
     /// Runs a statement that returns no rows. Its request ID is not recorded: the record has a fast hash of the text.
-    pub(super) async fn run(&self, engine: &QueryEngine, parameters: Option<&RecordBatch>) -> Result<u64> {
+    pub(super) async fn run(&self, engine: &StatementContext, parameters: Option<&RecordBatch>) -> Result<u64> {
         let state = self.checked_state(engine).await?;
         let principal = &engine.request.principal;
         let change = match self.clone() {
@@ -154,7 +154,7 @@ impl UserStatement {
     }
 
     /// Runs `CREATE API KEY`. The key is in the result and nowhere else.
-    pub(super) async fn query(&self, engine: &QueryEngine) -> Result<RecordBatch> {
+    pub(super) async fn query(&self, engine: &StatementContext) -> Result<RecordBatch> {
         let Self::CreateKey { name, user, expiry } = self else {
             return Err(Error::invalid("this statement yields no rows; run it as an update"));
         };
@@ -172,7 +172,7 @@ impl UserStatement {
         RecordBatch::try_new(self.schemas().0, columns).map_err(|e| Error::internal(e.to_string()))
     }
 
-    async fn checked_state(&self, engine: &QueryEngine) -> Result<Arc<ClusterState>> {
+    async fn checked_state(&self, engine: &StatementContext) -> Result<Arc<ClusterState>> {
         let state = Box::pin(engine.node().linearizable()).await?;
         self.authorize(&engine.request.principal, &state)?;
         state.require(ClusterVersion::V2, self.name())?;

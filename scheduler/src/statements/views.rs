@@ -8,19 +8,18 @@ use ancho_common::{
 use ancho_control::state::{ClusterState, Command, Comments, ObjectChange, Schema, TableName, View};
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::{names::Names, object_name, time_zone, views::ViewQuery};
-use ancho_sql::{ast::file_calls, redact::redacted};
+use ancho_sql::{ast::file_calls, parse::as_of, redact::redacted};
 use arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::{
     logical_expr::sqlparser::{
         ast::{self, CreateTableOptions},
-        dialect::GenericDialect,
         keywords::Keyword,
-        tokenizer::{Location, Token, Tokenizer},
+        tokenizer::Token,
     },
     sql::parser::Statement as DfStatement,
 };
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// A `CREATE VIEW`.
 #[derive(Debug, Clone)]
@@ -63,18 +62,23 @@ impl CreateView {
         }
         let mut name = create.name.clone();
         names.created(&mut name, create.temporary)?;
-        let sql = query_text(text).ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
+        let sql = query_text(text)?;
         Ok(Self {
             name: object_name(&name)?,
-            query: ViewQuery::parse(sql, names)?,
+            query: ViewQuery::parse(&sql, names)?,
             or_replace: create.or_replace,
             if_not_exists: create.if_not_exists,
             columns: create.columns.iter().map(|column| folded(&column.name)).collect(),
-            sql: sql.to_owned(),
+            sql,
         })
     }
 
-    pub(super) async fn run(&self, engine: &QueryEngine, state: &Arc<ClusterState>, caller: &Caller) -> Result<u64> {
+    pub(super) async fn run(
+        &self,
+        engine: &StatementContext,
+        state: &Arc<ClusterState>,
+        caller: &Caller,
+    ) -> Result<u64> {
         if self.if_not_exists && state.has_relation(&self.name) {
             return Ok(0);
         }
@@ -135,23 +139,12 @@ impl CreateView {
 }
 
 /// What follows the first `AS`, without the semicolons and comments at its end.
-fn query_text(sql: &str) -> Option<&str> {
-    let tokens = Tokenizer::new(&GenericDialect, sql).tokenize_with_location().ok()?;
-    let is_as = |token: &Token| matches!(token, Token::Word(word) if word.keyword == Keyword::AS);
-    let after_as = tokens.iter().position(|token| is_as(&token.token))? + 1;
-    let last = tokens.iter().rposition(|token| !matches!(token.token, Token::Whitespace(_) | Token::SemiColon))?;
-    let offset = |index: usize| {
-        let Some(token) = tokens.get(index) else { return sql.len() };
-        let mut at = Location::new(1, 1);
-        for (offset, letter) in sql.char_indices() {
-            if at >= token.span.start {
-                return offset;
-            }
-            at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
-        }
-        sql.len()
-    };
-    sql.get(offset(after_as)..offset(last + 1)).map(str::trim)
+fn query_text(sql: &str) -> Result<String> {
+    let mut tokens = as_of::written(sql)?;
+    while tokens.pop_if(|(token, _)| matches!(token, Token::Whitespace(_) | Token::SemiColon)).is_some() {}
+    let at = tokens.iter().position(|(token, _)| matches!(token, Token::Word(word) if word.keyword == Keyword::AS));
+    let at = at.ok_or_else(|| Error::invalid("CREATE VIEW needs AS and a query"))?;
+    Ok(tokens.drain(at + 1..).map(|(_, text)| text).collect::<String>().trim().to_owned())
 }
 
 #[cfg(test)]
@@ -161,11 +154,12 @@ mod tests {
     #[test]
     fn the_query_is_kept_as_written() {
         for (sql, query) in [
+            ("CREATE VIEW v AS FROM t VERSION AS OF 1;", "FROM table_at_version('t', 1) AS t"),
             ("CREATE VIEW v AS SELECT - -1 AS a", "SELECT - -1 AS a"),
             ("/* as */ create view \"as\" (ä)\nas(select 'é'''';') ; -- done", "(select 'é'''';')"),
             ("CREATE VIEW v AS\n  -- why\n  SELECT 1 -- one\n;", "-- why\n  SELECT 1"),
         ] {
-            assert_eq!(query_text(sql), Some(query));
+            assert_eq!(query_text(sql).unwrap(), query);
         }
     }
 }

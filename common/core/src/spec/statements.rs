@@ -10,7 +10,7 @@ use super::{
     expression::{self, MAX_EXPRESSION_BYTES},
     refresh::RefreshSql,
 };
-use crate::{
+use crate::values::{
     sql_text::{Kind, Scanner, Token},
     walk::Walk,
 };
@@ -23,8 +23,8 @@ pub(super) fn split_select(sql: &str, dataset: &str) -> Result<RefreshSql, Strin
     let form =
         || format!("write SELECT columns FROM {dataset} WHERE predicate; joins and other clauses are not supported");
     let (head, predicate) = split_at_where(sql)?;
-    let from = head.iter().position(|token| is_keyword(token, "from"));
-    let from = from.filter(|_| is_keyword(&head[0], "select")).ok_or_else(form)?;
+    let from = head.iter().position(|token| token.is("from"));
+    let from = from.filter(|_| head[0].is("select")).ok_or_else(form)?;
     let table = Table::read(&head[from + 1..], dataset).ok_or_else(form)?;
     let columns = match table.unqualified(&head[1..from]).as_slice() {
         [star] if star.text == "*" => None,
@@ -37,9 +37,7 @@ pub(super) fn split_select(sql: &str, dataset: &str) -> Result<RefreshSql, Strin
 pub(super) fn split_delete(sql: &str, dataset: &str) -> Result<String, String> {
     let (head, predicate) = split_at_where(sql)?;
     let table = match head.as_slice() {
-        [delete, from, table @ ..] if is_keyword(delete, "delete") && is_keyword(from, "from") => {
-            Table::read(table, dataset)
-        }
+        [delete, from, table @ ..] if delete.is("delete") && from.is("from") => Table::read(table, dataset),
         _ => None,
     };
     let text = table.zip(predicate).map(|(table, tokens)| table.text(&tokens));
@@ -84,12 +82,11 @@ fn split_at_where(sql: &str) -> Result<(Tokens<'_>, Option<Tokens<'_>>), String>
     if tokens.iter().any(|token| token.unterminated) {
         return Err("a quote or comment is not closed".to_owned());
     }
-    while tokens.last().is_some_and(|token| is_blank(token) || token.text == ";") {
+    while tokens.last().is_some_and(|token| token.is_blank() || token.text == ";") {
         tokens.pop();
     }
-    let predicate =
-        tokens.iter().position(|token| is_keyword(token, "where")).map(|at| tokens.split_off(at).split_off(1));
-    tokens.retain(|token| !is_blank(token));
+    let predicate = tokens.iter().position(|token| token.is("where")).map(|at| tokens.split_off(at).split_off(1));
+    tokens.retain(|token| !token.is_blank());
     Ok((tokens, predicate))
 }
 
@@ -122,7 +119,7 @@ impl<'a> Table<'a> {
         let alias = match rest {
             [] => None,
             [alias] => Some(identifier(alias)?),
-            [keyword, alias] if is_keyword(keyword, "as") => Some(identifier(alias)?),
+            [keyword, alias] if keyword.is("as") => Some(identifier(alias)?),
             _ => return None,
         };
         names(name, dataset).then_some(Self { dataset, alias })
@@ -157,17 +154,9 @@ impl<'a> Table<'a> {
     /// A predicate without qualifiers and comments.
     fn text(&self, tokens: &[Token<'_>]) -> String {
         let tokens = self.unqualified(tokens);
-        let text: String = tokens.iter().map(|token| if is_blank(token) { " " } else { token.text }).collect();
+        let text: String = tokens.iter().map(|token| if token.is_blank() { " " } else { token.text }).collect();
         text.trim().to_owned()
     }
-}
-
-fn is_blank(token: &Token<'_>) -> bool {
-    matches!(token.kind, Kind::LineComment | Kind::BlockComment) || token.text.trim().is_empty()
-}
-
-fn is_keyword(token: &Token<'_>, keyword: &str) -> bool {
-    token.kind == Kind::Word && token.text.eq_ignore_ascii_case(keyword)
 }
 
 /// Whether the token is this name. An unquoted one matches in any case.

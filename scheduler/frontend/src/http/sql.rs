@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use ancho_core::{
     error::{Error, ErrorKind, Result},
-    sql_text::{Kind, Scanner},
+    sql_text::{self, Group, Verb, significant},
 };
 use axum::{
     Extension, Json,
@@ -52,18 +52,9 @@ impl SqlRequest {
 
     /// Whether it may change a setting or create something temporary.
     pub(super) fn may_change_session(&self) -> bool {
-        let mut first = None;
-        Scanner::DEFAULT.tokens(&self.sql).any(|token| {
-            if token.text == ";" {
-                first = None;
-            }
-            if token.kind != Kind::Word {
-                return false;
-            }
-            let is = |word: &str, names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name));
-            let first = *first.get_or_insert(token.text);
-            is(first, &["set", "reset", "use"])
-                || (is(first, &["create"]) && is(token.text, &["temp", "temporary", "pg_temp"]))
+        sql_text::statements(&self.sql).into_iter().any(|sql| match Verb::of(sql) {
+            Verb::Create => significant(sql).any(|word| word.is("temp") || word.is("temporary") || word.is("pg_temp")),
+            verb => verb.group() == Group::Setting,
         })
     }
 

@@ -14,7 +14,7 @@ use std::{
 use ancho_core::{
     error::{Error, Result},
     limits::too_large,
-    sql_text::{Kind, Scanner},
+    sql_text::{Verb, statements},
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -171,11 +171,7 @@ impl Jobs {
 
 /// Whether a text has `CREATE API KEY`. It must not run as a job: any credential of its user could fetch the new key.
 pub(crate) fn returns_secret(sql: &str) -> bool {
-    let mut last = [""; 3];
-    Scanner::DEFAULT.tokens(sql).filter(|token| token.kind == Kind::Word).any(|token| {
-        last = [last[1], last[2], token.text];
-        last.iter().zip(["create", "api", "key"]).all(|(word, wanted)| word.eq_ignore_ascii_case(wanted))
-    })
+    statements(sql).into_iter().any(|statement| Verb::of(statement) == Verb::CreateKey)
 }
 
 /// Removes the least recently used of the jobs whose outcome has been delivered.

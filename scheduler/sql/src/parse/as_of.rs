@@ -1,8 +1,8 @@
 //! `FROM t FOR VERSION AS OF 5` and its kin. The parser does not know these clauses in the dialect in use, so they are
-//! turned into calls of table functions before it sees the text; whatever is in quotes or comments stays as it is.
-use std::borrow::Cow;
+//! turned into calls of table functions before it sees the tokens; whatever is in quotes or comments stays as it is.
+use std::collections::BTreeMap;
 
-use ancho_common::{
+use ancho_core::{
     error::{Error, Result},
     limits::watch::checkpoint,
 };
@@ -10,61 +10,51 @@ use datafusion::logical_expr::sqlparser::{
     dialect::GenericDialect,
     keywords::Keyword,
     parser::Parser,
-    tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace, Word},
+    tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace, Word},
 };
 
-/// The text with such clauses as calls of functions; the text itself if it has none, or cannot be read.
-///
-/// # Errors
-/// `Invalid` for a clause that belongs to no table, or whose version or time cannot be read.
-pub fn rewritten(sql: &str) -> Result<Cow<'_, str>> {
-    // A look at the text first: hardly any statement has them.
-    if !mentions(sql) {
-        return Ok(Cow::Borrowed(sql));
-    }
-    let Ok(located) = Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location() else {
-        return Ok(Cow::Borrowed(sql));
-    };
-    let mut texts = source_texts(sql, &located);
-    let mut tokens: Vec<Token> = located.into_iter().map(|located| located.token).collect();
-    let mut changed = false;
+use super::{is, keyword};
+pub use crate::compat::as_of::rewritten;
+
+/// The tokens with such clauses as calls. The added ones have spans of no length.
+pub(super) fn as_calls(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>> {
     while let Some(clause) = Clause::find(&tokens)? {
         checkpoint()?;
-        let (call, call_texts): (Vec<_>, Vec<_>) = clause.call(&tokens, &texts).into_iter().unzip();
+        let call = clause.call(&tokens);
         tokens.splice(clause.name_start..clause.end, call);
-        texts.splice(clause.name_start..clause.end, call_texts);
-        changed = true;
     }
-    if !changed {
-        return Ok(Cow::Borrowed(sql));
-    }
-    Ok(Cow::Owned(texts.concat()))
+    Ok(tokens)
 }
 
-/// Each token as it was written. Printing a token would lose the escapes in its quotes.
-fn source_texts(sql: &str, tokens: &[TokenWithSpan]) -> Vec<String> {
-    let mut texts = Vec::with_capacity(tokens.len());
-    let (mut letters, mut at) = (sql.chars(), Location::new(1, 1));
-    for following in 1..=tokens.len() {
-        let end = tokens.get(following).map(|token| token.span.start);
-        let mut text = String::new();
-        while end.is_none_or(|end| at < end)
-            && let Some(letter) = letters.next()
-        {
+/// The same, each token with its text, for SQL that is stored; none if the text has a malformed token.
+#[doc(hidden)]
+pub fn written(sql: &str) -> Result<Vec<(Token, String)>> {
+    let tokens = Tokenizer::new(&GenericDialect {}, sql).tokenize_with_location().unwrap_or_default();
+    // Printing a token would lose the escapes in its quotes.
+    let mut texts: BTreeMap<_, _> = tokens.iter().map(|token| (token.span.start, String::new())).collect();
+    let mut at = Location::new(1, 1);
+    for letter in sql.chars() {
+        if let Some((_, text)) = texts.range_mut(..=at).next_back() {
             text.push(letter);
-            at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
         }
-        texts.push(text);
+        at = if letter == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
     }
-    texts
+    let with_text = |TokenWithSpan { token, span }: TokenWithSpan| {
+        let text = texts.get(&span.start).filter(|_| span.start != span.end).cloned();
+        let text = text.unwrap_or_else(|| printed(&token));
+        (token, text)
+    };
+    Ok(as_calls(tokens)?.into_iter().map(with_text).collect())
 }
 
-/// Whether both words are there.
-fn mentions(sql: &str) -> bool {
-    let has = |wanted: &str| {
-        sql.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word.eq_ignore_ascii_case(wanted))
+/// A name, a plain string or a sign as SQL.
+fn printed(token: &Token) -> String {
+    let (quote, text) = match token {
+        Token::Word(Word { value, quote_style: Some(quote), .. }) => (*quote, value),
+        Token::SingleQuotedString(text) => ('\'', text),
+        other => return other.to_string(),
     };
-    has("of") && has("as")
+    format!("{quote}{}{quote}", text.replace(quote, &format!("{quote}{quote}")))
 }
 
 /// A clause with the table in front of it, as positions of tokens.
@@ -77,38 +67,32 @@ struct Clause {
 }
 
 impl Clause {
-    fn find(tokens: &[Token]) -> Result<Option<Self>> {
-        for (at, token) in tokens.iter().enumerate() {
-            let function = match keyword(token) {
-                Some("VERSION" | "SYSTEM_VERSION") => AT_VERSION,
-                Some("TIMESTAMP" | "SYSTEM_TIME") => AT_TIME,
-                Some("SNAPSHOT") if previous(tokens, at).is_some_and(|i| keyword(&tokens[i]) == Some("FOR")) => {
-                    AT_SNAPSHOT
-                }
+    fn find(tokens: &[TokenWithSpan]) -> Result<Option<Self>> {
+        let after = |word: &str, at: usize| previous(tokens, at).filter(|i| is(&tokens[*i].token, &[word]));
+        for of in (0..tokens.len()).filter(|at| keyword(&tokens[*at].token) == Keyword::OF) {
+            let Some(at) = after("AS", of).and_then(|i| previous(tokens, i)) else { continue };
+            let function = match &tokens[at].token {
+                token if is(token, &["VERSION", "SYSTEM_VERSION"]) => AT_VERSION,
+                token if is(token, &["TIMESTAMP", "SYSTEM_TIME"]) => AT_TIME,
+                token if is(token, &["SNAPSHOT"]) && after("FOR", at).is_some() => AT_SNAPSHOT,
                 _ => continue,
             };
-            let after_as = next(tokens, at + 1).filter(|i| keyword(&tokens[*i]) == Some("AS"));
-            let of = after_as.and_then(|i| next(tokens, i + 1)).filter(|i| keyword(&tokens[*i]) == Some("OF"));
-            let Some(of) = of else { continue };
-            let mut before = previous(tokens, at);
-            if let Some(position) = before.filter(|i| keyword(&tokens[*i]) == Some("FOR")) {
-                before = previous(tokens, position);
-            }
+            let before = previous(tokens, after("FOR", at).unwrap_or(at));
             // An alias is no table. Each clause makes one, so a chain of clauses would copy the name for each.
-            let is_alias = |name: usize| previous(tokens, name).is_some_and(|i| keyword(&tokens[i]) == Some("AS"));
-            let name_end = before
-                .filter(|i| matches!(tokens[*i], Token::Word(_)) && !is_alias(*i))
-                .ok_or_else(|| Error::invalid("AS OF goes behind the name of a table: FROM t FOR VERSION AS OF 5"))?;
+            let name_end =
+                before.filter(|i| matches!(tokens[*i].token, Token::Word(_)) && after("AS", *i).is_none()).ok_or_else(
+                    || Error::invalid("AS OF goes behind the name of a table: FROM t FOR VERSION AS OF 5"),
+                )?;
             let mut name_start = name_end;
             while name_start >= 2
-                && tokens[name_start - 1] == Token::Period
-                && matches!(tokens[name_start - 2], Token::Word(_))
+                && tokens[name_start - 1].token == Token::Period
+                && matches!(tokens[name_start - 2].token, Token::Word(_))
             {
                 name_start -= 2;
             }
             let value_start = of + 1;
             let end = crate::limits::with_dialect(tokens.len(), |dialect| {
-                let mut parser = Parser::new(dialect).with_tokens(tokens[value_start..].to_vec());
+                let mut parser = Parser::new(dialect).with_tokens_with_locations(tokens[value_start..].to_vec());
                 parser
                     .parse_expr()
                     .map_err(|e| Error::invalid(format!("what stands behind AS OF cannot be read: {e}")))?;
@@ -121,23 +105,15 @@ impl Clause {
     }
 
     /// The call, under the table's name unless another one follows.
-    fn call(&self, tokens: &[Token], texts: &[String]) -> Vec<(Token, String)> {
-        let printed = |token: Token| {
-            let text = token.to_string();
-            (token, text)
-        };
-        let written = |at: usize| (tokens[at].clone(), texts[at].clone());
-        let name = texts[self.name_start..self.name_end].concat();
-        let opening = [
-            Token::make_word(self.function, None),
-            Token::LParen,
-            Token::SingleQuotedString(name.replace('\'', "''")),
-            Token::Comma,
-        ];
-        let mut call = Vec::from(opening.map(printed));
-        call.extend((self.value_start..self.end).map(written));
-        call.push(printed(Token::RParen));
-        let follows = next(tokens, self.end).map(|i| &tokens[i]);
+    fn call(&self, tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+        let start = tokens[self.name_start].span.start;
+        let added = |token: Token| TokenWithSpan::new(token, Span::new(start, start));
+        let name = tokens[self.name_start..self.name_end].iter().map(|part| printed(&part.token)).collect();
+        let function = Token::make_word(self.function, None);
+        let mut call = Vec::from([function, Token::LParen, Token::SingleQuotedString(name), Token::Comma].map(added));
+        call.extend_from_slice(&tokens[self.value_start..self.end]);
+        call.push(added(Token::RParen));
+        let follows = tokens[self.end..].iter().map(|next| &next.token).find(|t| !matches!(t, Token::Whitespace(_)));
         let has_alias = match follows {
             Some(Token::Word(word)) => {
                 word.quote_style.is_some() || matches!(word.keyword, Keyword::AS | Keyword::NoKeyword)
@@ -146,26 +122,15 @@ impl Clause {
         };
         if !has_alias {
             let blank = || Token::Whitespace(Whitespace::Space);
-            call.extend([blank(), Token::make_word("AS", None), blank()].map(printed));
-            call.push(written(self.name_end - 1));
+            call.extend([blank(), Token::make_word("AS", None), blank()].map(added));
+            call.push(tokens[self.name_end - 1].clone());
         }
         call
     }
 }
 
-/// The word of an unquoted token, in capitals, where it is one that matters here.
-fn keyword(token: &Token) -> Option<&'static str> {
-    let Token::Word(Word { value, quote_style: None, .. }) = token else { return None };
-    const WORDS: [&str; 8] = ["SNAPSHOT", "VERSION", "SYSTEM_VERSION", "TIMESTAMP", "SYSTEM_TIME", "FOR", "AS", "OF"];
-    WORDS.into_iter().find(|word| value.eq_ignore_ascii_case(word))
-}
-
-fn next(tokens: &[Token], from: usize) -> Option<usize> {
-    (from..tokens.len()).find(|i| !matches!(tokens[*i], Token::Whitespace(_)))
-}
-
-fn previous(tokens: &[Token], before: usize) -> Option<usize> {
-    (0..before).rev().find(|i| !matches!(tokens[*i], Token::Whitespace(_)))
+fn previous(tokens: &[TokenWithSpan], before: usize) -> Option<usize> {
+    (0..before).rev().find(|i| !matches!(tokens[*i].token, Token::Whitespace(_)))
 }
 
 /// A table at a version: `table_at_version('name', 5)`.

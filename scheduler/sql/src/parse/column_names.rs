@@ -4,7 +4,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::{Token, TokenWithSpan},
 };
 
-use super::definitions::keyword;
+use super::keyword;
 
 /// Makes plain words of those that cannot be keywords where they stand.
 pub(super) fn unreserve(tokens: &mut [TokenWithSpan]) {

@@ -1,9 +1,11 @@
 //! Words of `CREATE`, `ALTER` and `SHOW` that the parser would misread, or leave out of the syntax tree.
-use ancho_common::ignored::note;
+use ancho_core::ignored::note;
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan},
 };
+
+use super::keyword;
 
 /// Where a column is defined, the parser takes these for the start of a clause of MySQL, ClickHouse or Hive.
 const COLUMN_NAMES: [Keyword; 6] =
@@ -30,10 +32,6 @@ pub(super) fn prepared(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     }
     super::column_names::unreserve(&mut tokens);
     tokens
-}
-
-pub(super) fn keyword(token: &Token) -> Keyword {
-    if let Token::Word(word) = token { word.keyword } else { Keyword::NoKeyword }
 }
 
 fn token_at<'a>(tokens: &'a [&mut Token], at: usize) -> &'a Token {

@@ -1,18 +1,16 @@
 //! `EXCLUDE` in a window frame, which the parser does not know.
 //!
 //! It moves into the frame's start: `ROWS 1 PRECEDING EXCLUDE TIES` is parsed as `ROWS MARK('ties', 1) PRECEDING`.
-use ancho_common::functions::excluding::{CURRENT_ROW, GROUP, TIES};
+use ancho_semantics::functions::excluding::{CURRENT_ROW, GROUP, TIES};
 use datafusion::logical_expr::sqlparser::{
     keywords::Keyword,
     tokenizer::{Token, TokenWithSpan, Whitespace},
 };
 
+use super::keyword;
+
 /// The function around the start of such a frame. Its second argument is an offset, `UNBOUNDED` or `CURRENT`.
 pub(crate) const MARK: &str = "__ancho_exclude";
-
-fn keyword(token: &Token) -> Keyword {
-    if let Token::Word(word) = token { word.keyword } else { Keyword::NoKeyword }
-}
 
 /// The tokens with each such clause moved.
 pub(super) fn moved(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {

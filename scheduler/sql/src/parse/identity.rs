@@ -7,6 +7,8 @@
 //! | `ALTER COLUMN a RESTART WITH 5` | `ALTER COLUMN a SET DEFAULT "ALTERATION restart with 5"` |
 use datafusion::logical_expr::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
+use super::is;
+
 /// The last column of an `INSERT` with `OVERRIDING SYSTEM VALUE`.
 pub const SYSTEM_VALUE: &str = "__ancho_overriding_system";
 /// The same for `OVERRIDING USER VALUE`.
@@ -17,11 +19,6 @@ pub const ALTERATION: &str = "__ancho_alteration ";
 /// In the order that the parser wants.
 const OPTIONS: [&str; 6] = ["increment", "minvalue", "maxvalue", "start", "cache", "cycle"];
 const BLANK: Token = Token::Whitespace(Whitespace::Space);
-
-fn is(token: &Token, words: &[&str]) -> bool {
-    let Token::Word(found) = token else { return false };
-    found.quote_style.is_none() && words.iter().any(|word| found.value.eq_ignore_ascii_case(word))
-}
 
 pub(super) fn rewritten(mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     if !tokens.iter().any(|token| is(&token.token, &["identity", "overriding", "alter"])) {

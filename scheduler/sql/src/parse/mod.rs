@@ -5,19 +5,28 @@ mod definitions;
 pub(crate) mod frame_exclusion;
 #[doc(hidden)]
 pub mod identity;
+#[doc(hidden)]
+pub mod like;
 pub mod positions;
 pub mod precedence;
+#[doc(hidden)]
+pub mod statement;
 #[cfg(test)]
 mod tests;
 
-use ancho_common::{
+pub use ancho_core::sql_text::after_word;
+use ancho_core::{
     dialect::tokens,
     error::{Error, Result},
-    sql_text::skip_comments,
     walk::Shared,
 };
 use datafusion::{
-    logical_expr::sqlparser::ast::{self, Statement as Sql},
+    logical_expr::sqlparser::{
+        ast::{self, Statement as Sql},
+        dialect::Dialect,
+        keywords::Keyword,
+        tokenizer::{Token, TokenWithSpan},
+    },
     sql::parser::{DFParser, DFParserBuilder, Statement as DfStatement},
 };
 
@@ -44,28 +53,27 @@ pub fn parse_query(sql: &str) -> Result<Box<ast::Query>> {
     }
 }
 
-/// What follows a word that the text begins with, comments aside.
-pub fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
-    let (first, rest) = skip_comments(sql).split_at_checked(word.len())?;
-    let is_whole = !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    (first.eq_ignore_ascii_case(word) && is_whole).then_some(rest)
-}
-
 /// Runs `parse` on a parser for the text, with the limits on nesting and backtracking.
 ///
 /// # Errors
 /// Those of `parse`; a limit was reached.
 pub fn parse_with<T>(sql: &str, parse: impl FnOnce(&mut DFParser<'_>) -> Result<T>) -> Result<T> {
-    limits::with_dialect(sql.len(), |dialect| {
-        parse(
-            &mut DFParserBuilder::new(frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens(
-                dialect, sql,
-            )?))))
-            .with_dialect(dialect)
-            .with_recursion_limit(RECURSION_LIMIT)
-            .build()?,
-        )
-    })
+    limits::with_dialect(sql.len(), |dialect| parse(&mut parser_of(dialect, tokens(dialect, sql)?)?))
+}
+
+fn parser_of(dialect: &dyn Dialect, tokens: Vec<TokenWithSpan>) -> Result<DFParser<'_>> {
+    let tokens = frame_exclusion::moved(identity::rewritten(definitions::prepared(tokens)));
+    Ok(DFParserBuilder::new(tokens).with_dialect(dialect).with_recursion_limit(RECURSION_LIMIT).build()?)
+}
+
+fn keyword(token: &Token) -> Keyword {
+    if let Token::Word(word) = token { word.keyword } else { Keyword::NoKeyword }
+}
+
+/// Whether it is one of these words, unquoted. They need not be keywords of the parser.
+fn is(token: &Token, words: &[&str]) -> bool {
+    let Token::Word(found) = token else { return false };
+    found.quote_style.is_none() && words.iter().any(|word| found.value.eq_ignore_ascii_case(word))
 }
 
 /// Depth of nested expressions that the parser follows.

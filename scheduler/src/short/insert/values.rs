@@ -1,19 +1,18 @@
 //! The literals of an `INSERT` as arrays, in the types that the planner gives them.
 use std::sync::Arc;
 
+use ancho_common::sql_text::Literal;
 use arrow::{
     array::{ArrayRef, Decimal128Array, Int64Array, StringArray},
     datatypes::{DECIMAL128_MAX_PRECISION, DataType},
 };
-
-use crate::short::literal::Literal;
 
 /// Up to so many digits, a decimal is cast to a double in another way than beyond. Nothing else depends on its precision,
 /// so two precisions stand for all, and a template plans few casts.
 const SHORT_DECIMAL: u8 = 15;
 
 /// `None` for a literal that the ordinary path is to read. `wanted` is the type of its column.
-pub(super) fn array(literal: &Literal<'_>, wanted: &DataType) -> Option<ArrayRef> {
+pub(super) fn array(literal: &Literal, wanted: &DataType) -> Option<ArrayRef> {
     match (literal, wanted) {
         (Literal::Number(text), _) => number(text),
         (Literal::Text(text), _) => Some(Arc::new(StringArray::from_iter_values([text]))),

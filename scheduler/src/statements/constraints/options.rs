@@ -21,7 +21,7 @@ use super::{
     identity,
 };
 
-/// Refuses unsupported options while a statement is parsed, which is also when notices are collected.
+/// Checks the options while a statement is parsed, which is when notices are collected.
 pub(crate) fn check(columns: &[ColumnDef]) -> Result<()> {
     columns.iter().try_for_each(|column| Declarations::default().take_from(&mut column.clone()))
 }
@@ -191,6 +191,7 @@ fn serial(data_type: &DataType) -> Option<DataType> {
 
 #[cfg(test)]
 mod tests {
+    use super::check;
     use crate::statements::statement::Statement;
 
     #[test]
@@ -213,7 +214,11 @@ mod tests {
             ("OPTIONS (description = 'x')", None),
         ] {
             for sql in [format!("CREATE TABLE t (c INT {option})"), format!("ALTER TABLE t ADD c INT {option}")] {
-                assert_eq!(Statement::parse(&sql).err().as_ref().map(|error| error.sqlstate()), state, "{sql}");
+                let checked = Statement::parse(&sql).and_then(|statement| match statement {
+                    Statement::CreateTable(create) => check(&create.columns),
+                    _ => Ok(()),
+                });
+                assert_eq!(checked.err().as_ref().map(|error| error.sqlstate()), state, "{sql}");
             }
         }
     }

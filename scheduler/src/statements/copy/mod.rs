@@ -16,10 +16,7 @@ use ancho_common::{
 };
 use ancho_frontend::caller::Caller;
 use ancho_planner::catalog::names::Names;
-use ancho_sql::{
-    parse::{after_word, parse_with},
-    passes,
-};
+use ancho_sql::{parse::statement::standard, passes};
 use arrow::record_batch::RecordBatch;
 use datafusion::logical_expr::sqlparser::{
     ast::{Ident, ObjectName, Query, Statement as Sql},
@@ -28,7 +25,7 @@ use datafusion::logical_expr::sqlparser::{
     tokenizer::Token,
 };
 
-use crate::{context::QueryEngine, files};
+use crate::{context::StatementContext, files};
 
 /// A `COPY` statement.
 #[derive(Debug, Clone)]
@@ -49,7 +46,7 @@ enum What {
     Query(Box<Query>),
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Copies, and says how many rows.
     pub(super) async fn copy(&self, copy: &Copy, parameters: Option<&RecordBatch>, caller: &Caller) -> Result<u64> {
         if copy.from {
@@ -58,12 +55,6 @@ impl QueryEngine {
         self.file_guard().write("COPY", &copy.files.from).await?;
         self.copy_to(copy, parameters, caller).await
     }
-}
-
-/// Whether a text is a `COPY` statement, right or wrong.
-#[must_use]
-pub fn is_copy(sql: &str) -> bool {
-    after_word(sql, "COPY").is_some()
 }
 
 impl Copy {
@@ -82,7 +73,7 @@ impl Copy {
     /// `Invalid`, saying what is expected, or which option is wrong.
     pub fn parse(sql: &str) -> Result<Self> {
         let wrong = |e: ParserError| Error::invalid(format!("{e}"));
-        let (mut what, from, location, options) = parse_with(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
+        let (mut what, from, location, options) = standard(sql, |parser| read(&mut parser.parser).map_err(wrong))?;
         if let What::Query(query) = what {
             let mut statement = Sql::Query(query);
             passes::run_on_statement(&mut statement)?;
@@ -191,7 +182,7 @@ fn word(parser: &mut Parser<'_>) -> Result<String, ParserError> {
 
 #[cfg(test)]
 mod tests {
-    use ancho_common::spec::source::FileFormat;
+    use ancho_common::{spec::source::FileFormat, sql_text::Verb};
 
     use super::*;
 
@@ -221,10 +212,11 @@ mod tests {
             "COPY t TO 'file:///d/x.parquet' (delimiter ',')",
             "COPY t TO 'file:///d/x.csv'; DROP TABLE t",
         ] {
-            assert!(is_copy(wrong));
+            assert_eq!(Verb::of(wrong), Verb::Copy);
             let error = Copy::parse(wrong).unwrap_err();
             assert_eq!(error.kind, ancho_common::error::ErrorKind::Invalid, "{wrong}: {error}");
         }
+        let is_copy = |sql: &str| Verb::of(sql) == Verb::Copy;
         assert!(!is_copy("copying") && !is_copy("select 1") && is_copy(" copy(select 1) to 'x'"));
     }
 

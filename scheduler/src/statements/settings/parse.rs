@@ -1,7 +1,7 @@
 //! Parses statements about settings. sqlparser reads their values as expressions, and lacks several forms.
 use ancho_common::{
     error::{Error, Result},
-    sql_text::{Kind, Scanner, Token},
+    sql_text::{Kind, Scanner, Text, Token, Verb},
 };
 use ancho_frontend::session::{Isolation, Settings, quoted};
 
@@ -11,30 +11,25 @@ use super::SettingStatement;
 const MAX_TOKENS: usize = 256;
 
 impl SettingStatement {
-    /// `None` for any other statement, and for `SHOW` of something that is no setting.
-    pub(crate) fn parse(sql: &str) -> Option<Result<Self>> {
-        let mut tokens = Scanner::DEFAULT.tokens(sql).filter(|token| {
-            token.unterminated
-                || !(matches!(token.kind, Kind::LineComment | Kind::BlockComment) || token.text.trim().is_empty())
-        });
-        let first = tokens.next()?;
-        let verb = ["set", "reset", "show", "use"].into_iter().find(|verb| first.text.eq_ignore_ascii_case(verb))?;
-        let mut rest: Vec<Token<'_>> = tokens.take(MAX_TOKENS + 1).collect();
+    /// Parses `SET`, `RESET`, `USE` or `SHOW`; `None` for `SHOW` of something that is no setting.
+    pub(crate) fn parse(sql: &Text) -> Option<Result<Self>> {
+        let tokens = Scanner::DEFAULT.tokens(sql).filter(|token| token.unterminated || !token.is_blank());
+        let mut rest: Vec<Token<'_>> = tokens.skip(1).take(MAX_TOKENS + 1).collect();
         let is_whole = rest.len() <= MAX_TOKENS && !rest.iter().any(|token| token.unterminated);
         while rest.pop_if(|token| token.text == ";").is_some() {}
-        match verb {
-            "show" if !is_whole => None,
-            "show" if is(&rest, &["all"]) => Some(Ok(Self::ShowAll)),
-            "show" => setting(&rest).ok().map(|name| Ok(Self::Show(name))),
+        match sql.verb() {
+            Verb::Show if !is_whole => None,
+            Verb::Show if is(&rest, &["all"]) => Some(Ok(Self::ShowAll)),
+            Verb::Show => setting(&rest).ok().map(|name| Ok(Self::Show(name))),
             _ if !is_whole => {
                 Some(Err(Error::invalid("the statement is too long, or a quote or comment is not closed")))
             }
             _ if rest.iter().any(|token| token.text == ";") => {
                 Some(Err(Error::invalid("several statements in one request; send them one by one")))
             }
-            "reset" if is(&rest, &["all"]) => Some(Ok(Self::ResetAll)),
-            "reset" => Some(setting(&rest).map(|name| Self::Set { name, value: None })),
-            "use" => Some(parse_use(&rest)),
+            Verb::Reset if is(&rest, &["all"]) => Some(Ok(Self::ResetAll)),
+            Verb::Reset => Some(setting(&rest).map(|name| Self::Set { name, value: None })),
+            Verb::Use => Some(parse_use(&rest)),
             _ => Some(parse_set(&rest)),
         }
     }
@@ -43,7 +38,7 @@ impl SettingStatement {
 /// The tokens after these keywords, if they begin with them.
 fn after<'a, 'b>(tokens: &'a [Token<'b>], words: &[&str]) -> Option<&'a [Token<'b>]> {
     let (start, rest) = tokens.split_at_checked(words.len())?;
-    start.iter().zip(words).all(|(token, word)| token.text.eq_ignore_ascii_case(word)).then_some(rest)
+    start.iter().zip(words).all(|(token, word)| token.is(word)).then_some(rest)
 }
 
 fn is(tokens: &[Token<'_>], words: &[&str]) -> bool {
@@ -93,7 +88,7 @@ fn parse_set(tokens: &[Token<'_>]) -> Result<SettingStatement> {
     {
         return transaction_modes("default_transaction_isolation", modes);
     }
-    let operator = tokens.iter().position(|token| token.text == "=" || token.text.eq_ignore_ascii_case("to"));
+    let operator = tokens.iter().position(|token| token.text == "=" || token.is("to"));
     let (name, values) = if let Some(values) = after(tokens, &["time", "zone"]) {
         ("timezone", after(values, &["="]).or_else(|| after(values, &["to"])).unwrap_or(values))
     } else if let Some(at) = operator {
@@ -192,6 +187,7 @@ mod tests {
     use ancho_common::error::ErrorKind;
 
     use super::*;
+    use crate::statements::statement::Statement;
 
     #[test]
     fn the_forms_of_postgresql_and_duckdb_are_read() {
@@ -226,14 +222,14 @@ mod tests {
             ("SHOW TRANSACTION ISOLATION LEVEL", SettingStatement::Show("transaction_isolation")),
             ("show all;", SettingStatement::ShowAll),
         ] {
-            assert_eq!(SettingStatement::parse(sql).unwrap().unwrap(), expected, "{sql}");
+            assert_eq!(SettingStatement::parse(&Text::new(sql)).unwrap().unwrap(), expected, "{sql}");
         }
     }
 
     #[test]
     fn other_statements_pass_and_mistakes_are_refused() {
         for sql in ["", "select 1", "SHOW TABLES", "SHOW datafusion.catalog.default_schema", "settle"] {
-            assert!(SettingStatement::parse(sql).is_none(), "{sql}");
+            assert!(!matches!(Statement::parse(sql), Ok(Statement::Setting(_))), "{sql}");
         }
         for (sql, kind) in [
             ("SET", ErrorKind::Invalid),
@@ -249,7 +245,7 @@ mod tests {
             ("SET TRANSACTION ISOLATION LEVEL STRICT", ErrorKind::Invalid),
             ("USE other.public", ErrorKind::Unsupported),
         ] {
-            assert_eq!(SettingStatement::parse(sql).unwrap().unwrap_err().kind, kind, "{sql}");
+            assert_eq!(SettingStatement::parse(&Text::new(sql)).unwrap().unwrap_err().kind, kind, "{sql}");
         }
     }
 }

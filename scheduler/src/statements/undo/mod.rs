@@ -1,5 +1,5 @@
 //! Statements that undo a mistake or give that up: `UNDROP`, `RESTORE`, `PURGE` and the cluster's retention.
-mod parse;
+pub(super) mod parse;
 pub(crate) mod restore;
 
 use std::{sync::Arc, time::Duration};
@@ -22,7 +22,7 @@ use futures::FutureExt;
 use self::restore::Source;
 use super::catalog::CatalogStatement;
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     permit::Need,
     snapshot::{
         backups,
@@ -100,7 +100,7 @@ impl UndoStatement {
         }
     }
 
-    pub(super) async fn run(&self, engine: &QueryEngine, caller: &Caller) -> Result<u64> {
+    pub(super) async fn run(&self, engine: &StatementContext, caller: &Caller) -> Result<u64> {
         let state = engine.node().linearizable().await?;
         if !matches!(self, Self::Restore { .. } | Self::DropAndPurge(_)) {
             state.require(ClusterVersion::V3, self.name())?;
@@ -148,7 +148,7 @@ impl UndoStatement {
 
 /// The dropped tables of a name that the user may bring back, the last first. There is at least one.
 fn dropped(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     state: &ClusterState,
     name: &TableName,
     id: Option<TableId>,
@@ -169,7 +169,7 @@ fn dropped(
 }
 
 async fn drop_and_purge(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     state: &ClusterState,
     drop: &CatalogStatement,
     caller: &Caller,
@@ -195,7 +195,7 @@ fn drops(statement: &CatalogStatement, table: &TableName) -> bool {
 }
 
 /// Gives the journals of a table checkpoints that name only its present files.
-async fn renew_journals(engine: &QueryEngine, id: TableId) -> Result<()> {
+async fn renew_journals(engine: &StatementContext, id: TableId) -> Result<()> {
     let writer = &engine.writer().renewing_checkpoints();
     let renewed = engine.write_attempts(|state, _| async move {
         match state.tables.get(&id) {

@@ -3,14 +3,12 @@ use ancho_common::{
     duration,
     error::{Error, Result},
     identity::{Role, Secret},
+    sql_text::{Group, Text, Verb, after_word},
 };
 use ancho_control::state::Update;
-use ancho_sql::parse::after_word;
+use ancho_sql::parse::statement::{after_keywords, end, takes};
 use arrow::compute::kernels::cast_utils::string_to_datetime;
-use datafusion::logical_expr::sqlparser::{
-    dialect::GenericDialect,
-    tokenizer::{Token, Tokenizer},
-};
+use datafusion::logical_expr::sqlparser::{parser::Parser, tokenizer::Token};
 
 use super::{Expiry, Password, UserStatement};
 
@@ -24,172 +22,129 @@ const UNITS: &[&str] = &[
 /// A statement, or what was expected.
 type Parsed<T> = Result<T, &'static str>;
 
-/// First words, syntax, and the parser of the rest.
-const FORMS: [(&[&str], &str, fn(&mut Words) -> Parsed<UserStatement>); 5] = [
-    (&["CREATE", "USER"], "[IF NOT EXISTS] name [PASSWORD 'text'] [ROLE read | write | admin | none]", Words::create),
-    (&["ALTER", "USER"], "name [PASSWORD 'text' | NULL] [ROLE read | write | admin | none]", Words::alter),
-    (&["DROP", "USER"], "[IF EXISTS] name", Words::drop_user),
-    (&["CREATE", "API", "KEY"], "name [FOR user] [EXPIRES IN '30 days' | VALID UNTIL 'timestamp']", Words::create_key),
-    (&["DROP", "API", "KEY"], "[IF EXISTS] name", Words::drop_key),
-];
+/// Parses a statement with one of the readers below.
+pub(crate) fn whole(text: &Text, read: fn(&mut Parser<'_>) -> Parsed<UserStatement>) -> Result<UserStatement> {
+    let expected =
+        |what: &str| Error::invalid(format!("syntax error, expected {what}; write {}", text.verb().syntax()));
+    if text.len() > MAX_STATEMENT_BYTES {
+        return Err(expected("at most 64 KiB of text"));
+    }
+    let parsed = after_keywords(text, |parser| {
+        Ok(read(parser).and_then(|statement| end(parser).map(|()| statement).map_err(|_| "the end of the statement")))
+    });
+    parsed.unwrap_or(Err("a closing quote")).map_err(expected)
+}
 
-impl UserStatement {
-    /// Parses one; `None` for any other statement.
-    pub fn parse(sql: &str) -> Option<Result<Self>> {
-        let explained = after_word(sql, "EXPLAIN")
-            .map(|rest| ["ANALYZE", "VERBOSE"].iter().fold(rest, |rest, word| after_word(rest, word).unwrap_or(rest)));
-        FORMS.iter().find_map(|(keywords, syntax, parse)| {
-            let rest = keywords.iter().try_fold(explained.unwrap_or(sql), |rest, word| after_word(rest, word))?;
-            let name = keywords.join(" ");
-            if explained.is_some() {
-                return Some(Err(Error::unsupported(format!("EXPLAIN {name} is not supported"))));
-            }
-            let parsed = Words::of(rest).and_then(|mut words| {
-                let statement = parse(&mut words)?;
-                words.end().map(|()| statement)
-            });
-            Some(parsed.map_err(|what| Error::invalid(format!("syntax error, expected {what}; write {name} {syntax}"))))
-        })
+/// Refuses the `EXPLAIN` of such a statement before sqlparser can quote it.
+pub(crate) fn refuse_explain(sql: &str) -> Result<()> {
+    let words = ["EXPLAIN", "ANALYZE", "VERBOSE"];
+    let verb = Verb::of(words.iter().fold(sql, |rest, word| after_word(rest, word).unwrap_or(rest)));
+    match verb.group() {
+        Group::Users => Err(Error::unsupported(format!("EXPLAIN {} is not supported", verb.keywords()))),
+        _ => Ok(()),
     }
 }
 
-/// The remaining tokens, last first.
-struct Words(Vec<Token>);
-
-impl Words {
-    fn of(sql: &str) -> Parsed<Self> {
-        if sql.len() > MAX_STATEMENT_BYTES {
-            return Err("at most 64 KiB of text");
-        }
-        let tokens = Tokenizer::new(&GenericDialect {}, sql).tokenize().map_err(|_| "a closing quote")?;
-        Ok(Self(tokens.into_iter().rev().filter(|token| !matches!(token, Token::Whitespace(_))).collect()))
+fn name(parser: &mut Parser<'_>) -> Parsed<String> {
+    match parser.next_token().token {
+        Token::Word(word) if word.quote_style.is_none() => Ok(word.value.to_ascii_lowercase()),
+        Token::Word(word) => Ok(word.value),
+        Token::SingleQuotedString(name) => Ok(name),
+        _ => Err("a name"),
     }
+}
 
-    /// Consumes these keywords if all are next.
-    fn keywords(&mut self, keywords: &[&str]) -> bool {
-        let is = |(token, keyword): (&Token, &&str)| match token {
-            Token::Word(word) => word.quote_style.is_none() && word.value.eq_ignore_ascii_case(keyword),
-            _ => false,
-        };
-        let found = self.0.len() >= keywords.len() && self.0.iter().rev().zip(keywords).all(is);
-        if found {
-            self.0.truncate(self.0.len() - keywords.len());
-        }
-        found
+fn user(parser: &mut Parser<'_>) -> Parsed<Option<String>> {
+    if takes(parser, "CURRENT_USER") { Ok(None) } else { name(parser).map(Some) }
+}
+
+fn string(parser: &mut Parser<'_>) -> Parsed<String> {
+    match parser.next_token().token {
+        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Ok(text),
+        Token::DollarQuotedString(text) => Ok(text.value),
+        _ => Err("a string in single quotes"),
     }
+}
 
-    fn token(&mut self, wanted: &Token) -> bool {
-        self.0.pop_if(|token| *token == *wanted).is_some()
+fn new_password(parser: &mut Parser<'_>) -> Parsed<Update<Password>> {
+    let _ = parser.consume_token(&Token::Eq);
+    Ok(if takes(parser, "NULL") {
+        Update::Clear
+    } else if parser.consume_token(&Token::Placeholder("$1".to_owned())) {
+        Update::Set(Password::Parameter)
+    } else {
+        Update::Set(Password::Literal(Secret::new(string(parser)?)))
+    })
+}
+
+fn new_role(parser: &mut Parser<'_>) -> Parsed<Update<Role>> {
+    let _ = parser.consume_token(&Token::Eq);
+    match name(parser).as_deref() {
+        Ok("read") => Ok(Update::Set(Role::Read)),
+        Ok("write") => Ok(Update::Set(Role::Write)),
+        Ok("admin") => Ok(Update::Set(Role::Admin)),
+        Ok("none") => Ok(Update::Clear),
+        _ => Err("a role"),
     }
+}
 
-    fn end(&mut self) -> Parsed<()> {
-        while self.token(&Token::SemiColon) {}
-        if self.0.is_empty() { Ok(()) } else { Err("the end of the statement") }
-    }
-
-    fn name(&mut self) -> Parsed<String> {
-        match self.0.pop() {
-            Some(Token::Word(word)) if word.quote_style.is_none() => Ok(word.value.to_ascii_lowercase()),
-            Some(Token::Word(word)) => Ok(word.value),
-            Some(Token::SingleQuotedString(name)) => Ok(name),
-            _ => Err("a name"),
-        }
-    }
-
-    fn user(&mut self) -> Parsed<Option<String>> {
-        if self.keywords(&["CURRENT_USER"]) { Ok(None) } else { self.name().map(Some) }
-    }
-
-    fn string(&mut self) -> Parsed<String> {
-        match self.0.pop() {
-            Some(Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text)) => Ok(text),
-            Some(Token::DollarQuotedString(text)) => Ok(text.value),
-            _ => Err("a string in single quotes"),
-        }
-    }
-
-    fn password(&mut self) -> Parsed<Update<Password>> {
-        self.token(&Token::Eq);
-        Ok(if self.keywords(&["NULL"]) {
-            Update::Clear
-        } else if self.token(&Token::Placeholder("$1".to_owned())) {
-            Update::Set(Password::Parameter)
+/// `PASSWORD` and `ROLE`, in any order.
+fn attributes(parser: &mut Parser<'_>) -> Parsed<(Update<Password>, Update<Role>)> {
+    takes(parser, "WITH");
+    let (mut password, mut role) = (Update::Keep, Update::Keep);
+    loop {
+        if password == Update::Keep && takes(parser, "PASSWORD") {
+            password = new_password(parser)?;
+        } else if role == Update::Keep && takes(parser, "ROLE") {
+            role = new_role(parser)?;
         } else {
-            Update::Set(Password::Literal(Secret::new(self.string()?)))
-        })
-    }
-
-    fn role(&mut self) -> Parsed<Update<Role>> {
-        self.token(&Token::Eq);
-        match self.name().as_deref() {
-            Ok("read") => Ok(Update::Set(Role::Read)),
-            Ok("write") => Ok(Update::Set(Role::Write)),
-            Ok("admin") => Ok(Update::Set(Role::Admin)),
-            Ok("none") => Ok(Update::Clear),
-            _ => Err("a role"),
+            return Ok((password, role));
         }
     }
+}
 
-    /// `PASSWORD` and `ROLE`, in any order.
-    fn attributes(&mut self) -> Parsed<(Update<Password>, Update<Role>)> {
-        self.keywords(&["WITH"]);
-        let (mut password, mut role) = (Update::Keep, Update::Keep);
-        loop {
-            if password == Update::Keep && self.keywords(&["PASSWORD"]) {
-                password = self.password()?;
-            } else if role == Update::Keep && self.keywords(&["ROLE"]) {
-                role = self.role()?;
-            } else {
-                return Ok((password, role));
-            }
-        }
-    }
+pub(crate) fn create(parser: &mut Parser<'_>) -> Parsed<UserStatement> {
+    let if_not_exists = takes(parser, "IF NOT EXISTS");
+    let name = user(parser)?.ok_or("a name")?;
+    let (password, role) = attributes(parser)?;
+    Ok(UserStatement::Create { name, password, role: role.applied_to(None), if_not_exists })
+}
 
-    fn create(&mut self) -> Parsed<UserStatement> {
-        let if_not_exists = self.keywords(&["IF", "NOT", "EXISTS"]);
-        let name = self.user()?.ok_or("a name")?;
-        let (password, role) = self.attributes()?;
-        Ok(UserStatement::Create { name, password, role: role.applied_to(None), if_not_exists })
+pub(crate) fn alter(parser: &mut Parser<'_>) -> Parsed<UserStatement> {
+    let user = user(parser)?;
+    takes(parser, "SET");
+    match attributes(parser)? {
+        (Update::Keep, Update::Keep) => Err("PASSWORD or ROLE"),
+        (password, role) => Ok(UserStatement::Alter { user, password, role }),
     }
+}
 
-    fn alter(&mut self) -> Parsed<UserStatement> {
-        let user = self.user()?;
-        self.keywords(&["SET"]);
-        match self.attributes()? {
-            (Update::Keep, Update::Keep) => Err("PASSWORD or ROLE"),
-            (password, role) => Ok(UserStatement::Alter { user, password, role }),
-        }
-    }
+pub(crate) fn drop_user(parser: &mut Parser<'_>) -> Parsed<UserStatement> {
+    let if_exists = takes(parser, "IF EXISTS");
+    Ok(UserStatement::Drop { name: name(parser)?, if_exists })
+}
 
-    fn drop_user(&mut self) -> Parsed<UserStatement> {
-        let if_exists = self.keywords(&["IF", "EXISTS"]);
-        Ok(UserStatement::Drop { name: self.name()?, if_exists })
+pub(crate) fn create_key(parser: &mut Parser<'_>) -> Parsed<UserStatement> {
+    if takes(parser, "FOR") || takes(parser, "EXPIRES IN") {
+        return Err("a name");
     }
+    let name = name(parser)?;
+    let user = if takes(parser, "FOR USER") || takes(parser, "FOR") { user(parser)? } else { None };
+    let expiry = if takes(parser, "EXPIRES IN") {
+        takes(parser, "INTERVAL");
+        Some(Expiry::After(duration::parse_with(&string(parser)?, UNITS, false).ok_or("a number and a unit of time")?))
+    } else if takes(parser, "VALID UNTIL") || takes(parser, "EXPIRES AT") {
+        let time = string_to_datetime(&chrono::Utc, &string(parser)?).map_err(|_| "a date or timestamp")?;
+        Some(Expiry::At(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
+    } else {
+        None
+    };
+    Ok(UserStatement::CreateKey { name, user, expiry })
+}
 
-    fn create_key(&mut self) -> Parsed<UserStatement> {
-        if self.keywords(&["FOR"]) || self.keywords(&["EXPIRES", "IN"]) {
-            return Err("a name");
-        }
-        let name = self.name()?;
-        let user = if self.keywords(&["FOR", "USER"]) || self.keywords(&["FOR"]) { self.user()? } else { None };
-        let expiry = if self.keywords(&["EXPIRES", "IN"]) {
-            self.keywords(&["INTERVAL"]);
-            Some(Expiry::After(
-                duration::parse_with(&self.string()?, UNITS, false).ok_or("a number and a unit of time")?,
-            ))
-        } else if self.keywords(&["VALID", "UNTIL"]) || self.keywords(&["EXPIRES", "AT"]) {
-            let time = string_to_datetime(&chrono::Utc, &self.string()?).map_err(|_| "a date or timestamp")?;
-            Some(Expiry::At(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
-        } else {
-            None
-        };
-        Ok(UserStatement::CreateKey { name, user, expiry })
-    }
-
-    fn drop_key(&mut self) -> Parsed<UserStatement> {
-        let if_exists = self.keywords(&["IF", "EXISTS"]);
-        Ok(UserStatement::DropKey { name: self.name()?, if_exists })
-    }
+pub(crate) fn drop_key(parser: &mut Parser<'_>) -> Parsed<UserStatement> {
+    let if_exists = takes(parser, "IF EXISTS");
+    Ok(UserStatement::DropKey { name: name(parser)?, if_exists })
 }
 
 #[cfg(test)]

@@ -1,8 +1,5 @@
 //! The statements of a transaction that took effect immediately, which its rollback names.
-use ancho_common::{
-    error::ErrorKind,
-    sql_text::{Kind, Scanner},
-};
+use ancho_common::{error::ErrorKind, sql_text::Scanner};
 use ancho_sql::redact::redacted;
 
 const MAX_LISTED: usize = 12;
@@ -49,7 +46,7 @@ fn start_of(sql: &str) -> String {
         if ["(", ";", "as"].iter().any(|end| token.text.eq_ignore_ascii_case(end)) {
             break;
         }
-        if !matches!(token.kind, Kind::LineComment | Kind::BlockComment) && !token.text.trim().is_empty() {
+        if !token.is_blank() {
             start.push_str(token.text);
             if start.chars().nth(MAX_CHARACTERS).is_some() {
                 return start.chars().take(MAX_CHARACTERS).chain("...".chars()).collect();

@@ -1,6 +1,4 @@
-//! The literals of a [shape](super::shape), and their values in the types of columns.
-use std::borrow::Cow;
-
+//! The literals of a [shape](super::Shape), and their values in the types of columns.
 use arrow::datatypes::{DataType, Date32Type, TimeUnit};
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
 use datafusion::common::ScalarValue;
@@ -9,32 +7,30 @@ use datafusion::common::ScalarValue;
 const DOUBLE_DIGITS: usize = 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Literal<'a> {
+pub enum Literal {
     /// Digits, with an optional minus sign and fraction.
-    Number(&'a str),
+    Number(String),
     /// The characters of a string.
-    Text(Cow<'a, str>),
+    Text(String),
     /// The string after `DATE`.
-    Date(&'a str),
+    Date(String),
     /// The string after `TIMESTAMP`.
-    Timestamp(&'a str),
+    Timestamp(String),
 }
 
-impl Literal<'_> {
+impl Literal {
     /// Its value, if the type holds it without rounding and no setting or rule of coercion could read it otherwise.
-    pub(crate) fn exactly(&self, data_type: &DataType) -> Option<ScalarValue> {
+    pub fn exactly(&self, data_type: &DataType) -> Option<ScalarValue> {
         Some(match (self, data_type) {
             (_, DataType::Dictionary(key, value)) => {
                 ScalarValue::Dictionary(key.clone(), Box::new(self.exactly(value)?))
             }
             (Self::Number(text), _) => number(text, data_type)?,
-            (Self::Text(text), DataType::Utf8) => ScalarValue::Utf8(Some(text.to_string())),
-            (Self::Text(text), DataType::LargeUtf8) => ScalarValue::LargeUtf8(Some(text.to_string())),
-            (Self::Text(text), DataType::Utf8View) => ScalarValue::Utf8View(Some(text.to_string())),
-            (Self::Text(text), DataType::Date32) => days(text)?,
-            (Self::Date(text), DataType::Date32) => days(text)?,
-            (Self::Text(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
-            (Self::Timestamp(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
+            (Self::Text(text), DataType::Utf8) => ScalarValue::Utf8(Some(text.clone())),
+            (Self::Text(text), DataType::LargeUtf8) => ScalarValue::LargeUtf8(Some(text.clone())),
+            (Self::Text(text), DataType::Utf8View) => ScalarValue::Utf8View(Some(text.clone())),
+            (Self::Text(text) | Self::Date(text), DataType::Date32) => days(text)?,
+            (Self::Text(text) | Self::Timestamp(text), DataType::Timestamp(_, None)) => timestamp(text, data_type)?,
             // Without an offset it would be in the session's zone.
             (Self::Text(text), DataType::Timestamp(_, Some(_))) => {
                 timestamp(["Z", "+00:00", "+00"].into_iter().find_map(|utc| text.strip_suffix(utc))?, data_type)?
@@ -117,13 +113,13 @@ mod tests {
     #[test]
     fn a_value_that_fits_is_converted() {
         for (literal, expected) in [
-            (Literal::Number("-128"), ScalarValue::Int8(Some(-128))),
-            (Literal::Number("18446744073709551615"), ScalarValue::UInt64(Some(u64::MAX))),
-            (Literal::Number("-0.5"), ScalarValue::Decimal128(Some(-50), 4, 2)),
-            (Literal::Number("0.1"), ScalarValue::Float64(Some(0.1))),
+            (Literal::Number("-128".into()), ScalarValue::Int8(Some(-128))),
+            (Literal::Number("18446744073709551615".into()), ScalarValue::UInt64(Some(u64::MAX))),
+            (Literal::Number("-0.5".into()), ScalarValue::Decimal128(Some(-50), 4, 2)),
+            (Literal::Number("0.1".into()), ScalarValue::Float64(Some(0.1))),
             (Literal::Text("é".into()), ScalarValue::Utf8View(Some("é".into()))),
-            (Literal::Date("1970-01-03"), ScalarValue::Date32(Some(2))),
-            (Literal::Timestamp("1970-01-01 00:00:01.5"), ScalarValue::TimestampMillisecond(Some(1500), None)),
+            (Literal::Date("1970-01-03".into()), ScalarValue::Date32(Some(2))),
+            (Literal::Timestamp("1970-01-01 00:00:01.5".into()), ScalarValue::TimestampMillisecond(Some(1500), None)),
             (Literal::Text("1970-01-01T00:01:00Z".into()), ScalarValue::TimestampSecond(Some(60), Some("UTC".into()))),
         ] {
             assert_eq!(literal.exactly(&expected.data_type()), Some(expected));
@@ -134,19 +130,19 @@ mod tests {
     fn a_lossy_or_ambiguous_one_is_not() {
         let local = DataType::Timestamp(TimeUnit::Second, None);
         for (literal, data_type) in [
-            (Literal::Number("128"), DataType::Int8),
-            (Literal::Number("-1"), DataType::UInt32),
-            (Literal::Number("1.5"), DataType::Int64),
-            (Literal::Number("1.005"), DataType::Decimal128(4, 2)),
-            (Literal::Number("100"), DataType::Decimal128(4, 2)),
-            (Literal::Number("0.1"), DataType::Float32),
-            (Literal::Number("9007199254740993"), DataType::Float64),
-            (Literal::Number("1"), DataType::Utf8),
+            (Literal::Number("128".into()), DataType::Int8),
+            (Literal::Number("-1".into()), DataType::UInt32),
+            (Literal::Number("1.5".into()), DataType::Int64),
+            (Literal::Number("1.005".into()), DataType::Decimal128(4, 2)),
+            (Literal::Number("100".into()), DataType::Decimal128(4, 2)),
+            (Literal::Number("0.1".into()), DataType::Float32),
+            (Literal::Number("9007199254740993".into()), DataType::Float64),
+            (Literal::Number("1".into()), DataType::Utf8),
             (Literal::Text("1".into()), DataType::Int64),
-            (Literal::Date("2021-02-29"), DataType::Date32),
-            (Literal::Date("2021-02-01"), DataType::Utf8),
-            (Literal::Timestamp("2021-02-01 00:00:00.5"), local.clone()),
-            (Literal::Timestamp("2021-02-01 00:00:60"), local.clone()),
+            (Literal::Date("2021-02-29".into()), DataType::Date32),
+            (Literal::Date("2021-02-01".into()), DataType::Utf8),
+            (Literal::Timestamp("2021-02-01 00:00:00.5".into()), local.clone()),
+            (Literal::Timestamp("2021-02-01 00:00:60".into()), local.clone()),
             (Literal::Text("2021-02-01 00:00:00+02".into()), local),
             (Literal::Text("2021-02-01 00:00:00".into()), DataType::Timestamp(TimeUnit::Second, Some("UTC".into()))),
         ] {

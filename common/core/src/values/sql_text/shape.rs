@@ -2,90 +2,81 @@
 //!
 //! It is found without the parser, and only says which statements may share a template. Whether they do is decided by
 //! planning the [parameterized](Shape::parameterized) text.
-use std::{borrow::Cow, ops::Range};
+use std::{ops::Range, sync::Arc};
 
-use ancho_common::sql_text::{Kind, Scanner, Token};
-use ancho_planner::catalog::scope::Scope;
+use super::{Kind, Literal, Token, Verb};
 
-use super::literal::Literal;
-
-/// Longer texts are not scanned.
-const MAX_SQL_BYTES: usize = 16 << 10;
-/// The same for a query without a table.
+/// A longer query without a table has no shape.
 const MAX_CONSTANT_BYTES: usize = 256;
 /// After its first word, a short statement has none of these, apart from a `GROUP` right after its table.
 const REFUSED: [&str; 8] = ["select", "join", "group", "union", "intersect", "except", "over", "of"];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verb {
-    Select,
-    Insert,
-}
-
-#[derive(Debug)]
-pub(crate) struct Shape<'a> {
-    pub(crate) sql: &'a str,
-    pub(crate) verb: Verb,
+#[derive(Debug, Clone)]
+pub struct Shape {
+    pub sql: Arc<str>,
+    pub verb: Verb,
     /// In the order of the text: what `WHERE` compares with, or the cells of `VALUES`.
-    pub(crate) literals: Vec<Literal<'a>>,
+    pub literals: Vec<Literal>,
     /// The highest `$n` of the text.
-    pub(crate) placeholders: usize,
+    pub placeholders: usize,
     /// If it may aggregate all rows of a table: the last part of that table's name.
-    pub(crate) aggregated: Option<&'a str>,
+    pub aggregated: Option<String>,
     /// Equal for statements that differ only in `literals`, comments and the length of white space.
-    pub(super) key: String,
+    pub key: Arc<str>,
     /// Where each literal is.
     places: Vec<Range<usize>>,
 }
 
-impl<'a> Shape<'a> {
-    /// `None` where the text alone shows that no short path runs it.
-    pub(crate) fn of(sql: &'a str, scope: &Scope) -> Option<Self> {
-        let (verb, tokens) = significant(sql)?;
-        let mut key = format!("{scope:?}");
-        key.reserve(sql.len());
-        let mut shape =
-            Self { sql, verb, literals: Vec::new(), placeholders: 0, aggregated: None, key, places: Vec::new() };
+impl Shape {
+    /// `None` where the significant `tokens` of a `SELECT` or `INSERT` show that no short path runs it.
+    pub(super) fn of(sql: &Arc<str>, verb: Verb, tokens: &[Token<'_>], placeholders: usize) -> Option<Self> {
+        let (mut key, mut literals, mut places) = (String::with_capacity(sql.len()), Vec::new(), Vec::new());
         let (mut position, mut at, mut table) = (Position::default(), 0, None);
         while let Some(token) = tokens.get(at) {
             let before = at.checked_sub(1).map(|before| &tokens[before]);
-            if before.is_some_and(|before| end(before) < token.start) {
-                shape.key.push(' ');
+            if before.is_some_and(|before| before.end() < token.start) {
+                key.push(' ');
             }
             if position.takes_literal(before)
                 && let Some((literal, length)) = literal(sql, &tokens[at..])
                 && position.ends_literal(&tokens[at + length - 1], tokens.get(at + length))
             {
                 at += length;
-                shape.key.push('?');
-                shape.literals.push(literal);
-                shape.places.push(token.start..end(&tokens[at - 1]));
+                key.push('?');
+                literals.push(literal);
+                places.push(token.start..tokens[at - 1].end());
                 continue;
             }
             if token.kind == Kind::Parameter {
-                let number = tokens.get(at + 1)?.text.parse::<u16>().ok()?;
-                shape.placeholders = shape.placeholders.max(number.into());
+                tokens.get(at + 1)?.text.parse::<u16>().ok()?;
             }
-            if position.clause == Clause::From && before.is_some_and(|before| is(before, "from") || before.text == ".")
-            {
+            if position.clause == Clause::From && before.is_some_and(|before| before.is("from") || before.text == ".") {
                 table = Some(token.text.trim_matches('"'));
             }
             position.pass(verb, before, token)?;
-            shape.key.push_str(token.text);
+            key.push_str(token.text);
             at += 1;
         }
         let may_aggregate = position.clause == Clause::Groups || (position.clause == Clause::From && sql.contains('('));
-        shape.aggregated = table.filter(|_| may_aggregate);
+        let aggregated = table.filter(|_| may_aggregate).map(str::to_owned);
         let may_be_short = match (verb, position.clause) {
             (Verb::Insert, clause) => clause != Clause::Start,
-            (Verb::Select, Clause::Start) => sql.len() <= MAX_CONSTANT_BYTES && !sql.contains('('),
-            (Verb::Select, _) => position.has_equality || shape.aggregated.is_some(),
+            (_, Clause::Start) => sql.len() <= MAX_CONSTANT_BYTES && !sql.contains('('),
+            _ => position.has_equality || aggregated.is_some(),
         };
-        may_be_short.then_some(shape)
+        may_be_short.then(|| Self {
+            sql: sql.clone(),
+            verb,
+            literals,
+            placeholders,
+            aggregated,
+            key: key.into(),
+            places,
+        })
     }
 
     /// The text with placeholders for its literals, numbered after its own.
-    pub(crate) fn parameterized(&self) -> String {
+    pub fn parameterized(&self) -> String {
         let (mut text, mut copied) = (String::with_capacity(2 * self.sql.len()), 0);
         for (index, place) in self.places.iter().enumerate() {
             text.push_str(&self.sql[copied..place.start]);
@@ -135,32 +126,32 @@ impl Position {
     fn ends_literal(&self, last: &Token<'_>, next: Option<&Token<'_>>) -> bool {
         next.is_none_or(|next| {
             matches!(next.text, ")" | "," | ";")
-                || (self.clause == Clause::Where && next.kind == Kind::Word && end(last) < next.start)
+                || (self.clause == Clause::Where && next.kind == Kind::Word && last.end() < next.start)
         })
     }
 
     /// `None` if the token rules a short path out.
     fn pass(&mut self, verb: Verb, before: Option<&Token<'_>>, token: &Token<'_>) -> Option<()> {
-        let follows = |word: &str| before.is_some_and(|before| is(before, word));
-        if is(token, "between") {
+        let follows = |word: &str| before.is_some_and(|before| before.is(word));
+        if token.is("between") {
             self.bounds = 2;
         }
-        self.at_bound = self.bounds > 0 && (is(token, "between") || is(token, "and"));
+        self.at_bound = self.bounds > 0 && (token.is("between") || token.is("and"));
         self.bounds -= u8::from(self.at_bound);
         self.has_equality |= self.clause == Clause::Where
-            && (is(token, "in") || (token.text == "=" && !["<", ">", "!"].into_iter().any(follows)));
+            && (token.is("in") || (token.text == "=" && !["<", ">", "!"].into_iter().any(follows)));
         match (token.text, self.clause) {
             ("(" | ",", Clause::From) => return None,
             ("(", Clause::Where) => self.open.push(follows("in") || self.in_list(before)),
             ("(", clause) => self.open.push(clause == Clause::Values && self.open.is_empty()),
             (")", _) => _ = self.open.pop()?,
             _ if token.kind != Kind::Word || before.is_none() => {}
-            (_, Clause::From) if is(token, "group") => self.clause = Clause::Groups,
-            _ if REFUSED.iter().any(|word| is(token, word)) => return None,
+            (_, Clause::From) if token.is("group") => self.clause = Clause::Groups,
+            _ if REFUSED.iter().any(|word| token.is(word)) => return None,
             _ if !self.open.is_empty() => {}
-            (_, Clause::Start) if verb == Verb::Select && is(token, "from") => self.clause = Clause::From,
-            (_, Clause::Start) if verb == Verb::Insert && is(token, "values") => self.clause = Clause::Values,
-            (_, Clause::From) if is(token, "where") => self.clause = Clause::Where,
+            (_, Clause::Start) if verb == Verb::Select && token.is("from") => self.clause = Clause::From,
+            (_, Clause::Start) if verb == Verb::Insert && token.is("values") => self.clause = Clause::Values,
+            (_, Clause::From) if token.is("where") => self.clause = Clause::Where,
             (_, Clause::Values) => self.clause = Clause::AfterValues,
             _ => {}
         }
@@ -168,80 +159,38 @@ impl Position {
     }
 }
 
-fn is(token: &Token<'_>, word: &str) -> bool {
-    token.text.eq_ignore_ascii_case(word)
-}
-
-fn end(token: &Token<'_>) -> usize {
-    token.start + token.text.len()
-}
-
-/// The tokens without white space and comments. `None` for hints, and for what the parser might tokenize otherwise.
-fn significant(sql: &str) -> Option<(Verb, Vec<Token<'_>>)> {
-    if sql.len() > MAX_SQL_BYTES {
-        return None;
-    }
-    let is_blank = |token: &Token<'_>| match token.kind {
-        Kind::Other => matches!(token.text, " " | "\t" | "\n" | "\r"),
-        Kind::LineComment => !token.text.contains('\r'),
-        Kind::BlockComment => !token.unterminated && !token.text[2..].trim_start().starts_with(['+', '!']),
-        _ => false,
-    };
-    let mut rest = Scanner::DEFAULT.tokens(sql).filter(|token| !is_blank(token));
-    let mut last = rest.next()?;
-    let (_, verb) =
-        [("select", Verb::Select), ("insert", Verb::Insert)].into_iter().find(|(word, _)| is(&last, word))?;
-    let mut tokens = Vec::with_capacity(32);
-    tokens.push(last);
-    for token in rest {
-        let is_unclear = match token.kind {
-            // A prefix may change where a string ends.
-            Kind::Quoted => {
-                token.unterminated || (last.kind == Kind::Word && end(&last) == token.start && !is(&last, "x"))
-            }
-            Kind::LineComment | Kind::BlockComment => true,
-            Kind::Other => matches!(token.text, "?" | "$"),
-            Kind::Word | Kind::Parameter => false,
-        };
-        if is_unclear {
-            return None;
-        }
-        tokens.push(token);
-        last = token;
-    }
-    Some((verb, tokens))
-}
-
 /// The literal that the tokens begin with, and how many of them it takes.
-fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal<'a>, usize)> {
+fn literal<'a>(sql: &'a str, tokens: &[Token<'a>]) -> Option<(Literal, usize)> {
     let quoted = |token: &Token<'a>| token.text.strip_prefix('\'')?.strip_suffix('\'');
     let first = tokens.first()?;
     if let Some(text) = quoted(first) {
-        let text = if text.contains('\'') { Cow::Owned(text.replace("''", "'")) } else { Cow::Borrowed(text) };
-        return Some((Literal::Text(text), 1));
+        return Some((Literal::Text(text.replace("''", "'")), 1));
     }
-    if is(first, "date") {
-        return Some((Literal::Date(quoted(tokens.get(1)?)?), 2));
+    if first.is("date") {
+        return Some((Literal::Date(quoted(tokens.get(1)?)?.to_owned()), 2));
     }
-    if is(first, "timestamp") {
-        return Some((Literal::Timestamp(quoted(tokens.get(1)?)?), 2));
+    if first.is("timestamp") {
+        return Some((Literal::Timestamp(quoted(tokens.get(1)?)?.to_owned()), 2));
     }
-    let joined = |at: usize| tokens.get(at).filter(|token| at == 0 || end(&tokens[at - 1]) == token.start);
+    let joined = |at: usize| tokens.get(at).filter(|token| at == 0 || tokens[at - 1].end() == token.start);
     let digits = |at: usize| joined(at).filter(|token| token.text.bytes().all(|byte| byte.is_ascii_digit()));
     let mut last = usize::from(first.text == "-");
     digits(last)?;
     if joined(last + 1).is_some_and(|token| token.text == ".") && digits(last + 2).is_some() {
         last += 2;
     }
-    Some((Literal::Number(&sql[first.start..end(&tokens[last])]), last + 1))
+    Some((Literal::Number(sql[first.start..tokens[last].end()].to_owned()), last + 1))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{
+        super::text::{MAX_SHORT_BYTES, Text},
+        *,
+    };
 
-    fn shape(sql: &str) -> Option<Shape<'_>> {
-        Shape::of(sql, &Scope::default())
+    fn shape(sql: &str) -> Option<Shape> {
+        Text::new(sql).shape().cloned()
     }
 
     #[test]
@@ -272,17 +221,15 @@ mod tests {
             assert_eq!(shape(sql).unwrap().parameterized(), expected);
         }
         let literals = shape("INSERT INTO t VALUES ('it''s', '', -1.50)").unwrap().literals;
-        assert_eq!(literals, [Literal::Text("it's".into()), Literal::Text("".into()), Literal::Number("-1.50")]);
+        assert_eq!(literals, [Literal::Text("it's".into()), Literal::Text("".into()), Literal::Number("-1.50".into())]);
     }
 
     #[test]
-    fn the_key_ignores_literals_and_comments_but_not_the_scope() {
+    fn the_key_ignores_literals_and_comments() {
         let sql = "SELECT v FROM t WHERE k = 1";
         let key = shape(sql).unwrap().key;
         assert_eq!(shape("/* trace 7 */ SELECT v\n  FROM t WHERE k = 'x' -- y").unwrap().key, key);
         assert_ne!(shape("SELECT v FROM t WHERE k = $1").unwrap().key, key);
-        let scope = Scope { search_path: vec!["other".into()], ..Scope::default() };
-        assert_ne!(Shape::of(sql, &scope).unwrap().key, key);
     }
 
     #[test]
@@ -293,7 +240,7 @@ mod tests {
             ("SELECT count(*) FROM sales WHERE k = 1", None),
         ] {
             let shape = shape(sql).unwrap();
-            assert_eq!((shape.aggregated, shape.literals.is_empty()), (table, table.is_some()), "{sql}");
+            assert_eq!((shape.aggregated.as_deref(), shape.literals.is_empty()), (table, table.is_some()), "{sql}");
         }
         assert!(shape("SELECT g, count(*) FROM sales WHERE k = 1 GROUP BY g").is_none());
     }
@@ -304,6 +251,7 @@ mod tests {
             "",
             "DELETE FROM t WHERE k = 1",
             "SELECT * FROM t",
+            "(SELECT * FROM t WHERE k = 1)",
             "SELECT * FROM t WHERE k >= 1",
             "SELECT * FROM t, u WHERE k = 1",
             "SELECT * FROM t JOIN u ON a = b WHERE k = 1",
@@ -315,7 +263,7 @@ mod tests {
             "SELECT * FROM t WHERE k = 1)",
             "SELECT repeat('x', 9)",
             "INSERT INTO t SELECT 1",
-            format!("INSERT INTO t VALUES ('{}')", "x".repeat(MAX_SQL_BYTES)).as_str(),
+            format!("INSERT INTO t VALUES ('{}')", "x".repeat(MAX_SHORT_BYTES)).as_str(),
         ] {
             assert!(shape(sql).is_none(), "{sql}");
         }

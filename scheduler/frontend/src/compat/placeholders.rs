@@ -1,41 +1,15 @@
-//! Turns the `?` placeholders of ODBC and JDBC into the numbered ones that the planner knows.
-//!
-//! The planner takes every `?` of a statement for one and the same parameter; so they are numbered here, before the
-//! statement goes anywhere: `a = ? AND b = ?` becomes `a = $1 AND b = $2`.
+//! Numbers `?` placeholders in plain text.
 use std::borrow::Cow;
 
-use ancho_core::{
-    error::{Error, Result},
-    sql_text::{Kind, Scanner},
-};
+use ancho_core::{error::Result, sql_text::Text};
 
 /// Numbers the `?` of a statement from left to right; those in strings, quoted names and comments are text.
 ///
 /// # Errors
 /// The statement mixes `?` with `$1`: which one comes first would be a guess.
 pub fn number_placeholders(sql: &str) -> Result<Cow<'_, str>> {
-    if !sql.contains('?') {
-        return Ok(Cow::Borrowed(sql));
-    }
-    let mut out = String::with_capacity(sql.len() + 8);
-    let (mut copied, mut count, mut numbered) = (0, 0, false);
-    for token in Scanner::DEFAULT.tokens(sql) {
-        numbered |= token.kind == Kind::Parameter;
-        if token.text == "?" {
-            count += 1;
-            out.push_str(&sql[copied..token.start]);
-            out.push_str(&format!("${count}"));
-            copied = token.start + 1;
-        }
-    }
-    if count == 0 {
-        return Ok(Cow::Borrowed(sql));
-    }
-    if numbered {
-        return Err(Error::invalid("the statement mixes ? and $n placeholders; use one kind"));
-    }
-    out.push_str(&sql[copied..]);
-    Ok(Cow::Owned(out))
+    let text = Text::new(sql).numbered()?;
+    Ok(if text.as_str() == sql { Cow::Borrowed(sql) } else { Cow::Owned(text.as_str().to_owned()) })
 }
 
 #[cfg(test)]

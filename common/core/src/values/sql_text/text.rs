@@ -1,0 +1,149 @@
+//! A statement's text with what one scan finds in it. A front end makes it, and all later steps take it.
+use std::{collections::BTreeSet, ops::Deref, sync::Arc};
+
+use super::{Kind, Scanner, Shape, Token, Verb, system_tables};
+use crate::runtime::error::{Error, Result};
+
+/// A longer text has no shape, and is not searched for its tables.
+pub(super) const MAX_SHORT_BYTES: usize = 16 << 10;
+const RETURNING: &str = "returning";
+
+/// A scanned statement. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Text {
+    sql: Arc<str>,
+    verb: Verb,
+    found: Arc<Found>,
+}
+
+#[derive(Debug, Default)]
+struct Found {
+    placeholders: BTreeSet<usize>,
+    has_question_marks: bool,
+    may_return: bool,
+    reads_only_system_tables: bool,
+    shape: Option<Shape>,
+}
+
+impl Text {
+    pub fn new(sql: &str) -> Self {
+        let (sql, verb) = (Arc::<str>::from(sql), Verb::of(sql));
+        // This runs on a network thread, and a long list of literals has nothing to find.
+        let is_scanned = sql.len() <= MAX_SHORT_BYTES
+            || sql.contains('?')
+            || sql.contains('$')
+            || sql.as_bytes().windows(RETURNING.len()).any(|word| word.eq_ignore_ascii_case(RETURNING.as_bytes()));
+        let found = Arc::new(if is_scanned { scan(&sql, verb) } else { Found::default() });
+        Self { sql, verb, found }
+    }
+
+    /// The statement with `$1`, `$2`, … for the `?` of ODBC and JDBC, which the planner would take for one parameter.
+    /// It is an error to mix both kinds.
+    pub fn numbered(self) -> Result<Self> {
+        if !self.found.has_question_marks {
+            return Ok(self);
+        }
+        let (mut numbered, mut count) = (String::with_capacity(self.len()), 0);
+        for token in Scanner::DEFAULT.tokens(&self) {
+            if token.kind == Kind::Parameter {
+                return Err(Error::invalid("the statement mixes ? and $n placeholders; use one kind"));
+            } else if token.text == "?" {
+                count += 1;
+                numbered.push_str(&format!("${count}"));
+            } else {
+                numbered.push_str(token.text);
+            }
+        }
+        Ok(Self::new(&numbered))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.sql
+    }
+
+    pub fn verb(&self) -> Verb {
+        self.verb
+    }
+
+    /// The `n` of each `$n`.
+    pub fn placeholders(&self) -> &BTreeSet<usize> {
+        &self.found.placeholders
+    }
+
+    /// Whether it has the word `RETURNING`.
+    pub fn may_return(&self) -> bool {
+        self.found.may_return
+    }
+
+    /// Whether it is a `SELECT` that certainly reads no other tables.
+    pub fn reads_only_system_tables(&self) -> bool {
+        self.found.reads_only_system_tables
+    }
+
+    /// `None` where the text alone shows that no short path runs it.
+    pub fn shape(&self) -> Option<&Shape> {
+        self.found.shape.as_ref()
+    }
+}
+
+impl Deref for Text {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.sql
+    }
+}
+
+fn scan(sql: &Arc<str>, verb: Verb) -> Found {
+    let mut is_short = sql.len() <= MAX_SHORT_BYTES && matches!(verb, Verb::Select | Verb::Insert);
+    let (mut found, mut tokens, mut after_dollar) = (Found::default(), Vec::with_capacity(32), false);
+    for token in Scanner::DEFAULT.tokens(sql) {
+        if after_dollar {
+            found.placeholders.extend(token.text.parse::<usize>().ok().filter(|number| *number > 0));
+        }
+        after_dollar = token.kind == Kind::Parameter;
+        found.has_question_marks |= token.text == "?";
+        found.may_return |= token.is(RETURNING);
+        is_short = is_short && is_clear(&token, tokens.last());
+        if is_short && !token.is_blank() {
+            tokens.push(token);
+        }
+    }
+    if is_short {
+        found.reads_only_system_tables = verb == Verb::Select && system_tables::are_all(&tokens);
+        found.shape = Shape::of(sql, verb, &tokens, found.placeholders.last().copied().unwrap_or(0));
+    }
+    found
+}
+
+/// False for hints, and for what the parser might tokenize otherwise.
+fn is_clear(token: &Token<'_>, last: Option<&Token<'_>>) -> bool {
+    match token.kind {
+        _ if token.unterminated => false,
+        // A prefix may change where a string ends.
+        Kind::Quoted => last.is_none_or(|last| last.kind != Kind::Word || last.end() < token.start || last.is("x")),
+        Kind::LineComment => !token.text.trim_end().contains('\r'),
+        Kind::BlockComment => !token.text[2..].trim_start().starts_with(['+', '!']),
+        Kind::Other => !matches!(token.text, "?" | "$"),
+        Kind::Word | Kind::Parameter => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_and_comments_hide_their_content_in_texts_of_any_length() {
+        for padding in [0, MAX_SHORT_BYTES] {
+            let text = |end: &str| Text::new(&format!("INSERT INTO t VALUES ('{}') {end}", "x".repeat(padding)));
+            assert!(text("Returning\u{a0}*").may_return() && !text("returning_user").may_return());
+            assert_eq!(text(", ($10, $2, $2, a$4)").placeholders(), &BTreeSet::from([2, 10]));
+            assert!(text(", (?), (?)").numbered().unwrap().ends_with("($1), ($2)"));
+            for quotes in ["'%'", "'''%'", "\"%\"", "`%`", r"E'\'%'", "$$%$$", "$q$%$q$", "--%", "/*/**/%*/", "'%"] {
+                let hidden = text(&quotes.replace('%', " returning ? $1 ")).numbered().unwrap();
+                assert!(!hidden.may_return() && hidden.placeholders().is_empty(), "{quotes}");
+            }
+        }
+    }
+}

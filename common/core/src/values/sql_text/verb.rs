@@ -1,0 +1,163 @@
+//! The table of statements: the keywords that each begins with, and what follows from those alone.
+//!
+//! A new statement is a row here. If sqlparser cannot read it, the scheduler's `Statement::parse_in` names its reader.
+use super::skip_comments;
+
+/// Statements that are admitted and reported alike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Group {
+    /// Only reads, if it is run for its rows.
+    Query,
+    /// Reads only the catalog or settings.
+    Metadata,
+    /// Answers with a count of rows.
+    Data,
+    /// DDL and transaction control.
+    Command,
+    /// Changes the session.
+    Setting,
+    /// Any word of it may be a password.
+    Users,
+    /// Like the last two, it must run even on a saturated scheduler.
+    Control,
+}
+
+macro_rules! statements {
+    ($($verb:ident, $group:ident, $keywords:literal $(, $syntax:literal)?;)*) => {
+        /// The kind of a statement, by its leading keywords.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Verb {
+            $($verb,)*
+        }
+
+        static TABLE: &[(Verb, Group, &str, &str)] =
+            &[$((Verb::$verb, Group::$group, $keywords, concat!($keywords $(, " ", $syntax)?)),)*];
+    };
+}
+
+// Name, group, keywords, and the syntax of the rest if errors show it. The first row that matches counts.
+statements! {
+    Select, Query, "SELECT";
+    Insert, Data, "INSERT";
+    With, Query, "WITH";
+    Values, Query, "VALUES";
+    Table, Query, "TABLE";
+    From, Query, "FROM";
+    Explain, Query, "EXPLAIN";
+    Describe, Query, "DESCRIBE";
+    Desc, Query, "DESC";
+    Assert, Query, "ASSERT";
+    Update, Data, "UPDATE";
+    Delete, Data, "DELETE";
+    Merge, Data, "MERGE";
+    Truncate, Data, "TRUNCATE";
+    Copy, Data, "COPY";
+    Ingest, Data, "INGEST"; // No SQL: the text under which bulk ingestion is listed.
+    Optimize, Data, "OPTIMIZE";
+    Analyze, Data, "ANALYZE";
+    Begin, Command, "BEGIN";
+    StartTransaction, Command, "START TRANSACTION";
+    Commit, Command, "COMMIT";
+    End, Command, "END";
+    Rollback, Command, "ROLLBACK";
+    ShowGrants, Metadata, "SHOW GRANTS";
+    Show, Metadata, "SHOW";
+    Set, Setting, "SET";
+    Reset, Setting, "RESET";
+    Use, Setting, "USE";
+    Grant, Control, "GRANT";
+    Revoke, Control, "REVOKE";
+    Kill, Control, "KILL", "QUERY 'id', with a query_id of system.queries";
+    CreateUser, Users, "CREATE USER", "[IF NOT EXISTS] name [PASSWORD 'text'] [ROLE read | write | admin | none]";
+    AlterUser, Users, "ALTER USER", "name [PASSWORD 'text' | NULL] [ROLE read | write | admin | none]";
+    DropUser, Users, "DROP USER", "[IF EXISTS] name";
+    CreateKey, Users, "CREATE API KEY", "name [FOR user] [EXPIRES IN '30 days' | VALID UNTIL 'timestamp']";
+    DropKey, Users, "DROP API KEY", "[IF EXISTS] name";
+    CreateSnapshot, Command, "CREATE SNAPSHOT", "OF table";
+    PinSnapshot, Data, "PIN SNAPSHOT", "'id' OF table";
+    UnpinSnapshot, Data, "UNPIN SNAPSHOT", "OF table";
+    Restore, Data, "RESTORE TABLE",
+        "table FROM SNAPSHOT 'id' | TO TIMESTAMP time | TO VERSION n, and optionally AS name";
+    Undrop, Command, "UNDROP", "TABLE table [ID n] [AS name]";
+    Purge, Command, "PURGE", "DROPPED TABLE table [ID n], PURGE DROPPED TABLES or PURGE HISTORY OF table";
+    DiscardPending, Data, "DISCARD PENDING", "WRITES OF dataset";
+    AlterSystem, Command, "ALTER SYSTEM", "SET undo_retention = '7d' or ALTER SYSTEM RESET undo_retention";
+    AlterView, Command, "ALTER VIEW";
+    Create, Command, "CREATE";
+    Alter, Command, "ALTER";
+    Drop, Command, "DROP";
+    Comment, Command, "COMMENT";
+    Unknown, Data, "";
+}
+
+impl Verb {
+    /// Reads only the start of the text. A query may begin with parentheses.
+    pub fn of(sql: &str) -> Self {
+        let (mut sql, mut is_nested) = (skip_comments(sql), false);
+        while let Some(inner) = sql.strip_prefix('(') {
+            (sql, is_nested) = (skip_comments(inner), true);
+        }
+        let found = TABLE.iter().find(|(_, group, keywords, _)| {
+            (!is_nested || *group == Group::Query) && keywords.split(' ').try_fold(sql, after_word).is_some()
+        });
+        found.map_or(Self::Unknown, |(verb, ..)| *verb)
+    }
+
+    pub fn group(self) -> Group {
+        TABLE[self as usize].1
+    }
+
+    /// In upper case, separated by spaces.
+    pub fn keywords(self) -> &'static str {
+        TABLE[self as usize].2
+    }
+
+    /// The keywords with what follows them.
+    pub fn syntax(self) -> &'static str {
+        TABLE[self as usize].3
+    }
+}
+
+/// What follows a word that the text begins with, comments aside.
+pub fn after_word<'a>(sql: &'a str, word: &str) -> Option<&'a str> {
+    let (first, rest) = skip_comments(sql).split_at_checked(word.len())?;
+    let continues = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$' | '@' | '#');
+    (first.eq_ignore_ascii_case(word) && !rest.starts_with(continues)).then_some(rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_row_is_found_in_any_case_and_spacing() {
+        for &(verb, _, keywords, _) in TABLE {
+            for gap in [" ", "\r\n\t", "\u{b}\u{c}", "\u{a0}\u{2003}", "/**/", "-- it's\n", "/* DROP /* ; */ ' */"] {
+                for words in [keywords.to_owned(), keywords.to_lowercase()] {
+                    let sql = format!(" {words} x").replace(' ', gap);
+                    assert_eq!(Verb::of(&sql), verb, "{sql:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_keyword_that_is_quoted_or_part_of_a_word_does_not_count() {
+        let disguises =
+            ["'%'", "\"%\"", "`%`", "$$%$$", "$q$%$q$", "E'%'", "U&'%'", "/* %", "-- %", "%_", "%1", "%é", "%$", "é%"];
+        for &(verb, _, keywords, _) in TABLE.iter().filter(|row| row.0 != Verb::Unknown) {
+            for word in keywords.split(' ') {
+                for disguise in disguises {
+                    let sql = keywords.replace(word, &disguise.replace('%', word));
+                    assert_ne!(Verb::of(&sql), verb, "{sql}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_query_begins_with_parentheses() {
+        assert_eq!(Verb::of("( /* a */ (select 1))"), Verb::Select);
+        assert_eq!(Verb::of("(DROP USER ann"), Verb::Unknown);
+    }
+}
