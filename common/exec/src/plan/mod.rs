@@ -2,6 +2,7 @@
 //!
 //! * [`scan`] – the leaf of every query: partitions pinned to their owners
 //! * [`aggregate_scan`] – makes that leaf return the states of a maintained aggregate; [`aggregate_call`] reads them without a plan
+//! * [`split_scan`] – the node of the snapshot, stable, file and source scans
 //! * [`snapshot_scan`] – the leaf of what reads a snapshot in an object store
 //! * [`stable_scan`] – the leaf of what executors with another plan key read, and that of cached small tables
 //! * [`write`] – routes rows to the owners of their partitions
@@ -31,7 +32,6 @@ pub mod calls;
 pub mod changes;
 pub mod channels;
 pub mod codec;
-pub mod csv;
 #[cfg(test)]
 mod deep_plans;
 pub mod file_scan;
@@ -55,6 +55,8 @@ pub mod session;
 pub mod small_batches;
 pub mod snapshot_scan;
 pub mod source_scan;
+#[doc(hidden)]
+pub mod split_scan;
 pub mod stable_scan;
 mod task_root;
 mod task_span;
@@ -62,5 +64,6 @@ mod undelivered;
 pub mod write;
 
 pub use ancho_core::row_ids;
+pub use ancho_semantics::figures;
 
-pub use crate::figures;
+pub use crate::compat::csv;

@@ -16,21 +16,17 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::{
-    common::{Statistics, stats::Precision, tree_node::TreeNodeRecursion},
+    common::{Statistics, stats::Precision},
     error::{DataFusionError, Result},
-    execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
-    physical_plan::{
-        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
-        execution_plan::{Boundedness, EmissionType},
-        metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet},
-        statistics::StatisticsArgs,
-        stream::RecordBatchStreamAdapter,
-    },
+    execution::TaskContext,
+    physical_plan::ExecutionPlan,
 };
 use futures::{StreamExt, TryStreamExt};
 
-use super::host::{HostExtension, ScanHost, StoredScan};
+use super::{
+    host::{HostExtension, ScanHost, StoredScan},
+    split_scan::{Batches, SplitScan, SplitScanExec},
+};
 
 /// A partition in a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,16 +61,17 @@ pub struct SnapshotSource {
 pub type Journals = Arc<BTreeMap<PartitionId, PartitionSnapshot>>;
 
 /// See the module.
+pub type SnapshotScanExec = SplitScanExec<SnapshotSplits>;
+
+#[doc(hidden)]
 #[derive(Debug, Clone)]
-pub struct SnapshotScanExec {
+pub struct SnapshotSplits {
     source: Arc<SnapshotSource>,
     journals: Journals,
     projection: Vec<usize>,
     streams: usize,
     /// It is what one task reads.
     variant: bool,
-    properties: Arc<PlanProperties>,
-    metrics: ExecutionPlanMetricsSet,
 }
 
 impl SnapshotScanExec {
@@ -85,38 +82,65 @@ impl SnapshotScanExec {
     pub fn try_new(source: Arc<SnapshotSource>, projection: Option<Vec<usize>>, streams: usize) -> Result<Self> {
         let projection = projection.unwrap_or_else(|| (0..source.schema.fields().len()).collect());
         let schema = Arc::new(source.schema.project(&projection)?);
-        let streams = streams.max(2);
-        let properties = Arc::new(PlanProperties::new(
-            EquivalenceProperties::new(schema),
-            Partitioning::UnknownPartitioning(streams),
-            EmissionType::Incremental,
-            Boundedness::Bounded,
-        ));
-        let (journals, metrics) = (Journals::default(), ExecutionPlanMetricsSet::new());
-        Ok(Self { source, journals, projection, streams, variant: false, properties, metrics })
+        let (journals, streams) = (Journals::default(), streams.max(2));
+        Ok(Self::of(schema, SnapshotSplits { source, journals, projection, streams, variant: false }))
     }
 
     /// The same, reading the parts from their journals.
     #[doc(hidden)]
     #[must_use]
     pub fn with_journals(self, journals: Journals) -> Self {
-        Self { journals, ..self }
+        Self::of(self.schema(), SnapshotSplits { journals, ..self.inner })
     }
 
     pub(crate) fn journal(&self, part: &SnapshotPart) -> Option<PartitionSnapshot> {
-        self.journals.get(&part.partition).cloned()
+        self.inner.journals.get(&part.partition).cloned()
     }
 
     /// What one task is to read; to be planned and sent as such.
     #[must_use]
     pub fn variant_of(&self, parts: Vec<SnapshotPart>) -> Self {
-        let source = Arc::new(SnapshotSource { parts, ..self.source.as_ref().clone() });
-        Self { source, variant: true, metrics: ExecutionPlanMetricsSet::new(), ..self.clone() }
+        Self::of(self.schema(), self.inner.variant_of(parts))
     }
 
     /// The parts in as many groups of about the same number of rows.
     #[must_use]
     pub fn spread(&self, tasks: usize) -> Vec<Vec<SnapshotPart>> {
+        self.inner.spread(tasks)
+    }
+
+    /// What is read.
+    #[must_use]
+    pub fn source(&self) -> &Arc<SnapshotSource> {
+        &self.inner.source
+    }
+
+    /// Columns of the snapshot, in output order.
+    #[must_use]
+    pub fn projection(&self) -> &[usize] {
+        &self.inner.projection
+    }
+
+    /// Output streams of each task.
+    #[must_use]
+    pub fn streams(&self) -> usize {
+        self.inner.streams
+    }
+
+    /// Whether it is what one task reads.
+    #[must_use]
+    pub fn is_variant(&self) -> bool {
+        self.inner.variant
+    }
+}
+
+impl SnapshotSplits {
+    fn variant_of(&self, parts: Vec<SnapshotPart>) -> Self {
+        let source = Arc::new(SnapshotSource { parts, ..self.source.as_ref().clone() });
+        Self { source, variant: true, ..self.clone() }
+    }
+
+    fn spread(&self, tasks: usize) -> Vec<Vec<SnapshotPart>> {
         let mut parts = self.source.parts.clone();
         parts.sort_by_key(|part| std::cmp::Reverse(part.rows));
         let mut groups = vec![(0_u64, Vec::new()); tasks.max(1)];
@@ -127,30 +151,6 @@ impl SnapshotScanExec {
             }
         }
         groups.into_iter().map(|(_, group)| group).collect()
-    }
-
-    /// What is read.
-    #[must_use]
-    pub fn source(&self) -> &Arc<SnapshotSource> {
-        &self.source
-    }
-
-    /// Columns of the snapshot, in output order.
-    #[must_use]
-    pub fn projection(&self) -> &[usize] {
-        &self.projection
-    }
-
-    /// Output streams of each task.
-    #[must_use]
-    pub fn streams(&self) -> usize {
-        self.streams
-    }
-
-    /// Whether it is what one task reads.
-    #[must_use]
-    pub fn is_variant(&self) -> bool {
-        self.variant
     }
 
     fn request(&self, part: &SnapshotPart) -> StoredScan {
@@ -165,55 +165,50 @@ impl SnapshotScanExec {
     }
 }
 
-impl DisplayAs for SnapshotScanExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "SnapshotScanExec: table={}, partitions={}", self.source.table, self.source.parts.len())
-    }
-}
+impl SplitScan for SnapshotSplits {
+    const NAME: &'static str = "SnapshotScanExec";
+    const RUNS_IN_COORDINATOR: bool = false;
 
-impl ExecutionPlan for SnapshotScanExec {
-    fn name(&self) -> &'static str {
-        "SnapshotScanExec"
+    fn subject(&self) -> String {
+        format!("the snapshot of table {}", self.source.table)
     }
 
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
+    fn describe(&self, _: &str, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "table={}, partitions={}", self.source.table, self.splits())
     }
 
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
+    fn statistics(&self, schema: &SchemaRef) -> Statistics {
+        let rows: u64 = self.source.parts.iter().map(|part| part.rows).sum();
+        Statistics::new_unknown(schema).with_num_rows(Precision::Inexact(usize::try_from(rows).unwrap_or(usize::MAX)))
     }
 
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
+    fn streams(&self) -> usize {
+        self.streams
     }
 
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
+    fn splits(&self) -> usize {
+        self.source.parts.len()
     }
 
-    fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+    fn desired_tasks(&self) -> usize {
+        // A stage of one task would run in the coordinator.
+        self.splits().max(2)
+    }
+
+    fn divide(&self, tasks: usize) -> Vec<Self> {
+        self.spread(tasks).into_iter().map(|parts| self.variant_of(parts)).collect()
+    }
+
+    fn read(&self, stream: usize, schema: SchemaRef, context: Arc<TaskContext>) -> Result<Batches> {
+        let misplaced = |why: &str| Error::internal(format!("{} {why}", self.subject()));
         if !self.variant {
-            return Err(Error::internal(format!(
-                "the snapshot of table {} was not spread over tasks; this plan is unsafe to run",
-                self.source.table
-            ))
-            .into());
+            return Err(misplaced("was not spread over tasks; this plan is unsafe to run").into());
         }
         let host = context.session_config().get_extension::<HostExtension>().map(|host| Arc::clone(&host.0));
-        let host: Arc<dyn ScanHost> = host.ok_or_else(|| {
-            Error::internal(format!(
-                "the snapshot of table {} was to be read in a process that has no disk for it",
-                self.source.table
-            ))
-        })?;
+        let host: Arc<dyn ScanHost> =
+            host.ok_or_else(|| misplaced("was to be read in a process that has no disk for it"))?;
         let mine = self.source.parts.iter().skip(stream).step_by(self.streams);
-        let mine = mine.map(|part| (self.request(part), self.journal(part)));
-        let baseline = BaselineMetrics::new(&self.metrics, stream);
-        let schema = self.schema();
+        let mine = mine.map(|part| (self.request(part), self.journals.get(&part.partition).cloned()));
         let rows = futures::stream::iter(mine.collect::<Vec<_>>())
             .then(move |(request, journal)| {
                 let (host, context) = (Arc::clone(&host), Arc::clone(&context));
@@ -225,27 +220,20 @@ impl ExecutionPlan for SnapshotScanExec {
                 }
             })
             .try_flatten();
-        let declared = Arc::clone(&schema);
-        let rows = rows.map(move |batch| {
+        let rows = rows.map(move |batch| -> Result<RecordBatch> {
             let batch: RecordBatch = batch?;
-            baseline.record_output(batch.num_rows());
             let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-            Ok(RecordBatch::try_new_with_options(Arc::clone(&declared), batch.columns().to_vec(), &options)?)
+            Ok(RecordBatch::try_new_with_options(Arc::clone(&schema), batch.columns().to_vec(), &options)?)
         });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
+        Ok(rows.boxed())
     }
 
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
-
-    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], args: &StatisticsArgs) -> Result<Arc<Statistics>> {
-        let mut statistics = Statistics::new_unknown(&self.schema());
-        if args.partition().is_none() {
-            let rows: u64 = self.source.parts.iter().map(|part| part.rows).sum();
-            statistics.num_rows = Precision::Inexact(usize::try_from(rows).unwrap_or(usize::MAX));
-        }
-        Ok(Arc::new(statistics))
+    fn consists_of(&self, shares: &[&Self]) -> bool {
+        let mut read: Vec<_> = shares.iter().flat_map(|share| &share.source.parts).collect();
+        let mut wanted: Vec<_> = self.source.parts.iter().collect();
+        read.sort_by_key(|part| part.partition);
+        wanted.sort_by_key(|part| part.partition);
+        read == wanted && shares.iter().all(|share| share.variant)
     }
 }
 
@@ -254,6 +242,7 @@ mod tests {
     use arrow::datatypes::Schema;
 
     use super::*;
+    use crate::plan::split_scan::Leaf;
 
     #[test]
     fn every_part_is_in_one_group() {
@@ -281,5 +270,10 @@ mod tests {
         }
         let rows: Vec<u64> = scan.spread(2).iter().map(|group| group.iter().map(|part| part.rows).sum()).collect();
         assert_eq!(rows, [100, 100]);
+
+        let refused = Err("the snapshot of table t would not be read exactly once".to_owned());
+        assert_eq!(scan.check(&scan.task_plans(1), Some(1)), Ok(()));
+        assert_eq!(scan.check(&scan.task_plans(1), None), refused);
+        assert_eq!(scan.check(&[Arc::new(scan.clone())], Some(1)), refused);
     }
 }

@@ -12,11 +12,9 @@ use ancho_common::{
     error::Error,
     ids::PartitionId,
     plan::{
-        file_scan::FileScanExec,
         scan::{CayenneScanExec, ScanSource},
-        snapshot_scan::SnapshotScanExec,
-        source_scan::SourceScanExec,
-        stable_scan::{StableScanExec, small_table::SmallTableExec},
+        split_scan::as_leaf,
+        stable_scan::small_table::SmallTableExec,
     },
 };
 use arrow::datatypes::DataType;
@@ -83,35 +81,16 @@ fn walk(node: &Arc<dyn ExecutionPlan>, tasks: Option<usize>) -> PlanResult<()> {
         return walk(plan, Some(stage.task_count()));
     }
     if let Some(leaf) = node.downcast_ref::<DistributedLeafExec>() {
-        if let Some(snapshot) = leaf.original().downcast_ref::<SnapshotScanExec>() {
-            return check_snapshot(leaf, snapshot, tasks);
-        }
-        if let Some(files) = leaf.original().downcast_ref::<FileScanExec>() {
-            return check_files(files, leaf.variants(), tasks);
-        }
-        if let Some(source) = leaf.original().downcast_ref::<SourceScanExec>() {
-            return check_source(source, leaf.variants(), tasks);
-        }
-        if let Some(stable) = leaf.original().downcast_ref::<StableScanExec>() {
-            return check_stable(stable, leaf.variants(), tasks);
+        if let Some(scan) = as_leaf(leaf.original()) {
+            return scan.check(leaf.variants(), tasks).map_err(|why| unsafe_plan(&why));
         }
         return match leaf.original().downcast_ref::<CayenneScanExec>() {
             Some(scan) => check_leaf(leaf, scan, tasks),
             None => Ok(()),
         };
     }
-    if let Some(files) = node.downcast_ref::<FileScanExec>() {
-        return check_files(files, std::slice::from_ref(node), tasks);
-    }
-    if let Some(source) = node.downcast_ref::<SourceScanExec>() {
-        return check_source(source, std::slice::from_ref(node), tasks);
-    }
-    if let Some(stable) = node.downcast_ref::<StableScanExec>() {
-        return check_stable(stable, std::slice::from_ref(node), tasks);
-    }
-    if let Some(snapshot) = node.downcast_ref::<SnapshotScanExec>() {
-        let table = &snapshot.source().table;
-        return Err(unsafe_plan(&format!("the snapshot of table {table} is not spread over executors")));
+    if let Some(scan) = as_leaf(node) {
+        return scan.check(std::slice::from_ref(node), tasks).map_err(|why| unsafe_plan(&why));
     }
     if let Some(scan) = node.downcast_ref::<CayenneScanExec>() {
         return Err(unsafe_plan(&format!("the scan of table {} is not spread over its owners", scan.source().table)));
@@ -161,47 +140,6 @@ fn check_leaf(leaf: &DistributedLeafExec, scan: &CayenneScanExec, tasks: Option<
         return Err(unsafe_plan(&format!("table {table} would not be read exactly once")));
     }
     Ok(())
-}
-
-/// A partition of a snapshot may be read anywhere but in the coordinator, and is read once.
-fn check_snapshot(leaf: &DistributedLeafExec, snapshot: &SnapshotScanExec, tasks: Option<usize>) -> PlanResult<()> {
-    let source = snapshot.source();
-    let read = leaf.variants().iter().filter_map(|variant| variant.downcast_ref::<SnapshotScanExec>());
-    let mut read: Vec<_> = read.filter(|variant| variant.is_variant()).flat_map(|v| &v.source().parts).collect();
-    let mut wanted: Vec<_> = source.parts.iter().collect();
-    read.sort_by_key(|part| part.partition);
-    wanted.sort_by_key(|part| part.partition);
-    if tasks == Some(leaf.variants().len()) && read == wanted {
-        return Ok(());
-    }
-    Err(unsafe_plan(&format!("the snapshot of table {} would not be read exactly once", source.table)))
-}
-
-/// Files may be read anywhere, also in the coordinator. Each task has a variant, and together they have every split.
-fn check_files(scan: &FileScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
-    let read: usize = variants.iter().filter_map(|v| v.downcast_ref::<FileScanExec>()).map(FileScanExec::splits).sum();
-    if variants.len() == tasks.unwrap_or(1) && read == scan.splits() {
-        return Ok(());
-    }
-    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.origin().from)))
-}
-
-/// The same for a remote source.
-fn check_source(scan: &SourceScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
-    let read = variants.iter().filter_map(|v| v.downcast_ref::<SourceScanExec>()).map(SourceScanExec::splits);
-    if variants.len() == tasks.unwrap_or(1) && read.sum::<usize>() == scan.splits() {
-        return Ok(());
-    }
-    Err(unsafe_plan(&format!("{} would not be read exactly once", scan.scan().remote.from)))
-}
-
-/// A stable scan may run anywhere, too.
-fn check_stable(scan: &StableScanExec, variants: &[Arc<dyn ExecutionPlan>], tasks: Option<usize>) -> PlanResult<()> {
-    let read = variants.iter().filter_map(|v| v.downcast_ref::<StableScanExec>()).map(StableScanExec::parts);
-    if variants.len() == tasks.unwrap_or(1) && read.sum::<usize>() == scan.parts() {
-        return Ok(());
-    }
-    Err(unsafe_plan(&format!("table {} would not be read exactly once", scan.table())))
 }
 
 /// Anywhere but in a build side that each task collects, the rows of a small table would count once for each task.

@@ -6,16 +6,12 @@ use std::sync::{
 
 use ancho_common::{
     error::Error,
-    plan::{
-        csv::WholeCsvSource, file_scan::FileScanExec, scan::CayenneScanExec, snapshot_scan::SnapshotScanExec,
-        source_scan::SourceScanExec, stable_scan::StableScanExec,
-    },
+    plan::{scan::CayenneScanExec, split_scan::as_leaf},
 };
 use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
-    datasource::{listing::PartitionedFile, physical_plan::FileGroup, source::DataSourceExec},
     error::{DataFusionError, Result},
-    physical_plan::{ExecutionPlan, ExecutionPlanProperties},
+    physical_plan::ExecutionPlan,
 };
 use datafusion_distributed::{
     DesiredTaskCountEvent, DesiredTaskCountEventResponse, DistributedGetterExt, DistributedLeafExec,
@@ -24,23 +20,14 @@ use datafusion_distributed::{
 };
 use url::Url;
 
+pub use crate::compat::handlers::{scale_up_files, scale_up_snapshot, scale_up_source, scale_up_stable};
 use crate::refusal::{PlanError, Replan};
 
-/// A scan wants one task for each slot; a snapshot one for each partition, and two at least, since the coordinator reads none.
-/// A stable scan wants the same. Files want tasks by their size, and a remote source one for each split.
+/// A scan wants one task for each slot; a split scan as many as it can keep busy.
 #[must_use]
 pub fn desired_task_count(event: DesiredTaskCountEvent<'_>) -> Option<Result<DesiredTaskCountEventResponse>> {
-    if let Some(files) = event.plan.downcast_ref::<FileScanExec>() {
-        return Some(Ok(DesiredTaskCountEventResponse::desired(files.desired_tasks())));
-    }
-    if let Some(source) = event.plan.downcast_ref::<SourceScanExec>() {
-        return Some(Ok(DesiredTaskCountEventResponse::desired(source.desired_tasks())));
-    }
-    if let Some(snapshot) = event.plan.downcast_ref::<SnapshotScanExec>() {
-        return Some(Ok(DesiredTaskCountEventResponse::desired(snapshot.source().parts.len().max(2))));
-    }
-    if let Some(stable) = event.plan.downcast_ref::<StableScanExec>() {
-        return Some(Ok(DesiredTaskCountEventResponse::desired(stable.parts().max(2))));
+    if let Some(leaf) = as_leaf(event.plan) {
+        return Some(Ok(DesiredTaskCountEventResponse::desired(leaf.task_count())));
     }
     let scan = event.plan.downcast_ref::<CayenneScanExec>()?;
     Some(slots_of(scan).map(|slots| DesiredTaskCountEventResponse::desired(slots.len())))
@@ -53,9 +40,14 @@ fn slots_of(scan: &CayenneScanExec) -> Result<&Arc<[ancho_common::plan::scan::Sl
 }
 
 /// One variant per slot. A stage that the library made narrower than the slot list (a join it does not spread, a union
-/// with a single row) reads through one more stage that scans on every owner and gathers.
+/// with a single row) reads through one more stage that scans on every owner and gathers. A split scan gets one variant
+/// per task.
 #[must_use]
 pub fn scale_up(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
+    if let Some(leaf) = as_leaf(event.plan) {
+        let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), leaf.task_plans(event.task_count));
+        return Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))));
+    }
     let scan = event.plan.downcast_ref::<CayenneScanExec>()?;
     Some(scaled(scan, event.plan, event.task_count).map(ScaleUpLeafNodeEventResponse::new))
 }
@@ -76,63 +68,6 @@ fn scaled(scan: &CayenneScanExec, plan: &Arc<dyn ExecutionPlan>, width: usize) -
         return Err(PlanError::refused(Replan::WithoutColocation, why).into());
     }
     Ok(Arc::new(NetworkCoalesceExec::try_new(leaf, slots, width)?))
-}
-
-/// The splits of files are divided among the tasks.
-#[must_use]
-pub fn scale_up_files(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    let Some(scan) = event.plan.downcast_ref::<FileScanExec>() else { return scale_up_whole_files(event) };
-    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
-    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
-    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
-}
-
-/// The files of the released [`WholeCsvSource`] go to the tasks whole and in turn, the largest ones first.
-fn scale_up_whole_files(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    let (scan, _) = WholeCsvSource::of(event.plan.as_ref())?;
-    let mut files: Vec<PartitionedFile> = scan.file_groups.iter().flat_map(|group| group.iter().cloned()).collect();
-    files.sort_by_key(|file| std::cmp::Reverse(file.object_meta.size));
-    let streams = event.plan.output_partitioning().partition_count();
-    let mut tasks = vec![vec![Vec::new(); streams]; event.task_count];
-    for (number, file) in files.into_iter().enumerate() {
-        let group = number % (event.task_count * streams);
-        tasks[group % event.task_count][group / event.task_count].push(file);
-    }
-    let variants = tasks.into_iter().map(|groups| {
-        let mut scan = scan.clone();
-        scan.file_groups = groups.into_iter().map(FileGroup::new).collect();
-        DataSourceExec::from_data_source(scan) as Arc<dyn ExecutionPlan>
-    });
-    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
-    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
-}
-
-/// The splits of a remote source are divided among the tasks.
-#[must_use]
-pub fn scale_up_source(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    let scan = event.plan.downcast_ref::<SourceScanExec>()?;
-    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
-    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
-    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
-}
-
-/// Partitions of a snapshot go to the tasks whole.
-#[must_use]
-pub fn scale_up_snapshot(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    let scan = event.plan.downcast_ref::<SnapshotScanExec>()?;
-    let variants = scan.spread(event.task_count).into_iter();
-    let variants = variants.map(|parts| Arc::new(scan.variant_of(parts)) as Arc<dyn ExecutionPlan>);
-    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
-    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
-}
-
-/// Partitions on executors with another plan key go to the tasks whole.
-#[must_use]
-pub fn scale_up_stable(event: ScaleUpLeafNodeEvent<'_>) -> Option<Result<ScaleUpLeafNodeEventResponse>> {
-    let scan = event.plan.downcast_ref::<StableScanExec>()?;
-    let variants = scan.variants(event.task_count).into_iter().map(|v| Arc::new(v) as Arc<dyn ExecutionPlan>);
-    let leaf = DistributedLeafExec::try_new(Arc::clone(event.plan), variants);
-    Some(leaf.map(|leaf| ScaleUpLeafNodeEventResponse::new(Arc::new(leaf))))
 }
 
 /// Sends each task to the executor its variants were made for.

@@ -6,6 +6,7 @@ use arrow::{
 use datafusion::physical_plan::{collect, displayable};
 
 use super::*;
+use crate::plan::split_scan::Leaf;
 
 /// An empty split stands for a source that is down.
 const READER: SourceReader = SourceReader(|_, split, schema, _| {
@@ -29,7 +30,7 @@ fn scan(splits: &[&'static [u8]], streams: usize, limit: Option<usize>) -> Sourc
 /// Sends the scan to a task and runs it there.
 async fn rows(scan: &SourceScanExec) -> Result<Vec<u8>> {
     let received = SourceScanExec::decode(&scan.encode()?)?;
-    assert_eq!((&received.scan, &received.streams), (&scan.scan, &scan.streams));
+    assert_eq!((received.scan(), &received.inner.streams), (scan.scan(), &scan.inner.streams));
     let context = TaskContext::default().with_session_config(SessionConfig::new().with_extension(Arc::new(READER)));
     let batches = collect(Arc::new(received), Arc::new(context)).await?;
     Ok(batches.iter().flat_map(|batch| batch.column(0).as_primitive::<UInt8Type>().values().to_vec()).collect())
@@ -43,11 +44,21 @@ async fn the_variants_read_every_split_once() {
     assert_eq!(variants.iter().map(SourceScanExec::splits).collect::<Vec<_>>(), [2, 2, 1]);
     let mut read = Vec::new();
     for variant in &variants {
-        assert_eq!(variant.streams.len(), 2);
+        assert_eq!(variant.inner.streams.len(), 2);
         read.extend(rows(variant).await.unwrap());
     }
     read.sort_unstable();
     assert_eq!(read, [1, 2, 3, 4, 5, 6, 7]);
+}
+
+#[test]
+fn a_stage_that_skips_or_repeats_splits_is_refused() {
+    let planned = scan(&[&[1], &[2], &[3]], 2, None);
+    let (whole, halves) = (planned.task_plans(1), planned.task_plans(2));
+    assert_eq!((planned.check(&whole, None), planned.check(&halves, Some(2))), (Ok(()), Ok(())));
+    for (variants, tasks) in [(&whole[..], Some(2)), (&halves[..], None), (&halves[1..], Some(1))] {
+        assert_eq!(planned.check(variants, tasks).unwrap_err(), "postgres:t would not be read exactly once");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use ancho_core::{
 use bytes::Bytes;
 use prost::Message;
 
-use super::{SourceScan, SourceScanExec};
+use super::{SourceScan, SourceScanExec, SourceSplits};
 
 #[derive(Clone, PartialEq, Message)]
 struct Node {
@@ -46,7 +46,7 @@ impl SourceScanExec {
             filters: scan.filters.clone(),
             limit: scan.limit.map(|limit| limit as u64),
             estimated_rows: scan.estimated_rows,
-            streams: self.streams.iter().map(|splits| Stream { splits: splits.clone() }).collect(),
+            streams: self.inner.streams.iter().map(|splits| Stream { splits: splits.clone() }).collect(),
         };
         Ok(node.encode_to_vec())
     }
@@ -60,6 +60,7 @@ impl SourceScanExec {
             limit: node.limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)),
             estimated_rows: node.estimated_rows,
         };
-        Ok(Self::of(Arc::new(scan), node.streams.into_iter().map(|stream| stream.splits).collect(), None))
+        let streams = node.streams.into_iter().map(|stream| stream.splits).collect();
+        Ok(Self::of(Arc::clone(&scan.schema), SourceSplits { scan: Arc::new(scan), streams, local: None }))
     }
 }

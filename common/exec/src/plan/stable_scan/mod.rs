@@ -18,18 +18,11 @@ use ancho_core::{error::Error, schema};
 use ancho_proto::v1;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
-    common::{Statistics, stats::Precision, tree_node::TreeNodeRecursion},
+    common::{Statistics, stats::Precision},
     error::{DataFusionError, Result},
-    execution::{SendableRecordBatchStream, TaskContext},
+    execution::TaskContext,
     logical_expr::Expr,
-    physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
-    physical_plan::{
-        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
-        execution_plan::{Boundedness, EmissionType},
-        metrics::{ExecutionPlanMetricsSet, MetricsSet},
-        statistics::StatisticsArgs,
-        stream::RecordBatchStreamAdapter,
-    },
+    physical_plan::ExecutionPlan,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
@@ -40,15 +33,18 @@ use super::{
     channels::Channels,
     scan::{ScanSource, Slot, estimated_width},
     snapshot_scan::SnapshotSource,
+    split_scan::{Batches, SplitScan, SplitScanExec},
 };
-use crate::figures::{Figures, counted};
 
 /// Most partitions in one request.
 const MAX_PARTITIONS: usize = 1024;
 
 /// See the module.
+pub type StableScanExec = SplitScanExec<StableSplits>;
+
+#[doc(hidden)]
 #[derive(Debug, Clone)]
-pub struct StableScanExec {
+pub struct StableSplits {
     /// What all requests have in common.
     template: Arc<v1::StableScanRequest>,
     /// Those of one executor are adjacent.
@@ -56,8 +52,7 @@ pub struct StableScanExec {
     /// The filters that are sent, for `EXPLAIN`.
     filters: Vec<String>,
     statistics: Arc<Statistics>,
-    properties: Arc<PlanProperties>,
-    metrics: ExecutionPlanMetricsSet,
+    streams: usize,
 }
 
 impl StableScanExec {
@@ -87,8 +82,8 @@ impl StableScanExec {
         let mut statistics = source.statistics.clone().project(projection);
         let width = scan.schema().fields().iter().map(|f| estimated_width(f.data_type())).sum();
         statistics.total_byte_size = statistics.num_rows.multiply(&Precision::Inexact(width));
-        scan.statistics = Arc::new(statistics);
-        scan.filters = shown;
+        scan.inner.statistics = Arc::new(statistics);
+        scan.inner.filters = shown;
         Ok(scan)
     }
 
@@ -116,48 +111,26 @@ impl StableScanExec {
         parts.sort_by(|a, b| a.url.cmp(&b.url));
         let (table, projection) = wire::columns(&template)?;
         let schema = Arc::new(table.project(&projection)?);
-        Ok(Self {
-            template: Arc::new(template),
-            parts,
-            filters: Vec::new(),
-            statistics: Arc::new(Statistics::new_unknown(&schema)),
-            properties: Arc::new(PlanProperties::new(
-                EquivalenceProperties::new(schema),
-                // With one stream the library would plan no stage around it.
-                Partitioning::UnknownPartitioning(streams.max(2)),
-                EmissionType::Incremental,
-                Boundedness::Bounded,
-            )),
-            metrics: ExecutionPlanMetricsSet::new(),
-        })
+        let (template, statistics) = (Arc::new(template), Arc::new(Statistics::new_unknown(&schema)));
+        // With one stream the library would plan no stage around it.
+        Ok(Self::of(schema, StableSplits { template, parts, filters: Vec::new(), statistics, streams: streams.max(2) }))
     }
 
     /// The table's name.
     #[must_use]
     pub fn table(&self) -> &str {
-        &self.template.table
+        &self.inner.template.table
     }
 
     /// How many partitions it reads.
     #[must_use]
     pub fn parts(&self) -> usize {
-        self.parts.len()
-    }
-
-    /// One scan for each task; together they read each partition once.
-    #[must_use]
-    pub fn variants(&self, tasks: usize) -> Vec<Self> {
-        let variant = |task| Self {
-            parts: self.parts.iter().skip(task).step_by(tasks).cloned().collect(),
-            metrics: ExecutionPlanMetricsSet::new(),
-            ..self.clone()
-        };
-        (0..tasks).map(variant).collect()
+        self.splits()
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let template = Some(self.template.as_ref().clone());
-        v1::StableScanNode { template, parts: self.parts.clone(), streams: self.streams() as u64 }.encode_to_vec()
+        let (template, parts) = (Some(self.inner.template.as_ref().clone()), self.inner.parts.clone());
+        v1::StableScanNode { template, parts, streams: self.inner.streams as u64 }.encode_to_vec()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self> {
@@ -165,14 +138,12 @@ impl StableScanExec {
             .map_err(|e| Error::internal(format!("a plan node cannot be decoded: {e}")))?;
         Self::try_new(node.template.unwrap_or_default(), node.parts, wire::to_usize(node.streams)?)
     }
+}
 
-    fn streams(&self) -> usize {
-        self.properties.output_partitioning().partition_count()
-    }
-
+impl StableSplits {
     /// The requests of one stream, each with its executor's URL.
     fn requests(&self, stream: usize) -> Vec<(String, v1::StableScanRequest)> {
-        self.requests_for(self.parts.iter().skip(stream).step_by(self.streams()))
+        self.requests_for(self.parts.iter().skip(stream).step_by(self.streams))
     }
 
     fn requests_for<'a>(
@@ -215,70 +186,56 @@ fn part_at(executor: &Slot) -> v1::StableScanPart {
     v1::StableScanPart { executor_id: executor.executor.clone(), url: executor.url.clone(), ..Default::default() }
 }
 
-impl DisplayAs for StableScanExec {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut Formatter<'_>) -> fmt::Result {
+impl SplitScan for StableSplits {
+    const NAME: &'static str = "StableScanExec";
+
+    fn subject(&self) -> String {
+        format!("table {}", self.template.table)
+    }
+
+    fn describe(&self, columns: &str, f: &mut Formatter<'_>) -> fmt::Result {
         let owners: BTreeSet<&str> = self.parts.iter().map(|part| part.url.as_str()).collect();
-        let schema = self.schema();
-        let columns: Vec<&str> = schema.fields().iter().map(|field| field.name().as_str()).collect();
-        write!(f, "StableScanExec: table={}, partitions={}", self.table(), self.parts.len())?;
-        write!(f, ", owners=[{}], projection=[{}]", Vec::from_iter(owners).join(", "), columns.join(", "))?;
+        write!(f, "table={}, partitions={}", self.template.table, self.parts.len())?;
+        write!(f, ", owners=[{}], projection=[{columns}]", Vec::from_iter(owners).join(", "))?;
         if !self.filters.is_empty() {
             write!(f, ", filters=[{}]", self.filters.join(", "))?;
         }
-        if let Some(limit) = self.template.limit {
-            write!(f, ", limit={limit}")?;
-        }
-        Ok(())
-    }
-}
-
-impl ExecutionPlan for StableScanExec {
-    fn name(&self) -> &'static str {
-        "StableScanExec"
+        // The owners apply it.
+        self.template.limit.map_or(Ok(()), |limit| write!(f, ", limit={limit}"))
     }
 
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
+    fn statistics(&self, _: &SchemaRef) -> Statistics {
+        self.statistics.as_ref().clone()
     }
 
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        Vec::new()
+    fn streams(&self) -> usize {
+        self.streams
     }
 
-    fn apply_expressions(
-        &self,
-        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        Ok(TreeNodeRecursion::Continue)
+    fn splits(&self) -> usize {
+        self.parts.len()
     }
 
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self)
+    fn desired_tasks(&self) -> usize {
+        self.splits().max(2)
     }
 
-    fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+    fn divide(&self, tasks: usize) -> Vec<Self> {
+        let parts = |task| self.parts.iter().skip(task).step_by(tasks).cloned().collect();
+        (0..tasks).map(|task| Self { parts: parts(task), ..self.clone() }).collect()
+    }
+
+    fn read(&self, stream: usize, schema: SchemaRef, context: Arc<TaskContext>) -> Result<Batches> {
         let config = context.session_config();
         let channels = config.get_extension::<Channels>().map(|c| c.as_ref().clone()).unwrap_or_default();
-        let (caller, schema) = (NodeName::of(config), self.schema());
+        let caller = NodeName::of(config);
         let rows = stream::iter(self.requests(stream))
             .then(move |(url, request)| {
                 Call { caller: caller.clone(), url, schema: Arc::clone(&schema) }.open(channels.clone(), request)
             })
             .try_flatten()
             .map_err(DataFusionError::from);
-        let rows = Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows));
-        Ok(counted(rows, Figures::of_source(&self.metrics, stream)))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
-
-    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], args: &StatisticsArgs) -> Result<Arc<Statistics>> {
-        Ok(match args.partition() {
-            Some(_) => Arc::new(Statistics::new_unknown(&self.schema())),
-            None => Arc::clone(&self.statistics),
-        })
+        Ok(rows.boxed())
     }
 }
 
@@ -312,7 +269,7 @@ mod tests {
             let mut asked = Vec::new();
             for variant in scan.variants(tasks) {
                 let sent = StableScanExec::decode(&variant.encode()).unwrap();
-                for (url, request) in (0..2).flat_map(|stream| sent.requests(stream)) {
+                for (url, request) in (0..2).flat_map(|stream| sent.inner.requests(stream)) {
                     assert_eq!(url, format!("http://{}", request.executor_id));
                     assert!(request.partitions.iter().all(|p| url == format!("http://e{}", p.partition_id % 3)));
                     asked.extend(request.partitions.iter().map(|p| p.partition_id));

@@ -10,6 +10,7 @@ use std::{
 
 use ancho_core::{error::Error, row_ids};
 use ancho_proto::v1;
+use ancho_semantics::figures::{Figures, counted};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     common::{
@@ -49,15 +50,12 @@ use super::{
     client::Call,
     wire::{self, Wanted},
 };
-use crate::{
-    figures::{Figures, counted},
-    plan::{
-        calls::NodeName,
-        channels::Channels,
-        host::{HostExtension, ScanHost},
-        pacing::pace,
-        scan::CayenneScanExec,
-    },
+use crate::plan::{
+    calls::NodeName,
+    channels::Channels,
+    host::{HostExtension, ScanHost},
+    pacing::pace,
+    scan::CayenneScanExec,
 };
 
 /// Owners that one task reads from at a time.
@@ -294,7 +292,7 @@ impl ExecutionPlan for SmallTableExec {
     fn execute(&self, stream: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let fetched = MetricBuilder::new(&self.metrics).counter("fetched_rows", stream);
         let mut reads = Vec::new();
-        for (url, request) in self.scan.requests_for(self.scan.parts.iter()) {
+        for (url, request) in self.scan.inner.requests_for(self.scan.inner.parts.iter()) {
             let (schema, context, fetched) = (self.scan.schema(), Arc::clone(&context), fetched.clone());
             reads.push(Reader { url, request, schema, context, fetched }.open().boxed());
         }
