@@ -3,6 +3,8 @@
 //! Plans are optimized, distributed and sent with DataFusion's nodes. The process that runs a node replaces its
 //! implementation last, so the plan keeps its shape, its text and its metrics' places.
 mod aggregate;
+#[doc(hidden)]
+pub mod implementation;
 mod join;
 mod node;
 mod sort;
@@ -32,6 +34,9 @@ trait Operator: Debug + Send + Sync {
 
     /// What `EXPLAIN ANALYZE` shows at the node.
     fn metrics(&self) -> MetricsSet;
+
+    /// Its rule's name, and whether it can spill. `None` if it only configures DataFusion's implementation.
+    fn implementation(&self) -> Option<(&'static str, bool)>;
 
     /// An input whose batches it processes in bounded steps, returning to the runtime between them.
     fn input_read_in_steps(&self) -> Option<&Arc<dyn ExecutionPlan>> {

@@ -13,7 +13,7 @@ use datafusion::{
     },
 };
 
-use super::{AllowWholeBatches, Operator, Switches, operator_for};
+use super::{AllowWholeBatches, Operator, Switches, implementation, operator_for};
 
 #[derive(Debug)]
 pub(super) struct ReplacedExec {
@@ -105,7 +105,12 @@ impl ExecutionPlan for ReplacedExec {
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.operator.metrics())
+        let mut metrics = self.operator.metrics();
+        // An operator that never ran has no metrics.
+        if let Some((rule, can_spill)) = self.operator.implementation().filter(|_| metrics.iter().next().is_some()) {
+            metrics.push(implementation::metric(rule, can_spill));
+        }
+        Some(metrics)
     }
 
     fn fetch(&self) -> Option<usize> {

@@ -1,5 +1,6 @@
 //! What the optimizer's rules save, in rows between operators, with each rule on and off.
 mod clustering;
+mod implementations;
 mod index_joins;
 mod join_filters;
 mod join_order;

@@ -4,7 +4,7 @@
 //! counted what it gave, and what only hands rows on gives what its input has given.
 use std::{fmt, sync::Arc};
 
-use ancho_common::plan::pace::PacedExec;
+use ancho_common::{operators::implementation, plan::pace::PacedExec};
 use datafusion::{
     common::tree_node::TreeNodeRecursion,
     error::{DataFusionError, Result},
@@ -29,6 +29,7 @@ pub fn filled(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
 /// `taken` is what the node above has counted, if it is a pace.
 fn fill(node: &Arc<dyn ExecutionPlan>, taken: Option<&MetricsSet>) -> Result<Arc<dyn ExecutionPlan>> {
     let own = node.metrics().filter(|metrics| metrics.iter().next().is_some());
+    let (implementation, own) = own.map(|metrics| implementation::of(node, &metrics)).unzip();
     let below = own.as_ref().filter(|_| node.is::<PacedExec>());
     let inputs = node.children().into_iter().map(|input| fill(input, below)).collect::<Result<Vec<_>>>()?;
     let hands_on = node.is::<CooperativeExec>() || node.is::<BroadcastExec>();
@@ -42,7 +43,7 @@ fn fill(node: &Arc<dyn ExecutionPlan>, taken: Option<&MetricsSet>) -> Result<Arc
         Arc::clone(node).replace_children(inputs, options)?
     };
     Ok(match metrics {
-        Some(metrics) => Arc::new(Filled { node, metrics }),
+        Some(metrics) => Arc::new(Filled { node, metrics, implementation: implementation.flatten() }),
         None => node,
     })
 }
@@ -66,11 +67,13 @@ fn output(metrics: &MetricsSet) -> MetricsSet {
 struct Filled {
     node: Arc<dyn ExecutionPlan>,
     metrics: MetricsSet,
+    implementation: Option<String>,
 }
 
 impl DisplayAs for Filled {
     fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.node.fmt_as(format, f)
+        self.node.fmt_as(format, f)?;
+        self.implementation.as_ref().map_or(Ok(()), |text| write!(f, ", {text}"))
     }
 }
 
@@ -97,7 +100,7 @@ impl ExecutionPlan for Filled {
     fn with_new_children(self: Arc<Self>, inputs: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         let options = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
         let node = Arc::clone(&self.node).replace_children(inputs, options)?;
-        Ok(Arc::new(Self { node, metrics: self.metrics.clone() }))
+        Ok(Arc::new(Self { node, metrics: self.metrics.clone(), implementation: self.implementation.clone() }))
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

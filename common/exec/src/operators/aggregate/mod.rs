@@ -20,6 +20,7 @@ mod words;
 
 use std::{ops::Range, sync::Arc};
 
+use ancho_semantics::exact::decimal_kernels::with_kernels;
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::{
     error::Result,
@@ -33,7 +34,6 @@ use datafusion::{
 };
 
 use super::{Operator, Switches};
-use crate::exact::decimal_kernels::with_kernels;
 
 const RULE: &str = "ancho_hash_aggregate";
 
@@ -138,6 +138,10 @@ impl Operator for HashAggregate {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let input = self.input.execute(partition, Arc::clone(&context))?;
         stream::aggregate(Arc::clone(&self.spec), input, context, &self.metrics, partition)
+    }
+
+    fn implementation(&self) -> Option<(&'static str, bool)> {
+        Some((RULE, !self.spec.is_partial))
     }
 
     fn metrics(&self) -> MetricsSet {

@@ -150,6 +150,10 @@ impl Operator for HashJoin {
         Ok(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.spec.schema), counted)))
     }
 
+    fn implementation(&self) -> Option<(&'static str, bool)> {
+        Some((HASH_JOIN, self.spec.spills))
+    }
+
     fn metrics(&self) -> MetricsSet {
         self.metrics.clone_inner()
     }

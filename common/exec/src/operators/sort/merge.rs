@@ -64,6 +64,10 @@ impl Operator for Merge {
         self.0.execute(partition, Arc::new(separate))
     }
 
+    fn implementation(&self) -> Option<(&'static str, bool)> {
+        None
+    }
+
     fn metrics(&self) -> MetricsSet {
         self.0.metrics().unwrap_or_default()
     }

@@ -81,6 +81,10 @@ impl Operator for Sort {
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, sorted)))
     }
 
+    fn implementation(&self) -> Option<(&'static str, bool)> {
+        Some((NAME, true))
+    }
+
     fn metrics(&self) -> MetricsSet {
         self.metrics.clone_inner()
     }

@@ -47,11 +47,7 @@ type Batches = BoxStream<'static, Result<RecordBatch>>;
 
 pub(super) fn operator(node: &Arc<dyn ExecutionPlan>, switches: &Switches) -> Option<Arc<dyn Operator>> {
     let window = Window::of(node)?;
-    let name = match window.method {
-        Method::Partitions => PARTITIONS,
-        Method::Ranking => RANKING,
-        Method::Running => RUNNING,
-    };
+    let (name, _) = window.implementation()?;
     switches.is_on(name).then(|| Arc::new(window) as Arc<dyn Operator>)
 }
 
@@ -124,6 +120,14 @@ impl Operator for Window {
         };
         let batches = batches.map_ok(move |batch| batch.record_output(&metrics));
         Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), batches))))
+    }
+
+    fn implementation(&self) -> Option<(&'static str, bool)> {
+        Some(match self.method {
+            Method::Partitions => (PARTITIONS, self.exprs.iter().all(|expr| Function::of(expr.as_ref()).is_some())),
+            Method::Ranking => (RANKING, false),
+            Method::Running => (RUNNING, false),
+        })
     }
 
     fn metrics(&self) -> MetricsSet {
