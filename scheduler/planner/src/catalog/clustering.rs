@@ -6,14 +6,7 @@ use arrow::{
     array::{ArrayRef, RecordBatch, StringArray, UInt64Array},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
-use async_trait::async_trait;
-use datafusion::{
-    catalog::Session,
-    datasource::{MemTable, TableProvider},
-    error::Result,
-    logical_expr::{Expr, TableType},
-    physical_plan::ExecutionPlan,
-};
+use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;
 
 use crate::clustering::{
@@ -52,58 +45,28 @@ impl fmt::Debug for ObservedFilters {
     }
 }
 
-/// Has a row for each of its tables that was scanned.
-#[derive(Debug)]
-pub(super) struct AdviceTable(Vec<Arc<Table>>);
-
-impl AdviceTable {
-    /// For the tables of a state, which is the part that the user may see.
-    pub(super) fn new(state: &ClusterState) -> Self {
-        Self(state.listed().cloned().collect())
-    }
-
-    fn rows(&self, observed: &Observed) -> Result<RecordBatch> {
-        let counted = self.0.iter().filter_map(|table| Some((table.as_ref(), observed.get(&table.id)?)));
-        let all: Vec<(&Table, u64, Advice)> =
-            counted.map(|(table, counts)| (table, counts.scans, advise(table, counts))).collect();
-        let text = |of: &dyn Fn(&Table, &Advice) -> Option<String>| -> ArrayRef {
-            Arc::new(all.iter().map(|(table, _, advice)| of(table, advice)).collect::<StringArray>())
-        };
-        let list = |items: Vec<String>| (!items.is_empty()).then(|| items.join(", "));
-        let columns: Vec<ArrayRef> = vec![
-            text(&|table, _| Some(table.name.schema.clone())),
-            text(&|table, _| Some(table.name.table.clone())),
-            Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, scans, _)| *scans))),
-            text(&|_, advice| list(advice.filtered.iter().map(|(name, count)| format!("{name} ({count})")).collect())),
-            text(&|_, advice| list(advice.columns.clone())),
-            text(&|_, advice| advice.statement.clone()),
-            text(&|_, advice| Some(advice.note.clone())),
-        ];
-        Ok(RecordBatch::try_new(schema(), columns)?)
-    }
+/// Has a row for each table that was scanned. `state` is the part that the user may see.
+pub(super) fn table(state: &ClusterState) -> Arc<dyn TableProvider> {
+    let tables: Vec<Arc<Table>> = state.listed().cloned().collect();
+    super::live::table(schema(), |fetch: &ObservedFilters| (fetch.0)(), move |counts: Observed| rows(&tables, &counts))
 }
 
-#[async_trait]
-impl TableProvider for AdviceTable {
-    fn schema(&self) -> SchemaRef {
-        schema()
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::View
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let observed = match session.config().get_extension::<ObservedFilters>() {
-            Some(filters) => (filters.0)().await,
-            None => Observed::new(),
-        };
-        MemTable::try_new(schema(), vec![vec![self.rows(&observed)?]])?.scan(session, projection, &[], None).await
-    }
+fn rows(tables: &[Arc<Table>], observed: &Observed) -> Result<RecordBatch> {
+    let counted = tables.iter().filter_map(|table| Some((table.as_ref(), observed.get(&table.id)?)));
+    let all: Vec<(&Table, u64, Advice)> =
+        counted.map(|(table, counts)| (table, counts.scans, advise(table, counts))).collect();
+    let text = |of: &dyn Fn(&Table, &Advice) -> Option<String>| -> ArrayRef {
+        Arc::new(all.iter().map(|(table, _, advice)| of(table, advice)).collect::<StringArray>())
+    };
+    let list = |items: Vec<String>| (!items.is_empty()).then(|| items.join(", "));
+    let columns: Vec<ArrayRef> = vec![
+        text(&|table, _| Some(table.name.schema.clone())),
+        text(&|table, _| Some(table.name.table.clone())),
+        Arc::new(UInt64Array::from_iter_values(all.iter().map(|(_, scans, _)| *scans))),
+        text(&|_, advice| list(advice.filtered.iter().map(|(name, count)| format!("{name} ({count})")).collect())),
+        text(&|_, advice| list(advice.columns.clone())),
+        text(&|_, advice| advice.statement.clone()),
+        text(&|_, advice| Some(advice.note.clone())),
+    ];
+    Ok(RecordBatch::try_new(schema(), columns)?)
 }

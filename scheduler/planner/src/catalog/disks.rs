@@ -2,18 +2,8 @@
 use std::sync::Arc;
 
 use ancho_common::disk::Disk;
-use arrow::{
-    array::{ArrayRef, RecordBatch, StringArray, UInt64Array},
-    datatypes::SchemaRef,
-};
-use async_trait::async_trait;
-use datafusion::{
-    catalog::Session,
-    datasource::{MemTable, TableProvider},
-    error::Result,
-    logical_expr::{Expr, TableType},
-    physical_plan::ExecutionPlan,
-};
+use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
+use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;
 
 pub(super) const NAME: &str = "disks";
@@ -50,37 +40,6 @@ pub(super) fn rows(reports: &[DiskReport]) -> Result<RecordBatch> {
     Ok(RecordBatch::try_from_iter_with_nullable(columns.map(|(name, values)| (name, values, true)))?)
 }
 
-#[derive(Debug)]
-pub(super) struct DisksTable(SchemaRef);
-
-impl DisksTable {
-    pub(super) fn new() -> Result<Self> {
-        Ok(Self(rows(&[])?.schema()))
-    }
-}
-
-#[async_trait]
-impl TableProvider for DisksTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.0)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::View
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let reports = match session.config().get_extension::<DiskReports>() {
-            Some(reports) => (reports.0)().await,
-            None => Vec::new(),
-        };
-        let table = MemTable::try_new(self.schema(), vec![vec![rows(&reports)?]])?;
-        table.scan(session, projection, &[], None).await
-    }
+pub(super) fn table() -> Result<Arc<dyn TableProvider>> {
+    Ok(super::live::table(rows(&[])?.schema(), |fetch: &DiskReports| (fetch.0)(), |all: Vec<DiskReport>| rows(&all)))
 }

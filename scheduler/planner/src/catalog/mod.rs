@@ -13,6 +13,7 @@ pub mod files;
 mod grants;
 pub mod guard;
 mod keys;
+mod live;
 pub mod loads;
 pub mod names;
 #[doc(hidden)]

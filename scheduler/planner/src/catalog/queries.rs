@@ -6,14 +6,7 @@ use arrow::{
     array::RecordBatch,
     datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit},
 };
-use async_trait::async_trait;
-use datafusion::{
-    catalog::Session,
-    datasource::{MemTable, TableProvider},
-    error::Result as DfResult,
-    logical_expr::{Expr, TableType},
-    physical_plan::ExecutionPlan,
-};
+use datafusion::datasource::TableProvider;
 use futures::future::BoxFuture;
 
 pub(super) const NAME: &str = "queries";
@@ -56,30 +49,6 @@ impl fmt::Debug for QueryRows {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct QueriesTable;
-
-#[async_trait]
-impl TableProvider for QueriesTable {
-    fn schema(&self) -> SchemaRef {
-        schema()
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::View
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> DfResult<Arc<dyn ExecutionPlan>> {
-        let batch = match session.config().get_extension::<QueryRows>() {
-            Some(rows) => (rows.0)().await?,
-            None => RecordBatch::new_empty(schema()),
-        };
-        MemTable::try_new(schema(), vec![vec![batch]])?.scan(session, projection, &[], None).await
-    }
+pub(super) fn table() -> Arc<dyn TableProvider> {
+    super::live::table(schema(), |fetch: &QueryRows| (fetch.0)(), |rows: Result<RecordBatch>| Ok(rows?))
 }

@@ -2,18 +2,8 @@
 use std::{fmt, sync::Arc};
 
 use ancho_common::scrub::{Finding, ScrubStatus};
-use arrow::{
-    array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array},
-    datatypes::SchemaRef,
-};
-use async_trait::async_trait;
-use datafusion::{
-    catalog::Session,
-    datasource::{MemTable, TableProvider},
-    error::Result,
-    logical_expr::{Expr, TableType},
-    physical_plan::ExecutionPlan,
-};
+use arrow::array::{ArrayRef, RecordBatch, StringArray, TimestampMillisecondArray, UInt64Array};
+use datafusion::{datasource::TableProvider, error::Result};
 use futures::future::BoxFuture;
 
 pub(super) const SCRUBS: &str = "scrubs";
@@ -101,40 +91,7 @@ fn times(milliseconds: Vec<Option<u64>>) -> ArrayRef {
     Arc::new(signed.collect::<TimestampMillisecondArray>().with_timezone("UTC"))
 }
 
-#[derive(Debug)]
-pub(super) struct ScrubTable {
-    name: String,
-    schema: SchemaRef,
-}
-
-impl ScrubTable {
-    pub(super) fn new(name: &str) -> Result<Self> {
-        Ok(Self { name: name.to_owned(), schema: rows(name, &[])?.schema() })
-    }
-}
-
-#[async_trait]
-impl TableProvider for ScrubTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::View
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let reports = match session.config().get_extension::<ScrubReports>() {
-            Some(reports) => (reports.0)().await,
-            None => Vec::new(),
-        };
-        let table = MemTable::try_new(self.schema(), vec![vec![rows(&self.name, &reports)?]])?;
-        table.scan(session, projection, &[], None).await
-    }
+pub(super) fn table(name: &str) -> Result<Arc<dyn TableProvider>> {
+    let (schema, name) = (rows(name, &[])?.schema(), name.to_owned());
+    Ok(super::live::table(schema, |fetch: &ScrubReports| (fetch.0)(), move |all: Vec<ScrubReport>| rows(&name, &all)))
 }
