@@ -2,7 +2,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use ancho_proto::v1::RaftMessage;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
@@ -14,7 +14,7 @@ use super::{
     rules,
     types::{Node, Snapshot, StoredMembership, TypeConfig},
     versions::{self, Reported},
-    wire::{self, Envelope, Introduction, ReceivedSnapshot, kind},
+    wire::{self, Appended, Candidacy, Envelope, Introduction, ReceivedSnapshot, kind},
 };
 
 fn nodes(membership: &StoredMembership) -> std::collections::BTreeMap<u64, Node> {
@@ -36,7 +36,7 @@ impl RaftNode {
         }
         match name {
             kind::VOTE | kind::PRE_VOTE => {
-                let body: VoteRequest<TypeConfig> = self.open_envelope(&message)?;
+                let body = self.open_envelope::<Candidacy>(&message)?.request(self.metrics().vote);
                 peers.check_candidate(body.last_log_id)?;
                 let answer = if name == kind::VOTE { raft.vote(body).await } else { raft.pre_vote(body).await };
                 wire::encode(name, &answer.map_err(|e| self.fatal(&e))?)
@@ -73,10 +73,10 @@ impl RaftNode {
             .map_err(|e| Error::Decode { what: format!("consensus message `{}`", message.kind), reason: e.to_string() })
     }
 
-    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>> {
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<Appended> {
         self.inner.peers.note_committed(request.leader_commit);
-        let answer = self.inner.raft.append_entries(request).await.map_err(|e| self.fatal(&e))?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        let answer = Appended::of(self.inner.raft.append_entries(request).await.map_err(|e| self.fatal(&e))?);
+        if !matches!(answer, Appended::HigherVote(_)) {
             self.inner.peers.set_leader_lost(false);
             self.inner.heard_leader.store(true, Ordering::Relaxed);
         }

@@ -7,7 +7,7 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
         VoteRequest, VoteResponse,
     },
 };
@@ -22,7 +22,7 @@ use super::{
     peers::Peers,
     types::{Node, Snapshot, SnapshotData, TypeConfig, Vote},
     versions,
-    wire::{self, SnapshotMessage, kind},
+    wire::{self, Appended, Candidacy, SnapshotMessage, kind},
 };
 
 /// Makes a [`Peer`] per member and use.
@@ -161,12 +161,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         // A sign of life must be quick; entries have to reach the follower's disk.
         let timeout =
             if rpc.entries.is_empty() { option.soft_ttl() } else { option.soft_ttl().max(self.network.append_timeout) };
         self.needs = self.needs.max(versions::raised_by(&rpc.entries).unwrap_or_default());
-        self.call(kind::APPEND, RPCTypes::AppendEntries, rpc, timeout).await
+        let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
+        let answer: Appended = self.call(kind::APPEND, RPCTypes::AppendEntries, rpc, timeout).await?;
+        answer.result(previous, last).map_err(|e| self.unreachable(&e))
     }
 
     async fn vote(
@@ -175,7 +177,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
-        self.call(kind::VOTE, RPCTypes::Vote, rpc, option.soft_ttl()).await
+        self.call(kind::VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await
     }
 
     async fn pre_vote(
@@ -186,7 +188,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         self.network.peers.set_leader_lost(true);
         self.network.peers.check_candidate(rpc.last_log_id).map_err(|e| self.unreachable(&e))?;
         let vote = rpc.vote;
-        let answer = self.call(kind::PRE_VOTE, RPCTypes::Vote, rpc, option.soft_ttl()).await;
+        let answer = self.call(kind::PRE_VOTE, RPCTypes::Vote, Candidacy::of(rpc), option.soft_ttl()).await;
         if matches!(answer, Err(RPCError::Unreachable(_))) {
             // A member of the first release cannot be asked. Counting it in leaves the decision to the real vote.
             let peer = self.network.peers.identify(&self.url()).await;
