@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions cannot be read or written"
           runbook: >-
-            The column hindrance of system.partitions gives the reason. Start their executors, or recover them
+            The column unavailable_reason of system.partitions gives the reason. Start their executors, or recover them
             (docs/snapshots.md).
       - alert: AnchoReplicaUnavailable
         expr: ancho_executor_partitions{job=~"ancho.*", state="hindered"} > 0
@@ -161,6 +161,12 @@ groups:
           summary: The object store lacks commits of {{ $labels.table }} that are over a minute old
           runbook: >-
             The leader's log has the error. Check the object store and its credentials on all nodes (docs/tables.md).
+      - alert: AnchoDutyPanicking
+        expr: increase(ancho_duty_panics_total{job=~"ancho.*"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The background duty {{ $labels.duty }} panicked on {{ $labels.instance }}
+          runbook: It restarts automatically. The node's log has the panic, which is a bug to report (docs/monitoring.md).
       - alert: AnchoSnapshotFailing
         expr: |
           sum by (job, dataset) (

@@ -216,6 +216,20 @@ tests:
       - expr: count by (table) (ALERTS{alertname="AnchoJournalLagging", alertstate="firing"})
         eval_time: 8m
         exp_samples: [{labels: '{table="t"}', value: 1}]
+  - name: AnchoDutyPanicking
+    interval: 1m
+    input_series:
+      - series: 'ancho_duty_panics_total{job="ancho", instance="a", duty="retention"}'
+        values: 0x4 1x25
+      - series: 'ancho_duty_panics_total{job="ancho", instance="a", duty="snapshots"}'
+        values: 0x30
+    alert_rule_test:
+      - {alertname: AnchoDutyPanicking, eval_time: 4m, exp_alerts: []}
+      - {alertname: AnchoDutyPanicking, eval_time: 25m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (duty) (ALERTS{alertname="AnchoDutyPanicking", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{duty="retention"}', value: 1}]
   - name: AnchoSnapshotFailing
     interval: 1m
     input_series:

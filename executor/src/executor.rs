@@ -7,13 +7,13 @@ use std::{
 
 use ancho_common::{
     compute::{Compute, OnCompute},
+    duty::Supervisor,
     ids::ExecutorId,
     node_calls::NodeCalls,
     plan::{host::ScanHost, running::RunningQueries, session::plan_key},
     trace::Traced,
 };
 use ancho_proto::v1 as proto;
-use datafusion::execution::memory_pool::MemoryPool;
 use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -23,13 +23,14 @@ use uuid::Uuid;
 
 use crate::{
     copy::TransferService,
-    disk::{measure_disk, serve_room, warn_of_disk},
+    disk::{serve_room, warn_of_disk},
+    duties,
     error::{Error, Result},
     host::{HostOptions, Mailbox, PartitionHost, PartitionInfo, ScrubOptions, Scrubber},
     identity::DataDir,
     ingest::Ingest,
     lookup::LookupService,
-    measure, metrics_server,
+    metrics_server,
     options::ExecutorOptions,
     reads::ReadsService,
     recovery::RecoveryService,
@@ -40,8 +41,6 @@ use crate::{
     worker::{cluster_worker, stable_scan::StableScanService},
 };
 
-/// Superseded versions and unassigned partitions are looked for this often.
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// How long a stop waits for senders and running requests.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// How long connections get to close, at least, once the tasks have had their time.
@@ -67,6 +66,7 @@ struct Running {
     ingest: Ingest,
     transfer: TransferService,
     scrubber: Arc<Scrubber>,
+    duties: Supervisor,
     status: watch::Receiver<SessionStatus>,
     stop_session: watch::Sender<bool>,
     stop_server: CancellationToken,
@@ -167,6 +167,7 @@ impl Executor {
             ingest,
             transfer,
             scrubber,
+            duties: Supervisor::default(),
             status: status_receiver,
             stop_session,
             stop_server,
@@ -186,28 +187,21 @@ impl Executor {
         let routes = routes(&running, &resources, &data_dir)?;
         let routes = routes.add_service(RecoveryService::server(Arc::clone(&running.host), &data_dir));
         let serving = tokio::spawn(server::serve(listener, routes, running.stop_server.clone()));
-        let lost = Arc::clone(&data_dir).lost();
-        let upkeep = [
-            tokio::spawn(Arc::clone(&running.host).replace_damaged()),
-            tokio::spawn(Arc::clone(&running.scrubber).run()),
-            tokio::spawn(Arc::clone(&running.host).follow_primaries()),
-            tokio::spawn(Arc::clone(&running.host).tier_tables()),
-            tokio::spawn(Arc::clone(&running.host).follow_assignments(assignments)),
-            tokio::spawn(sweep_loop(
-                Arc::clone(&running),
-                data_dir,
-                disk,
-                resources.disk_reserve(),
-                Arc::clone(resources.pool()),
-            )),
-            tokio::spawn(measure::follow(
-                running.id.0.clone(),
-                running.host.loaded(),
-                running.host.hindered(),
-                running.status.clone(),
-            )),
-        ];
-        tokio::spawn(supervise(Arc::clone(&running), session, serving, lost, upkeep));
+        let parts = duties::Parts {
+            host: Arc::clone(&running.host),
+            assignments,
+            scrubber: Arc::clone(&running.scrubber),
+            ingest: running.ingest.clone(),
+            transfer: running.transfer.clone(),
+            status: running.status.clone(),
+            dir: data_dir.path().to_path_buf(),
+            disk,
+            disk_reserve: resources.disk_reserve(),
+            pool: Arc::clone(resources.pool()),
+            serves_metrics: metrics_address.is_some(),
+        };
+        duties::start(&running.duties, &parts);
+        tokio::spawn(supervise(Arc::clone(&running), session, serving, data_dir.lost()));
         Ok(ExecutorHandle { inner: running })
     }
 }
@@ -275,45 +269,12 @@ fn advertised(given: Option<&str>, address: SocketAddr) -> Result<String> {
     }
 }
 
-async fn sweep_loop(
-    running: Arc<Running>,
-    data_dir: Arc<DataDir>,
-    disk: Arc<DiskGauge>,
-    reserve: u64,
-    pool: Arc<dyn MemoryPool>,
-) {
-    let mut ticker = tokio::time::interval(SWEEP_EVERY);
-    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut index_files = Default::default();
-    for round in 0_usize.. {
-        ticker.tick().await;
-        if let Ok(space) = measure_disk(data_dir.path().to_path_buf(), reserve).await {
-            disk.set(running.host.used_bytes(), space.free_bytes);
-            space.record("executor");
-            if space.is_full() {
-                running.host.reclaim_space().await;
-            }
-        }
-        running.ingest.reap().await;
-        running.transfer.reap();
-        running.host.sweep().await;
-        running.host.measure_indexes(&mut index_files);
-        measure::measure_engine(&running.host, pool.reserved()).await;
-        if running.metrics_address.is_some() && measure::directories_are_due(&running.host, round) {
-            let host = Arc::clone(&running.host);
-            // A disk that cannot be measured shows elsewhere.
-            let _ = tokio::task::spawn_blocking(move || measure::measure_directories(&host)).await;
-        }
-    }
-}
-
 /// Waits for the first part that ends and then ends the others.
 async fn supervise(
     running: Arc<Running>,
     session: tokio::sync::oneshot::Receiver<Result<()>>,
     serving: JoinHandle<Result<(), tonic::transport::Error>>,
     lost: impl Future<Output = Error>,
-    upkeep: impl IntoIterator<Item = JoinHandle<()>>,
 ) {
     let mut serving = serving;
     // Without its directory it can keep no promise. It says goodbye, so that others take over at once.
@@ -357,11 +318,7 @@ async fn supervise(
             served(result)
         }
     };
-    for task in upkeep {
-        task.abort();
-        // Aborted or not, it has let go of what it held.
-        let _ = task.await;
-    }
+    running.duties.shutdown().await;
     running.stop_server.cancel();
     match &result {
         Ok(()) => info!(executor = %running.id, "executor stopped"),
@@ -411,6 +368,12 @@ impl ExecutorHandle {
     #[must_use]
     pub fn host(&self) -> &Arc<PartitionHost> {
         &self.inner.host
+    }
+
+    /// The supervisor of its background duties.
+    #[doc(hidden)]
+    pub fn duties(&self) -> &Supervisor {
+        &self.inner.duties
     }
 
     /// Changes how it scrubs, which begins with [`ScrubOptions::default`].

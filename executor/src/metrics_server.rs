@@ -5,7 +5,7 @@ use std::{
 };
 
 use ancho_common::{
-    recorder::{self, UPKEEP_INTERVAL},
+    recorder,
     tls::{Listener, Port},
 };
 use axum::{
@@ -31,15 +31,6 @@ pub(crate) async fn start(
     let recorder = recorder::install().map_err(|e| Error::Options(e.message))?;
     metric::describe();
     let (listener, bound) = server::listen(address).await?;
-    let upkeep = recorder.clone();
-    let stopped = stop.clone();
-    tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
-        let mut interval = tokio::time::interval(UPKEEP_INTERVAL);
-        loop {
-            interval.tick().await;
-            upkeep.run_upkeep();
-        }
-    }));
     let text = move || async move { ([(CONTENT_TYPE, "text/plain; version=0.0.4")], recorder.render()) };
     let ready = move || async move {
         let mut reasons = host
@@ -55,7 +46,7 @@ pub(crate) async fn start(
     let router =
         Router::new().route("/health", get(async || "ok")).route("/v1/ready", get(ready)).route("/metrics", get(text));
     tokio::spawn(async move {
-        if let Err(error) = Listener::new(listener, Port::Metrics).serve_http(router, stopped).await {
+        if let Err(error) = Listener::new(listener, Port::Metrics).serve_http(router, stop).await {
             tracing::warn!(%error, "metrics are not served any more");
         }
     });

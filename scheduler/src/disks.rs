@@ -30,15 +30,20 @@ pub(crate) fn serve(node: RaftNode, calls: &NodeCalls) {
     });
 }
 
-/// Keeps the metrics current, and on the leader the cluster state, for as long as it is polled.
-pub(crate) async fn run(node: RaftNode, channels: Channels) {
+/// Keeps the metrics of this scheduler's disk current.
+pub(crate) async fn measure(node: RaftNode) {
     loop {
-        let own = node.measure_disk().await.inspect(|disk| disk.record(SCHEDULER));
-        tokio::time::sleep(CHECK_EVERY).await;
-        let is_leader = node.leadership().borrow().is_leader;
-        if !is_leader {
-            continue;
+        if let Some(disk) = node.measure_disk().await {
+            disk.record(SCHEDULER);
         }
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
+
+/// The leader's duty: keeps the free space in the cluster state current.
+pub(crate) async fn record(node: RaftNode, channels: Channels) {
+    loop {
+        tokio::time::sleep(CHECK_EVERY).await;
         let (mut executors, mut has_successor) = (BTreeMap::new(), false);
         for DiskReport { role, id, disk, .. } in gather(&node, &channels).await {
             let Some(disk) = disk else { continue };
@@ -55,7 +60,7 @@ pub(crate) async fn run(node: RaftNode, channels: Channels) {
             tracing::warn!(%error, "the free space of executors could not be recorded yet");
         }
         // The leader runs the refreshes and change streams, whose commits its full disk would refuse.
-        if has_successor && own.is_some_and(|disk| disk.is_full()) {
+        if has_successor && node.measure_disk().await.is_some_and(|disk| disk.is_full()) {
             Box::pin(node.transfer_leadership()).await;
         }
     }

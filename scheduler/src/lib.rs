@@ -3,6 +3,7 @@
 //! Each module uses only those after it:
 //!
 //! * [`node`] – the process, started and stopped in order
+//! * `duties` – the list of its background work
 //! * `service` – what the front ends call
 //! * `short` – look-ups and small inserts, without planning each
 //! * `admin` – admin actions
@@ -38,6 +39,7 @@ mod compat;
 mod context;
 mod datasets;
 mod disks;
+mod duties;
 mod files;
 mod filter_counts;
 mod health;
@@ -59,7 +61,18 @@ mod working_columns;
 mod write;
 
 pub use ancho_control::{placement, raft, sessions, state};
-pub use ancho_frontend as frontend;
+
+/// The Flight SQL and HTTP front ends.
+pub mod frontend {
+    pub use ancho_frontend::{
+        CatalogListing, FrontendExtras, FrontendOptions, Frontends, FrontendsHandle, PreparedStatement, QueryStream,
+        Readiness, SharedService, SqlService, StatementKind, TableInfo, TableType, auth, binding, caller, connection,
+        edge, flight, handle, http, ingest_options, jobs, metrics, placeholders, request, returned, script, server,
+        service, session, split, statements, status,
+    };
+    #[doc(hidden)]
+    pub use ancho_frontend::{Result, sql_service};
+}
 
 pub use self::{
     compat::{planner, query, snapshots},

@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time
 
 use ancho_common::{
     compute::{Compute, OnCompute},
+    duty::Supervisor,
     error::{Error, Result},
     limits::{memory::set_process_memory, watch::DEFAULT_PLANNING_TIME},
     machine::spill_limit,
@@ -24,19 +25,22 @@ use ancho_control::{
 use ancho_frontend::{FrontendExtras, FrontendOptions, Frontends, FrontendsHandle};
 use ancho_planner::session::Sessions;
 use datafusion::execution::{memory_pool::FairSpillPool, runtime_env::RuntimeEnvBuilder};
-use tokio::{net::TcpListener, task::JoinHandle, time::Instant};
-use tokio_util::sync::CancellationToken;
+use tokio::{net::TcpListener, time::Instant};
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::AbortOnDropHandle,
+};
 use url::Url;
 
 pub use crate::admission::AdmissionOptions;
 use crate::{
     audit::AuditLog,
     authentication::{AuthOptions, Authentication, warn_if_exposed},
-    context::{Patience, QueryEngine},
-    datasets::{federation, mirroring, refresher, reloading, streams},
-    queries::{self, service::Supervised},
-    service::{computed::Computed, dispatch::Dispatch},
-    short::{self, ShortPaths},
+    context::{Engine, Patience},
+    datasets::{federation, refresher, streams},
+    duties::{self, Parts},
+    service::SchedulerSql,
+    short,
     snapshot::{self, Publisher},
     write::{assigner::RaftAssigner, transaction::Transactions},
 };
@@ -131,6 +135,7 @@ pub struct StartOptions {
     /// With this URL, a scheduler that is no member forms no group: it waits until that scheduler's cluster adds it.
     pub join: Option<String>,
     /// `replicas` of the tables that are created without that option while this scheduler leads.
+    #[doc(hidden)]
     pub default_replicas: usize,
     /// Refreshes that run at a time while this scheduler leads.
     pub refresh_concurrency: usize,
@@ -141,6 +146,7 @@ pub struct StartOptions {
     /// Holds the datasets and locations of admins to [`SchedulerOptions::local_files`] too.
     pub restrict_local_files: bool,
     /// Keys and other secrets that only admins may read, even inside [`SchedulerOptions::local_files`].
+    #[doc(hidden)]
     pub private_files: Vec<PathBuf>,
     /// Longest time for a statement whose session sets none; zero for no limit.
     pub statement_timeout: Duration,
@@ -180,8 +186,9 @@ pub struct SchedulerHandle {
     flight_addr: SocketAddr,
     http_addr: Option<SocketAddr>,
     metrics_addr: Option<SocketAddr>,
-    stop: CancellationToken,
-    tasks: Vec<JoinHandle<()>>,
+    duties: Supervisor,
+    server: AbortOnDropHandle<()>,
+    _stop: DropGuard,
 }
 
 impl Scheduler {
@@ -237,6 +244,7 @@ impl Scheduler {
         let node = RaftNode::start_or_join(raft_options(&options, &internal_url), join).await?;
         node.set_stamper(Arc::new(move |state, request| placement::stamp_with(state, request, default_replicas)));
         let stop = CancellationToken::new();
+        let stop_on_drop = stop.clone().drop_guard();
 
         let compute = Compute::start()?;
         let channels = Channels::default();
@@ -276,28 +284,16 @@ impl Scheduler {
                 Listener::new(listener, Port::Internal).incoming(),
                 stop.clone().cancelled_owned(),
             );
-        let mut tasks = vec![
-            tokio::spawn(async move {
-                if let Err(error) = server.await {
-                    tracing::error!(%error, "the internal service ended");
-                }
-            }),
-            tokio::spawn(async move { manager.run().await }),
-        ];
+        let server = AbortOnDropHandle::new(tokio::spawn(async move {
+            if let Err(error) = server.await {
+                tracing::error!(%error, "the internal service ended");
+            }
+        }));
         if node.is_alone() {
             node.wait_ready(SINGLE_NODE_PATIENCE).await?;
         }
 
-        let measuring = stop.clone().run_until_cancelled_owned(crate::disks::run(node.clone(), channels.clone()));
-        tasks.push(tokio::spawn(async move {
-            measuring.await;
-        }));
-        let cleaning = stop.clone().run_until_cancelled_owned(crate::cold_tier::run(node.clone(), channels.clone()));
-        tasks.push(tokio::spawn(async move {
-            cleaning.await;
-        }));
-
-        let mut engine = QueryEngine::new(
+        let mut engine = Engine::new(
             node.clone(),
             sessions,
             channels.clone(),
@@ -311,82 +307,42 @@ impl Scheduler {
         engine.registry.serve(&calls);
         engine.filter_counts.serve(&calls);
         engine.working_columns.serve(&calls);
-        let sweeping = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).sweep_working_columns());
-        tasks.push(tokio::spawn(async move {
-            sweeping.await;
-        }));
-        let probing = stop.clone().run_until_cancelled_owned(Arc::clone(&engine).probe_executors());
-        tasks.push(tokio::spawn(async move {
-            probing.await;
-        }));
-        let expiring = crate::temporary::run(node.clone(), Arc::clone(&engine.temporary));
-        let expiring = stop.clone().run_until_cancelled_owned(expiring);
-        tasks.push(tokio::spawn(async move {
-            expiring.await;
-        }));
-        let holding = stop.clone().run_until_cancelled_owned(futures::future::join(
-            Arc::clone(&engine.version_pins).run(node.clone(), channels),
-            crate::write::abandoned::run(engine.writer().clone(), calls.clone()),
-        ));
-        tasks.push(tokio::spawn(async move {
-            holding.await;
-        }));
+        crate::write::abandoned::serve(engine.writer(), &calls);
         let publisher = engine.publisher().clone();
         let transactions = engine.transactions.clone();
-        let absence = Absence::new(options.failover_after, options.restart_grace);
-        let duties = futures::future::join5(
-            futures::future::join(
-                snapshot::automatic::run(node.clone(), publisher.clone()),
-                Box::pin(snapshot::backups::run(publisher.clone())),
-            ),
-            snapshot::journals::run(node.clone()),
-            mirroring::run(node.clone(), Arc::clone(&engine), compute.clone()),
-            reloading::run(Arc::clone(&engine), compute.clone(), absence),
-            crate::datasets::retention::run(Arc::clone(&engine), compute.clone()),
-        );
-        let stopped = stop.clone();
-        tasks.push(tokio::spawn(async move {
-            let _ = stopped.run_until_cancelled(duties).await;
-        }));
-        let refreshing = futures::future::join5(
-            refresher::announce(node.clone(), started),
-            refresher::run(Arc::clone(&engine), compute.clone(), refresh_concurrency),
-            refresher::metrics::run(Arc::clone(&engine)),
-            refresher::lag::record(Arc::clone(&engine)),
-            streams::run(Arc::clone(&engine), compute.clone()),
-        );
-        let refreshing = stop.clone().run_until_cancelled_owned(refreshing);
-        tasks.push(tokio::spawn(async move {
-            refreshing.await;
-        }));
 
         if options.metrics.is_some() {
             snapshot::metrics::describe();
             refresher::metrics::describe();
             streams::metrics::describe();
-            queries::describe_metrics();
+            crate::service::describe_metrics();
             short::describe_metrics();
         }
         let mut extras = FrontendExtras::default();
         extras.transaction_idle = options.transaction_idle;
-        if options.metrics.is_some() {
-            let checking = crate::health::run(node.clone(), Arc::clone(&extras.has_quorum));
-            let checking = stop.clone().run_until_cancelled_owned(checking);
-            tasks.push(tokio::spawn(async move {
-                checking.await;
-            }));
-        }
+        let duties = node.duties().scope(stop);
+        let parts = Parts {
+            node: node.clone(),
+            sessions: manager,
+            channels,
+            engine: Arc::clone(&engine),
+            cluster: Arc::new(engine.as_cluster()),
+            compute: compute.clone(),
+            absence: Absence::new(options.failover_after, options.restart_grace),
+            refresh_concurrency,
+            started,
+            has_quorum: options.metrics.map(|_| Arc::clone(&extras.has_quorum)),
+        };
+        duties::start(&duties, &parts);
+        extras.duties = duties.clone();
         extras.peers = Some(engine.registry.share_jobs(&calls, extras.jobs.clone()));
         let exposed: Vec<SocketAddr> = [options.flight].into_iter().chain(options.http).collect();
         warn_if_exposed(&exposed, auth.is_some(), ancho_common::tls::is_served_on(Port::Flight));
         if let Some(auth) = auth {
             extras.authenticator = Some(Authentication::start(auth, node.clone(), engine.audit.clone()).await?);
         }
-        let (registry, audit) = (engine.registry.clone(), engine.audit.clone());
-        let short = ShortPaths::new(Arc::clone(&engine), compute.clone(), planning_timeout);
-        let computed = Arc::new(Computed::new(engine, compute).with_planning_timeout(planning_timeout));
-        let frontends = Frontends::start_with(
-            Arc::new(Supervised::new(Dispatch::shared(short, computed), registry, audit, admission, statement_timeout)),
+        let frontends = Frontends::serve(
+            Arc::new(SchedulerSql::new(engine, compute, admission, statement_timeout, planning_timeout)),
             FrontendOptions { flight: options.flight, http: options.http, metrics: options.metrics },
             extras,
         )
@@ -402,8 +358,9 @@ impl Scheduler {
             http_addr: frontends.http_addr,
             metrics_addr: frontends.metrics_addr,
             frontends: Some(frontends),
-            stop,
-            tasks,
+            duties,
+            server,
+            _stop: stop_on_drop,
         })
     }
 }
@@ -532,19 +489,14 @@ impl SchedulerHandle {
         // Last, so that it is not elected again while it waits for statements.
         self.node.step_down().await;
         self.node.shutdown().await;
-        self.stop.cancel();
-        for task in std::mem::take(&mut self.tasks) {
-            let abort = task.abort_handle();
-            if tokio::time::timeout(Duration::from_secs(5), task).await.is_err() {
-                abort.abort();
-            }
-        }
+        let ended = futures::future::join(self.duties.shutdown(), &mut self.server);
+        // The server stops with the duties' token. What is left then ends with the handle.
+        let _ = tokio::time::timeout(Duration::from_secs(5), ended).await;
     }
 }
 
 impl Drop for SchedulerHandle {
     fn drop(&mut self) {
-        self.stop.cancel();
-        self.tasks.iter().for_each(JoinHandle::abort);
+        self.publisher.resigned.cancel();
     }
 }

@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ancho_common::duty::Wakeups;
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{ClusterState, Command, ObjectChange, TEMPORARY_SCHEMA},
@@ -56,31 +57,38 @@ impl TemporarySchemas {
     }
 }
 
-/// Renews and drops temporary schemas until it is dropped.
-pub(crate) async fn run(node: RaftNode, schemas: Arc<TemporarySchemas>) {
-    let (mut leases, mut renewed, mut term) = (Leases::default(), Instant::now(), 0);
+/// Renews the schemas of this scheduler's sessions, and drops those of sessions that have ended.
+pub(crate) async fn renew(node: RaftNode, schemas: Arc<TemporarySchemas>) {
+    let (mut wakeups, mut renewed) = (Wakeups::new(node.watch(), TICK), None);
     loop {
-        tokio::time::sleep(TICK).await;
         // The state first: a schema is kept before it is created.
-        let (state, scheduler, now) = (node.state(), node.node_id(), Instant::now());
+        let (state, scheduler, now) = (wakeups.next().await, node.node_id(), Instant::now());
         let live = schemas.live();
         let own = state.temporary_schemas().filter(|(_, lease)| lease.scheduler == scheduler);
-        let (kept, mut ended): (Vec<_>, Vec<_>) = own.map(|(name, _)| name.to_owned()).partition(|n| live.contains(n));
-        let leadership = node.leadership().borrow().clone();
-        if !leadership.is_leader || leadership.term != term {
-            // Nobody could renew while there was no leader.
-            (leases, term) = (Leases::default(), leadership.term);
-        }
-        if leadership.is_leader {
-            ended.extend(leases.expired(&state, scheduler, now));
-        }
-        if !ended.is_empty() {
-            change(&node, ObjectChange::DropSchemas { names: ended, if_exists: true, cascade: true }).await;
-        }
-        let is_due = now.duration_since(renewed) >= RENEWAL;
+        let (kept, ended): (Vec<_>, Vec<_>) = own.map(|(name, _)| name.to_owned()).partition(|n| live.contains(n));
+        wakeups.again_if(!live.is_empty() || !ended.is_empty());
+        drop_schemas(&node, ended).await;
+        let is_due = now.duration_since(*renewed.get_or_insert(now)) >= RENEWAL;
         if kept.is_empty() || (is_due && change(&node, ObjectChange::RenewTemporarySchemas { scheduler }).await) {
-            renewed = now;
+            renewed = None;
         }
+    }
+}
+
+/// The leader's duty. Leases count from the start of its term, since nobody could renew without a leader.
+pub(crate) async fn expire(node: RaftNode) {
+    let (mut wakeups, mut leases) = (Wakeups::new(node.watch(), TICK), Leases::default());
+    loop {
+        let state = wakeups.next().await;
+        let expired = Vec::from_iter(leases.expired(&state, node.node_id(), Instant::now()));
+        wakeups.again_if(!leases.0.is_empty() || !expired.is_empty());
+        drop_schemas(&node, expired).await;
+    }
+}
+
+async fn drop_schemas(node: &RaftNode, names: Vec<String>) {
+    if !names.is_empty() {
+        change(node, ObjectChange::DropSchemas { names, if_exists: true, cascade: true }).await;
     }
 }
 

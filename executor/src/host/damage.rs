@@ -49,12 +49,12 @@ impl PartitionHost {
     /// Looks at partitions again as soon as they are reported or verified, for as long as it is polled.
     pub(crate) async fn replace_damaged(self: Arc<Self>) {
         loop {
-            self.damage_reported.notified().await;
             for slot in self.all_slots() {
                 if slot.hindrance().is_some() {
                     self.try_again(&slot).await;
                 }
             }
+            self.damage_reported.notified().await;
         }
     }
 

@@ -6,7 +6,7 @@ use ancho_common::{
     recovery::{Lineage, Verdict},
 };
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::watch;
 
 use super::{PartitionHost, assigned::Assigned, seen::Told};
 
@@ -14,7 +14,8 @@ use super::{PartitionHost, assigned::Assigned, seen::Told};
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
     content: Mutex<(Assigned, Arc<Lineage>)>,
-    arrived: Notify,
+    /// Changes with each post; `false` before the first.
+    posted: watch::Sender<bool>,
 }
 
 impl Mailbox {
@@ -23,7 +24,7 @@ impl Mailbox {
         let mut content = self.content.lock();
         change(&mut content.0)?;
         content.1 = Arc::clone(lineage);
-        self.arrived.notify_one();
+        self.posted.send_replace(true);
         Ok(())
     }
 
@@ -39,8 +40,12 @@ impl PartitionHost {
         let judged = |told: Told| (self.seen.verdict(&told.lineage, told.update.state_index), told);
         // Changes build on the update before them, so after one that was not applied everything is needed.
         let mut whole = true;
-        loop {
-            mailbox.arrived.notified().await;
+        let mut posted = mailbox.posted.subscribe();
+        // A panic may have interrupted the last update.
+        if *posted.borrow() {
+            posted.mark_changed();
+        }
+        while posted.changed().await.is_ok() {
             let (mut verdict, mut told) = judged(mailbox.take(whole));
             if verdict == Verdict::Rejoin && !whole {
                 (verdict, told) = judged(mailbox.take(true));

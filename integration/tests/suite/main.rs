@@ -51,6 +51,7 @@ mod corpus_format;
 mod crash_matrix;
 mod differential;
 mod disaster;
+mod duties;
 mod engine;
 mod error_kinds;
 mod everyday;

@@ -18,6 +18,7 @@ use std::{
 
 use ancho_common::{
     cold_tier::{ColdSettings, ColdUsage, USAGE_CALL},
+    duty::{Wakeups, catch_panic},
     error::Result,
     ids::TableId,
     node_calls::{self, decode, encode},
@@ -29,6 +30,7 @@ use ancho_control::{
     state::{ClusterState, Command},
 };
 use futures::future::try_join_all;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::{
@@ -36,6 +38,7 @@ use self::{
     unused::Answers,
 };
 
+pub(crate) const DUTY: &str = "cold_tier_cleanup";
 const TICK: Duration = Duration::from_millis(250);
 
 /// How long an executor may take to answer. Far less than it keeps a partition that it has handed over.
@@ -47,13 +50,7 @@ const AT_ONCE: usize = 16;
 const DELETED: &str = "ancho_cold_objects_deleted_total";
 const FAILURES: &str = "ancho_cold_cleanup_failures_total";
 
-enum Cleanup {
-    /// The last task ended then.
-    Waiting(Instant, Progress),
-    Working(AbortOnDropHandle<Progress>),
-}
-
-/// What one task of a table hands to the next.
+/// What one round of a table hands to the next.
 struct Progress {
     claimant: Claimant,
     /// When the last sweep ended.
@@ -68,37 +65,22 @@ impl Progress {
     }
 }
 
-/// Cleans up for as long as it is polled. Each table has its own task, so a store that hangs delays no other.
+/// The leader's duty. Each table has its own task, so a store that hangs delays no other.
 pub(crate) async fn run(node: RaftNode, channels: Channels) {
     metrics::describe_counter!(DELETED, "Unused objects that were deleted from cold tiers");
     metrics::describe_counter!(FAILURES, "Clean-ups of a cold tier that failed");
-    let mut cleanups: HashMap<TableId, Cleanup> = HashMap::new();
+    let mut wakeups = Wakeups::new(node.watch(), TICK);
+    let mut tasks: HashMap<TableId, (watch::Sender<ColdSettings>, AbortOnDropHandle<()>)> = HashMap::new();
     loop {
-        tokio::time::sleep(TICK).await;
-        let mut former = std::mem::take(&mut cleanups);
-        if !node.leadership().borrow().is_leader {
-            continue;
-        }
-        let tiers: Vec<(TableId, ColdSettings)> = node.state().cold_tiers().collect();
+        let tiers: HashMap<TableId, ColdSettings> = wakeups.next().await.cold_tiers().collect();
+        tasks.retain(|table, _| tiers.contains_key(table));
         for (table, settings) in tiers {
-            let interval = settings.gc_interval;
-            let begin = |progress: Progress| {
-                let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings };
-                Cleanup::Working(AbortOnDropHandle::new(tokio::spawn(sweep.run(progress))))
-            };
-            let next = match former.remove(&table) {
-                None => begin(Progress::new()),
-                Some(Cleanup::Working(task)) if task.is_finished() => {
-                    Cleanup::Waiting(Instant::now(), task.await.unwrap_or_else(|_| Progress::new()))
-                }
-                Some(Cleanup::Waiting(since, progress))
-                    if since.elapsed() >= RENEW_EVERY || progress.swept.elapsed() >= interval =>
-                {
-                    begin(progress)
-                }
-                Some(unchanged) => unchanged,
-            };
-            cleanups.insert(table, next);
+            let (known, _) = tasks.entry(table).or_insert_with(|| {
+                let sweep = Sweep { node: node.clone(), channels: channels.clone(), table, settings: settings.clone() };
+                let (sender, changes) = watch::channel(settings.clone());
+                (sender, AbortOnDropHandle::new(tokio::spawn(sweep.run(changes))))
+            });
+            known.send_if_modified(|known| std::mem::replace(known, settings) != *known);
         }
     }
 }
@@ -111,7 +93,17 @@ struct Sweep {
 }
 
 impl Sweep {
-    async fn run(self, mut progress: Progress) -> Progress {
+    async fn run(mut self, changes: watch::Receiver<ColdSettings>) {
+        let (mut wakeups, mut progress) = (Wakeups::new(changes, TICK), Progress::new());
+        loop {
+            progress = catch_panic(DUTY, self.round(progress)).await.unwrap_or_else(Progress::new);
+            let until_due = self.settings.gc_interval.saturating_sub(progress.swept.elapsed());
+            wakeups.at(tokio::time::Instant::now() + until_due.min(RENEW_EVERY));
+            self.settings = wakeups.next().await;
+        }
+    }
+
+    async fn round(&self, mut progress: Progress) -> Progress {
         let is_due = progress.swept.elapsed() >= self.settings.gc_interval;
         if let Err(error) = Box::pin(self.work(&mut progress, is_due)).await {
             tracing::warn!(table = %self.table, %error, "unused objects of a cold tier stay for now");

@@ -18,18 +18,17 @@ use super::{
     apply::loadable,
     cdc,
     checkpoint::{Appended, Checkpoint},
-    retention,
     selection::Selection,
     source::Source,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     write::{WriteKind, optimize::optimize},
 };
 
 /// See the module.
 pub(super) struct Load<'a> {
-    engine: &'a QueryEngine,
+    engine: &'a StatementContext,
     /// With the `refresh_sql` that is in effect.
     spec: &'a DatasetSpec,
     /// What the commit stores.
@@ -52,7 +51,7 @@ struct Written {
 
 impl<'a> Load<'a> {
     pub(super) fn new(
-        engine: &'a QueryEngine,
+        engine: &'a StatementContext,
         spec: &'a DatasetSpec,
         dataset: Dataset,
         source: &'a Source,
@@ -136,7 +135,6 @@ impl<'a> Load<'a> {
     pub(super) async fn finish(&self, seen: Option<(String, Option<i64>)>) {
         let written = *self.written.lock();
         let Some(written) = written else { return };
-        retention::request(self.engine, written.table);
         let Ok(state) = self.engine.node().linearizable().await else { return };
         let Some(table) = state.tables.get(&written.table) else { return };
         // A filter that depends on the time may accept other rows of the same files later.
@@ -158,7 +156,7 @@ impl<'a> Load<'a> {
 }
 
 /// Puts the rows in the order that `sort_columns` or `cayenne_cluster_by` asks for. Queries go on meanwhile.
-pub(super) async fn sort(engine: &QueryEngine, state: &ClusterState, table: &Table) {
+pub(super) async fn sort(engine: &StatementContext, state: &ClusterState, table: &Table) {
     let options = TableOptions::parse(&table.params);
     if (options.sort_columns.is_empty() || options.sort_is_inferred) && options.cluster_by.is_empty() {
         return;

@@ -133,9 +133,9 @@ impl Mirrors {
         }
     }
 
-    /// Forgets everything but what is running: another leader saw what this one did not.
-    pub fn clear(&mut self) {
-        self.watches.clear();
+    /// When the next check is due.
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        self.watches.iter().filter(|(name, _)| !self.running.contains(*name)).map(|(_, watch)| watch.next).min()
     }
 }
 
@@ -225,7 +225,7 @@ mod tests {
         ]);
         assert!(mirrors.sweep(&state, now).is_empty());
         assert_eq!(mirrors.sweep(&state, now + Duration::from_secs(3600)).len(), 1, "it is still polled");
-        mirrors.clear();
+        mirrors.sweep(&ClusterState::default(), now);
         assert!(mirrors.queues().is_empty());
     }
 

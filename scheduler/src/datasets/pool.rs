@@ -1,5 +1,5 @@
 //! Moves the load of a dataset to the low-priority threads of refreshes.
-use ancho_common::{compute::refresh, error::Result, spec::DatasetSpec, trace::Span};
+use ancho_common::{compute::refresh, duty::fail_on_panic, error::Result, spec::DatasetSpec, trace::Span};
 use ancho_control::raft::submit::in_current_refresh;
 use futures::future::BoxFuture;
 
@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 pub(super) async fn run<T: Send + 'static>(spec: &DatasetSpec, work: BoxFuture<'static, Result<T>>) -> Result<T> {
     let span = Span::child_or_root("refresh");
     span.set_text("db.collection.name", &spec.name);
-    let work = span.run(work);
+    let work = span.run(fail_on_panic(super::refresher::DUTY, work));
     if !spec.refresh().dedicated_thread_pool {
         return work.await;
     }

@@ -2,7 +2,11 @@
 //! source again. Queries wait meanwhile.
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, ids::TableId};
+use ancho_common::{
+    compute::Compute,
+    duty::{Wakeups, fail_on_panic},
+    ids::TableId,
+};
 use ancho_control::{
     placement::is_lost,
     sessions::absence::Absence,
@@ -12,27 +16,29 @@ use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{context::QueryEngine, datasets};
+use crate::{context::StatementContext, datasets};
 
-/// How often it is looked what is lost.
+pub(crate) const DUTY: &str = "reloads";
+/// How often it is looked what is lost, at most.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The first pause after a failure, and where it stops to double.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 
-/// Reloads for as long as it is polled; rows are planned and moved on `compute`.
-pub async fn run(engine: Arc<QueryEngine>, compute: Compute, mut absence: Absence) {
+/// The leader's duty; rows are planned and moved on `compute`.
+pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, mut absence: Absence) {
     let mut running: BTreeMap<TableId, (String, AbortOnDropHandle<()>)> = BTreeMap::new();
     // One at a time, so that a loss of many disks does not overrun the sources.
     let turn = Arc::new(tokio::sync::Mutex::new(()));
+    let mut wakeups = Wakeups::new(engine.node().watch(), LOOK_EVERY);
     loop {
-        sleep(LOOK_EVERY).await;
-        let state = engine.node().state();
-        if !engine.node().leadership().borrow().is_leader || !state.executors.values().any(Executor::may_take) {
+        let state = wakeups.next().await;
+        if !state.executors.values().any(Executor::may_take) {
             running.clear();
             absence.clear();
             continue;
         }
-        let (given_up, _) = absence.look(&state, Instant::now());
+        let (given_up, next) = absence.look(&state, Instant::now());
+        wakeups.at(next);
         let has_lost = |table: &Table| table.partitions.values().any(|p| is_lost(&state, table, p, &given_up));
         let lost: BTreeMap<TableId, &Arc<Table>> = state
             .listed()
@@ -54,14 +60,15 @@ pub async fn run(engine: Arc<QueryEngine>, compute: Compute, mut absence: Absenc
     }
 }
 
-async fn reload(engine: Arc<QueryEngine>, compute: Compute, table: Arc<Table>, turn: Arc<tokio::sync::Mutex<()>>) {
+async fn reload(engine: Arc<StatementContext>, compute: Compute, table: Arc<Table>, turn: Arc<tokio::sync::Mutex<()>>) {
     tracing::warn!(dataset = %table.name, "a partition is lost; the dataset is loaded from its source again");
     let mut pauses =
         ExponentialBuilder::new().with_min_delay(PAUSES.0).with_max_delay(PAUSES.1).without_max_times().build();
     // As it is declared by now.
     while let Some(lost) = engine.node().state().tables.get(&table.id).filter(|table| table.is_reloadable()).cloned() {
         let (loader, one) = (Arc::clone(&engine), turn.lock().await);
-        let Err(error) = compute.run(async move { datasets::reloaded(&loader, &lost).await }).await else { return };
+        let load = fail_on_panic(DUTY, Box::pin(async move { datasets::reloaded(&loader, &lost).await }));
+        let Err(error) = compute.run(load).await else { return };
         drop(one);
         let pause = pauses.next().unwrap_or(PAUSES.1);
         tracing::warn!(dataset = %table.name, %error, ?pause, "a dataset could not be loaded again yet");

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use ancho_common::{
     clock::now_ms,
     compute::Compute,
+    duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
     ids::TableId,
     plan::{changes::WriteForm, row_ids},
@@ -23,14 +24,14 @@ use datafusion::{
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use super::decision::stores_rows;
-use crate::{context::QueryEngine, write::WriteKind};
+use crate::{context::StatementContext, write::WriteKind};
 
-/// How often it is looked which datasets are due, without and with requests.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const DUTY: &str = "retention";
+/// How often it is looked which datasets are due, at most.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// A table that is written all the time is left alone for so many times as long as its last pass took.
 const IDLE_FACTOR: u32 = 4;
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
@@ -43,7 +44,7 @@ pub(super) fn now() -> DateTime<Utc> {
 ///
 /// # Errors
 /// `Invalid`, naming the key of the spec and the column.
-pub(super) fn check(engine: &QueryEngine, spec: &DatasetSpec, schema: &Schema) -> Result<()> {
+pub(super) fn check(engine: &StatementContext, spec: &DatasetSpec, schema: &Schema) -> Result<()> {
     let options = spec.refresh();
     if options.retention_period.is_none() && options.retention_filter.is_none() {
         return Ok(());
@@ -59,13 +60,6 @@ pub(super) fn check(engine: &QueryEngine, spec: &DatasetSpec, schema: &Schema) -
     }
 }
 
-/// Asks for a pass soon over a table that was written. On a follower the leader sees the write at its next look.
-pub(super) fn request(engine: &QueryEngine, table: TableId) {
-    if engine.node().state().tables.get(&table).is_some_and(|table| policy_of(table).is_some()) {
-        engine.evictions.notify_one();
-    }
-}
-
 /// The last pass over a table.
 struct Pass {
     ended: Instant,
@@ -76,33 +70,32 @@ struct Pass {
 }
 
 impl Pass {
-    fn is_outdated(&self, options: &RefreshOptions, (version, refreshed): (u64, Option<u64>)) -> bool {
-        let idle = self.ended.elapsed();
+    /// When the next one is due.
+    fn next_due(&self, options: &RefreshOptions, (version, refreshed): (u64, Option<u64>)) -> Option<Instant> {
         let has_news =
             self.saw.is_none_or(|saw| saw.1 != refreshed || (saw.0 != version && options.retention_filter.is_some()));
-        (has_news && idle >= self.pause) || options.retention_interval.is_some_and(|interval| idle >= interval)
+        self.ended.checked_add(has_news.then_some(self.pause).into_iter().chain(options.retention_interval).min()?)
     }
 }
 
-/// Deletes for as long as it is polled, in one table at a time; rows are planned on `compute`.
-pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
+/// The leader's duty: deletes in one table at a time; rows are planned on `compute`.
+pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute) {
     let mut passes: BTreeMap<TableId, Pass> = BTreeMap::new();
+    let mut wakeups = Wakeups::new(engine.node().watch(), LOOK_EVERY);
     loop {
-        sleep(SHORTEST_PAUSE).await;
-        let _ = timeout(LOOK_EVERY.saturating_sub(SHORTEST_PAUSE), engine.evictions.notified()).await;
-        if !engine.node().leadership().borrow().is_leader {
-            continue;
-        }
-        let state = engine.node().state();
+        let state = wakeups.next().await;
         passes.retain(|id, _| state.tables.contains_key(id));
         for table in state.tables.values() {
             let Some((_, options)) = policy_of(table) else { continue };
             let seen = (table.version, table.dataset.as_ref().and_then(|dataset| dataset.refreshed_at_ms));
-            if passes.get(&table.id).is_some_and(|pass| !pass.is_outdated(&options, seen)) {
+            let due = passes.get(&table.id).map_or(Some(Instant::now()), |pass| pass.next_due(&options, seen));
+            wakeups.at(due);
+            if due.is_none_or(|due| due > Instant::now()) {
                 continue;
             }
             let (engine, id, started) = (Arc::clone(&engine), table.id, Instant::now());
-            let (saw, pause) = match compute.run(async move { evict(&engine, id).await }).await {
+            let pass = fail_on_panic(DUTY, Box::pin(async move { evict(&engine, id).await }));
+            let (saw, pause) = match compute.run(pass).await {
                 Ok(rows) => {
                     if rows > 0 {
                         tracing::info!(dataset = %table.name, rows, "expired rows were deleted");
@@ -120,7 +113,7 @@ pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
 }
 
 /// By id, and by the policy of the very state that is read: the name may be another table's by now.
-async fn evict(engine: &QueryEngine, table: TableId) -> Result<u64> {
+async fn evict(engine: &StatementContext, table: TableId) -> Result<u64> {
     engine
         .write_attempts(|state, attempt| async move {
             let Some(table) = state.tables.get(&table) else { return Ok(0) };

@@ -23,6 +23,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 pub struct Due {
     tables: BTreeMap<TableId, Watch>,
     running: BTreeSet<TableId>,
+    /// When time alone can make a table due, as of the last sweep.
+    pub(super) next: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -48,6 +50,7 @@ impl Due {
             })
             .collect();
         self.tables.retain(|id, _| wanted.contains_key(id));
+        self.next = None;
         let mut due = Vec::new();
         for (id, (table, policy, trigger)) in wanted {
             let refreshes = state.refresh_state(&table.name.table);
@@ -75,6 +78,10 @@ impl Due {
                     (missing > 0 || policy.always) && table.version > 0
                 }
             };
+            let period_end =
+                if let Trigger::Interval(period) = trigger { watch.since.checked_add(period) } else { None };
+            let retry = (now < watch.not_before).then_some(watch.not_before);
+            self.next = [self.next, period_end, retry].into_iter().flatten().min();
             if !is_due || now < watch.not_before {
                 continue;
             }
@@ -96,11 +103,6 @@ impl Due {
             let pause = FIRST_PAUSE.saturating_mul(1 << watch.failures.saturating_sub(1).min(16)).min(LONGEST_PAUSE);
             watch.not_before = if made { now } else { now + pause };
         }
-    }
-
-    /// Forgets everything but what is running: another leader made what this one did not see.
-    pub fn clear(&mut self) {
-        self.tables.clear();
     }
 }
 
@@ -211,6 +213,7 @@ mod tests {
         assert_eq!(due.sweep(&cluster.0, at(20)), [by_time, always]);
         due.ended(by_time, false, at(21));
         assert_eq!(due.sweep(&cluster.0, at(25)), [], "it failed, and waits a little");
+        assert_eq!(due.next, Some(at(26)));
         assert_eq!(due.sweep(&cluster.0, at(26)), [by_time], "but not for a whole period");
         due.ended(by_time, true, at(27));
         due.ended(always, true, at(27));
@@ -219,7 +222,8 @@ mod tests {
             [by_time, always],
             "nothing was noted, so something is still missing"
         );
-        due.clear();
+        assert_eq!(due.next, Some(at(40)));
+        due.tables.clear();
         due.ended(by_refresh, false, at(31));
         assert_eq!(due.sweep(&cluster.0, at(31)), [by_refresh]);
     }

@@ -27,7 +27,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     cleanup::{purge, unnamed},
-    history::{self, Segment},
+    history::Segment,
     inventory::{Inventory, files_of, unless_damaged},
 };
 
@@ -36,12 +36,8 @@ const EVERY: Duration = Duration::from_secs(3600);
 /// Journals that are worked on at a time.
 pub(super) const AT_ONCE: usize = 32;
 
-/// Keeps the history and cleans up for as long as it is polled.
-pub async fn run(node: RaftNode) {
-    futures::future::join(Box::pin(history::run(node.clone())), Box::pin(clean_hourly(node))).await;
-}
-
-async fn clean_hourly(node: RaftNode) {
+/// Runs on every scheduler, so that terms shorter than an hour do not prevent clean-ups. Only the leader removes anything.
+pub(crate) async fn clean_hourly(node: RaftNode) {
     // A location stays known after the last table that named it is gone.
     let mut locations: Vec<(SnapshotLocation, Tidy)> = Vec::new();
     loop {

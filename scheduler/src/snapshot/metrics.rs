@@ -6,14 +6,27 @@
 //! | `dataset_acceleration_snapshot_write_timestamp` | gauge | `dataset` | when the newest one was published, seconds since 1970 by the store's clock |
 //! | `ancho_snapshot_pending_commits` | gauge | `dataset` | commits since the newest one |
 //! | `ancho_scheduler_dropped_tables_with_snapshots` | gauge | | tables that are gone and whose snapshots are not yet, as the leader counts them each hour |
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use ancho_control::state::{ClusterState, TableName};
+use ancho_common::duty::Wakeups;
+use ancho_control::{
+    raft::RaftNode,
+    state::{ClusterState, TableName},
+};
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 const FAILURES: &str = "dataset_acceleration_snapshot_failure_count";
 const WRITTEN: &str = "dataset_acceleration_snapshot_write_timestamp";
 const PENDING: &str = "ancho_snapshot_pending_commits";
+
+/// Keeps the gauges current.
+pub(crate) async fn run(node: RaftNode) {
+    let (mut wakeups, mut shown) = (Wakeups::new(node.watch(), Duration::from_millis(500)), BTreeMap::new());
+    loop {
+        let state = wakeups.next().await;
+        follow(&state, &mut shown);
+    }
+}
 
 /// Texts for whoever reads the metrics.
 pub(crate) fn describe() {
@@ -30,7 +43,7 @@ pub(super) fn published(table: &TableName, at_ms: u64) {
 
 /// Takes the gauges from the replicated state, so that every scheduler has them, also after a restart. `shown` holds the
 /// values that are set already.
-pub(super) fn follow(state: &ClusterState, shown: &mut BTreeMap<TableName, (u64, u64)>) {
+fn follow(state: &ClusterState, shown: &mut BTreeMap<TableName, (u64, u64)>) {
     let mut former = std::mem::take(shown);
     for table in state.listed() {
         let Some(newest) = state.snapshots.newest(table.id) else { continue };

@@ -60,7 +60,8 @@ pub struct Publisher {
     /// over of the table's snapshots was last looked for.
     tables: Arc<Mutex<HashMap<TableId, Arc<tokio::sync::Mutex<Option<Instant>>>>>>,
     partition_wait: Duration,
-    resigned: CancellationToken,
+    /// Ends the snapshots that are being made.
+    pub(crate) resigned: CancellationToken,
 }
 
 /// A snapshot that holds what a table holds now.

@@ -64,17 +64,20 @@ impl Unclaimed {
     }
 }
 
-/// Answers the leader, and does its part while this scheduler leads, until it is dropped.
-pub(crate) async fn run(writer: Writer, calls: NodeCalls) {
+/// Tells the leader which writes this scheduler has in progress.
+pub(crate) fn serve(writer: &Writer, calls: &NodeCalls) {
     let own = Arc::clone(&writer.in_progress);
     calls.serve(IN_PROGRESS_CALL, move |_| Box::pin(std::future::ready(encode(&own.ids()))));
+}
+
+/// The leader's duty.
+pub(crate) async fn run(writer: Writer) {
     let mut unclaimed = Unclaimed::default();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let is_leader = writer.node.leadership().borrow().is_leader;
-        if !is_leader || writer.node.state().cluster_version() < ClusterVersion::V3 {
-            unclaimed.0.clear();
-        } else if let Err(error) = Box::pin(round(&writer, &mut unclaimed)).await {
+        if writer.node.state().cluster_version() >= ClusterVersion::V3
+            && let Err(error) = Box::pin(round(&writer, &mut unclaimed)).await
+        {
             tracing::debug!(%error, "abandoned writes stay until the next round");
         }
     }

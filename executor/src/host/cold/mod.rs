@@ -16,13 +16,14 @@ use ancho_common::{
 };
 use cayenne::{ColdTier, Partition};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::{Assignment, PartitionHost};
 use crate::cold_store::Bucket;
 
-/// By table.
+/// By table, with a signal for each new one.
 #[derive(Debug, Default)]
-pub(super) struct ColdTiers(Mutex<HashMap<TableId, Arc<TableTier>>>);
+pub(super) struct ColdTiers(Mutex<HashMap<TableId, Arc<TableTier>>>, Notify);
 
 #[derive(Debug)]
 struct TableTier {
@@ -70,6 +71,7 @@ impl PartitionHost {
         let tier = ColdTier::new(Arc::new(Bucket::open(&settings.location)), folder, settings.unpublished_bytes());
         let made = Arc::new(TableTier { options, settings, tier });
         tiers.insert(table, Arc::clone(&made));
+        self.cold_tiers.1.notify_one();
         Some(made)
     }
 }

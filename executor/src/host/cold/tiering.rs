@@ -68,6 +68,9 @@ impl PartitionHost {
             tokio::time::sleep(TICK).await;
             let tiers = self.cold_tiers.0.lock().clone();
             latest.retain(|table, _| tiers.contains_key(table));
+            if tiers.is_empty() {
+                self.cold_tiers.1.notified().await;
+            }
             for (table, tier) in tiers {
                 if let Some(begun) = self.begin_round(table, tier, latest.get(&table)) {
                     latest.insert(table, begun);

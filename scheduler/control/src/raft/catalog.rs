@@ -181,15 +181,11 @@ impl RaftNode {
         self.save_catalog().await
     }
 
-    /// Saves changes in the background while this scheduler leads, for as long as it is polled.
-    pub(crate) async fn keep_catalog(&self) {
+    /// The leader's duty: saves changes, and finds out when a failing store is back.
+    pub(crate) async fn keep_catalog(self) {
         let mut pruned = Instant::now();
         loop {
             sleep(SAVE_EVERY).await;
-            let leads = self.leadership().borrow().is_leader;
-            if !leads {
-                continue;
-            }
             let mut outcome = self.save_catalog().await;
             if outcome.is_ok() && pruned.elapsed() >= PRUNE_EVERY {
                 pruned = Instant::now();

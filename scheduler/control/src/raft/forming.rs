@@ -93,21 +93,12 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Gives a new cluster its version and its identity, as soon as this node leads. Ends once there is one.
+    /// Gives a new cluster its version and its identity. Ends once there is one.
     pub(super) async fn name_cluster(&self) {
-        let mut state = self.inner.published.state.clone();
-        let mut leadership = self.inner.leadership.clone();
-        while state.borrow_and_update().cluster_id.is_empty() {
-            if leadership.borrow_and_update().is_leader {
-                if let Err(error) = self.init_cluster().await {
-                    tracing::warn!(%error, "naming the new cluster");
-                    sleep(ROUND).await;
-                }
-                continue;
-            }
-            tokio::select! {
-                changed = state.changed() => if changed.is_err() { return },
-                changed = leadership.changed() => if changed.is_err() { return },
+        while self.state().cluster_id.is_empty() {
+            if let Err(error) = self.init_cluster().await {
+                tracing::warn!(%error, "naming the new cluster");
+                sleep(ROUND).await;
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Who leads the group, as a watch that changes only when the answer does.
-use std::sync::Arc;
+use std::{mem::replace, sync::Arc};
 
+use ancho_core::duty::Terms;
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +25,11 @@ pub struct Leadership {
 }
 
 impl Leadership {
+    /// The term in which this node leads, if it does.
+    pub(crate) fn term_led(&self) -> Option<u64> {
+        self.is_leader.then_some(self.term)
+    }
+
     fn read(metrics: &RaftMetrics<TypeConfig>, peers: &Peers) -> Self {
         let lost = *peers.leader_lost.borrow();
         let leader_id = metrics.current_leader.filter(|id| *id == metrics.id || !lost);
@@ -42,7 +48,7 @@ impl Leadership {
 }
 
 /// Follows the node's metrics until it stops, and keeps the membership in `peers` current.
-pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> watch::Receiver<Leadership> {
+pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> (watch::Receiver<Leadership>, Terms) {
     let mut metrics = raft.metrics();
     let mut lost = peers.leader_lost.subscribe();
     let read = move |metrics: &RaftMetrics<TypeConfig>| {
@@ -53,13 +59,12 @@ pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> wa
         Leadership::read(metrics, &peers)
     };
     let (sender, receiver) = watch::channel(read(&metrics.borrow_watched()));
+    let (led, terms) = watch::channel(receiver.borrow().term_led());
     tokio::spawn(async move {
         let publish = |now: Leadership| {
-            sender.send_if_modified(|current| {
-                let changed = *current != now;
-                *current = now;
-                changed
-            })
+            let term = now.term_led();
+            sender.send_if_modified(|current| replace(current, now) != *current);
+            led.send_if_modified(|current| replace(current, term) != term);
         };
         loop {
             tokio::select! {
@@ -73,5 +78,5 @@ pub(super) fn follow(raft: &Raft, peers: Peers, cancel: CancellationToken) -> wa
         let term = sender.borrow().term;
         publish(Leadership { term, ..Leadership::default() });
     });
-    receiver
+    (receiver, terms)
 }

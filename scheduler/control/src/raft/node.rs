@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use ancho_core::duty::Supervisor;
 use ancho_proto::v1::ProbeReply;
 use openraft::{RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 use parking_lot::{Mutex, RwLock};
@@ -49,6 +50,7 @@ pub(super) struct Inner {
     pub(super) configured: BTreeMap<u64, String>,
     pub(super) published: Published,
     pub(super) leadership: watch::Receiver<Leadership>,
+    pub(super) duties: Supervisor,
     pub(super) stamper: RwLock<Option<Stamper>>,
     /// Read index as this node's own log gives it, if it leads.
     pub(super) leader_reads: Coalescer<ReadAnswer>,
@@ -164,7 +166,7 @@ impl RaftNode {
 
     /// Whether this member receives the log but does not vote.
     pub fn is_learner(&self, node_id: u64) -> bool {
-        self.inner.peers.membership().membership().learner_ids().any(|id| id == node_id)
+        self.inner.peers.membership().membership().non_write_voter_ids().any(|id| id == node_id)
     }
 
     /// What this node knows of its group; answered also before there is one.
@@ -195,6 +197,12 @@ impl RaftNode {
     /// Who leads, whenever that changes.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()
+    }
+
+    /// The supervisor that follows this node's leadership.
+    #[doc(hidden)]
+    pub fn duties(&self) -> &Supervisor {
+        &self.inner.duties
     }
 
     /// This node's number.

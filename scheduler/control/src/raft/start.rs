@@ -1,6 +1,7 @@
 //! Starting a node: its directory, its identity, and its way into the group.
-use std::{future::Future, sync::Arc};
+use std::sync::Arc;
 
+use ancho_core::duty::Supervisor;
 use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -98,7 +99,7 @@ impl RaftNode {
         *peers.addresses.write() = addresses;
 
         let cancel = CancellationToken::new();
-        let leadership = leadership::follow(&raft, peers.clone(), cancel.clone());
+        let (leadership, terms) = leadership::follow(&raft, peers.clone(), cancel.clone());
         let (leader_reads, reads) = start_reads(&raft, &peers.channels, leadership.clone(), node_id, cancel.clone());
         let inner = Arc::new(Inner {
             archive: Default::default(),
@@ -108,6 +109,7 @@ impl RaftNode {
             configured,
             published,
             leadership,
+            duties: Supervisor::new(terms, cancel.clone()),
             stamper: Default::default(),
             leader_reads,
             reads,
@@ -137,22 +139,23 @@ impl RaftNode {
             "starting the consensus layer"
         );
         if let Some(url) = join.filter(|_| inner.joining) {
-            let own_url = options.advertise_url.clone();
-            self.spawn(move |node| async move { node.offer_to_join(&url, &own_url).await });
+            let context = (self.clone(), url, options.advertise_url.clone());
+            inner.duties.always("raft_join", &context, |(node, url, own_url)| async move {
+                node.leave_on_error(node.offer_to_join(&url, &own_url).await);
+            });
         } else {
             self.check_peers().await?;
             if !inner.had_log {
-                self.spawn(|node| async move { node.form().await });
+                inner.duties.always("raft_form", self, |node| async move { node.leave_on_error(node.form().await) });
             } else if self.is_alone() {
                 // Nobody else can lead, so there is nothing to wait for.
                 inner.raft.trigger().elect(false).await.map_err(|e| self.fatal(&e))?;
             }
         }
-        self.spawn(|node| async move { node.watch_standing().await });
-        self.spawn(|node| async move {
-            node.name_cluster().await;
-            Ok(())
+        inner.duties.always("raft_membership", self, |node| async move {
+            node.leave_on_error(node.watch_standing().await);
         });
+        inner.duties.leading("cluster_id", self, |node| async move { node.name_cluster().await });
         Ok(())
     }
 
@@ -178,18 +181,12 @@ impl RaftNode {
         if self.state().cluster_id.is_empty() { Ok(()) } else { versions::check(self.node_id(), version) }
     }
 
-    /// Runs a task until the node shuts down. If it fails, the node takes no further part.
-    fn spawn<F>(&self, task: impl FnOnce(Self) -> F)
-    where
-        F: Future<Output = Result<()>> + Send + 'static,
-    {
-        let (node, work) = (self.clone(), task(self.clone()));
-        tokio::spawn(async move {
-            match node.inner.cancel.run_until_cancelled(work).await {
-                None | Some(Ok(()) | Err(Error::Stopped { .. })) => {}
-                Some(Err(error)) => drop(node.refuse(error)),
-            }
-        });
+    /// If one of these duties fails, the node takes no further part.
+    fn leave_on_error(&self, outcome: Result<()>) {
+        match outcome {
+            Ok(()) | Err(Error::Stopped { .. }) => {}
+            Err(error) => drop(self.refuse(error)),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::state::{ClusterState, Liveness};
 
 /// Since when each executor that is down has been seen so.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Absence {
     patience: Duration,
     restart_grace: Duration,

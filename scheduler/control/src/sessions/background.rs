@@ -2,11 +2,12 @@
 //! owner and moves others, and every scheduler checks its state's invariants.
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_core::ids::ExecutorId;
-use tokio::{
-    task::JoinSet,
-    time::{Instant, MissedTickBehavior},
+use ancho_core::{
+    duty::{Wakeups, until},
+    ids::ExecutorId,
 };
+use futures::{StreamExt, stream::FuturesUnordered};
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{Inner, absence::Absence, loads::LoadWatch, moving::MoveWatch, off_thread, relevance, sweep_interval};
 use crate::{
@@ -20,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Wakes the sessions that a change of the state concerns.
-pub(super) async fn wake_sessions(inner: &Inner) {
+pub(super) async fn wake_sessions(inner: Arc<Inner>) {
     let mut states = inner.raft.watch();
     loop {
         drop(inner.fanout());
@@ -31,94 +32,71 @@ pub(super) async fn wake_sessions(inner: &Inner) {
 }
 
 /// Proposes [`Command::ExecutorDown`] for every executor whose session has lapsed, until the state shows it down.
-pub(super) async fn mark_down(inner: &Arc<Inner>) {
+pub(super) async fn mark_down(inner: Arc<Inner>, term: u64) {
     let mut ticker = tokio::time::interval(sweep_interval(inner.options.ttl));
     ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut proposals: JoinSet<(ExecutorId, String, Result<(), ancho_core::error::Error>)> = JoinSet::new();
+    let mut proposals = FuturesUnordered::new();
     let mut in_flight: BTreeSet<ExecutorId> = BTreeSet::new();
     loop {
-        tokio::select! {
-            _ = ticker.tick() => {}
-            Some(done) = proposals.join_next() => {
-                match done {
-                    Ok((executor, incarnation, Ok(()))) => {
-                        tracing::warn!(%executor, incarnation, "executor went silent, marked down");
-                        in_flight.remove(&executor);
-                    }
-                    Ok((executor, _, Err(error))) => {
-                        tracing::warn!(%executor, %error, "executor went silent, but could not be marked down yet");
-                        in_flight.remove(&executor);
-                    }
-                    // A task that did not end properly does not say whose it was.
-                    Err(error) => {
-                        tracing::error!(%error, "marking an executor down");
-                        in_flight.clear();
-                    }
-                }
-                continue;
-            }
-        }
-        let Some(term) = inner.term_led() else { continue };
         let state = inner.raft.state();
         let lapsed = inner.ledger.lock().sweep(term, &state, Instant::now());
         for (executor, incarnation) in lapsed {
             if in_flight.insert(executor.clone()) {
-                let inner = Arc::clone(inner);
-                proposals.spawn(async move {
-                    let command =
-                        Command::ExecutorDown { executor: executor.clone(), incarnation: incarnation.clone() };
-                    let outcome = inner.propose(term, command).await;
-                    (executor, incarnation, outcome)
-                });
+                proposals.push(propose_down(&inner, term, executor, incarnation));
             }
+        }
+        // A failed proposal is repeated at the next tick.
+        loop {
+            tokio::select! {
+                _ = ticker.tick() => break,
+                Some(executor) = proposals.next() => in_flight.remove(&executor),
+            };
         }
     }
 }
 
+async fn propose_down(inner: &Inner, term: u64, executor: ExecutorId, incarnation: String) -> ExecutorId {
+    let command = Command::ExecutorDown { executor: executor.clone(), incarnation: incarnation.clone() };
+    match inner.propose(term, command).await {
+        Ok(()) => tracing::warn!(%executor, incarnation, "executor went silent, marked down"),
+        Err(error) => tracing::warn!(%executor, %error, "executor went silent, but could not be marked down yet"),
+    }
+    executor
+}
+
 /// Runs [`placement::plan`] and [`placement::replicas::repair`] after each change of the layout, and when an executor has been
 /// down for long enough, and proposes what they find.
-pub(super) async fn place(inner: &Inner) {
+pub(super) async fn place(inner: Arc<Inner>, term: u64) {
     let mut states = inner.raft.watch();
-    let mut leadership = inner.raft.leadership();
     let mut absence = Absence::new(inner.options.failover_after, inner.options.restart_grace);
-    let mut former_term = None;
     // The last state in which nothing was to be placed, and who was given up then.
     let mut settled: Option<(Arc<ClusterState>, BTreeSet<ExecutorId>)> = None;
+    tokio::time::sleep(inner.options.placement_debounce).await;
     loop {
-        let led = Some(leadership.borrow_and_update()).filter(|now| now.is_leader).map(|now| now.term);
-        if led != former_term {
-            absence.clear();
-            (former_term, settled) = (led, None);
-        }
-        let mut look_again = None;
-        let live = states.borrow().live_executors().count();
-        if let Some(term) = led {
-            let state = Arc::clone(&states.borrow_and_update());
-            let (mut given_up, next) = absence.look(&state, Instant::now());
-            // Their disks may have newer rows than the journals that this state knows.
-            given_up.retain(|executor| !state.waiting().contains_key(executor));
-            look_again = next;
-            let same = settled
-                .take()
-                .is_some_and(|(former, gone)| gone == given_up && !relevance::layout_differs(&former, &state));
-            let policy = PlacementPolicy { given_up: given_up.clone(), ..inner.options.placement.clone() };
-            let looked_at = Arc::clone(&state);
-            let found = if same { Some(None) } else { off_thread(move || next_placement(&looked_at, &policy)).await };
-            match found {
-                Some(Some(command)) => {
-                    if let Err(error) = inner.propose(term, command).await {
-                        tracing::warn!(%error, "partitions could not be placed yet");
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                        states.mark_changed();
-                    }
+        let state = Arc::clone(&states.borrow_and_update());
+        let live = state.live_executors().count();
+        let (mut given_up, look_again) = absence.look(&state, Instant::now());
+        // Their disks may have newer rows than the journals that this state knows.
+        given_up.retain(|executor| !state.waiting().contains_key(executor));
+        let same = settled
+            .take()
+            .is_some_and(|(former, gone)| gone == given_up && !relevance::layout_differs(&former, &state));
+        let policy = PlacementPolicy { given_up: given_up.clone(), ..inner.options.placement.clone() };
+        let looked_at = Arc::clone(&state);
+        let found = if same { Some(None) } else { off_thread(move || next_placement(&looked_at, &policy)).await };
+        match found {
+            Some(Some(command)) => {
+                if let Err(error) = inner.propose(term, command).await {
+                    tracing::warn!(%error, "partitions could not be placed yet");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    states.mark_changed();
                 }
-                Some(None) => settled = Some((state, given_up)),
-                None => {}
             }
+            Some(None) => settled = Some((state, given_up)),
+            None => {}
         }
         let changed = tokio::select! {
             changed = states.changed() => changed,
-            changed = leadership.changed() => changed,
             () = until(look_again) => Ok(()),
         };
         if changed.is_err() {
@@ -151,50 +129,43 @@ const MANY_MOVES: usize = 256;
 const MANY_MOVES_PAUSE: Duration = Duration::from_millis(100);
 
 /// Carries moves on, and begins those that give an executor its share or empty one.
-pub(super) async fn move_partitions(inner: &Inner) {
+pub(super) async fn move_partitions(inner: Arc<Inner>, term: u64) {
     let mut states = inner.raft.watch();
     let mut watch = MoveWatch::new(inner.options.moving.clone());
-    let mut term = None;
+    inner.copies.lock().clear();
     let mut balance = Balance::default();
     // The last state in which no step was due, and when.
     let mut stepped: Option<(Arc<ClusterState>, Instant)> = None;
     loop {
-        let led = inner.term_led();
-        if led != term {
-            watch.clear();
-            inner.copies.lock().clear();
-            (term, balance, stepped) = (led, Balance::default(), None);
+        let state = Arc::clone(&states.borrow_and_update());
+        let same = stepped
+            .as_ref()
+            .is_some_and(|(former, at)| at.elapsed() < MOVE_INTERVAL && !relevance::moves_differ(former, &state));
+        let mut command = None;
+        if !same {
+            command = steps(&inner, &mut watch, &state).await;
+            stepped = command.is_none().then(|| (Arc::clone(&state), Instant::now()));
         }
-        if let Some(term) = led {
-            let state = Arc::clone(&states.borrow_and_update());
-            let same = stepped
-                .as_ref()
-                .is_some_and(|(former, at)| at.elapsed() < MOVE_INTERVAL && !relevance::moves_differ(former, &state));
-            let mut command = None;
-            if !same {
-                command = steps(inner, &mut watch, &state).await;
-                stepped = command.is_none().then(|| (Arc::clone(&state), Instant::now()));
-            }
-            if command.is_none() {
-                command = balance.due_moves(inner, &state).await;
-            }
-            if let Some(command) = command
-                && let Err(error) = inner.propose(term, command).await
-            {
-                tracing::warn!(%error, "moves of partitions could not be carried on yet");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            if state.moves.len() > MANY_MOVES {
-                tokio::time::sleep(MANY_MOVES_PAUSE).await;
-            }
+        if command.is_none() {
+            command = balance.due_moves(&inner, &state).await;
         }
+        if let Some(command) = command
+            && let Err(error) = inner.propose(term, command).await
+        {
+            tracing::warn!(%error, "moves of partitions could not be carried on yet");
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        if state.moves.len() > MANY_MOVES {
+            tokio::time::sleep(MANY_MOVES_PAUSE).await;
+        }
+        let is_settled = balance.even.as_ref().is_some_and(|(even, _)| even.revision == state.revision);
         let changed = tokio::select! {
             changed = states.changed() => changed,
             () = inner.copied.notified() => {
                 stepped = None;
                 Ok(())
             }
-            () = tokio::time::sleep(MOVE_INTERVAL) => Ok(()),
+            () = tokio::time::sleep(MOVE_INTERVAL), if !is_settled => Ok(()),
         };
         if changed.is_err() {
             return;
@@ -268,60 +239,36 @@ impl Balance {
     }
 }
 
-/// Waits for a moment, for ever without one.
-async fn until(moment: Option<Instant>) {
-    match moment {
-        Some(moment) => tokio::time::sleep_until(moment).await,
-        None => std::future::pending().await,
-    }
-}
-
 /// Proposes [`Command::AbandonLoad`] for every load of a table that nobody has renewed for long.
-pub(super) async fn give_up_loads(inner: &Inner) {
+pub(super) async fn give_up_loads(inner: Arc<Inner>, term: u64) {
     let patience = inner.options.load_patience;
     let mut watch = LoadWatch::new(patience);
-    let mut term = None;
-    let mut ticker = tokio::time::interval(patience / 20);
-    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut last = Instant::now();
+    let mut wakeups = Wakeups::new(inner.raft.watch(), patience / 20);
     loop {
-        ticker.tick().await;
-        let now = Instant::now();
-        let held_up = now.duration_since(last) > patience / 2;
-        last = now;
-        let led = inner.term_led();
-        if led != term || held_up {
+        let waiting = Instant::now();
+        let state = wakeups.next().await;
+        // Time in which this process was held up is not the silence of a load.
+        if waiting.elapsed() > patience / 2 {
             watch.clear();
-            term = led;
         }
-        let Some(led) = led else { continue };
-        for (table, renewals) in watch.sweep(&inner.raft.state(), now) {
+        wakeups.again_if(state.tables.values().any(|table| table.load.is_some()));
+        for (table, renewals) in watch.sweep(&state, Instant::now()) {
             tracing::warn!(%table, "nobody carries the load of a table on, giving it up");
-            if let Err(error) = inner.propose(led, Command::AbandonLoad { table, renewals: Some(renewals) }).await {
+            if let Err(error) = inner.propose(term, Command::AbandonLoad { table, renewals: Some(renewals) }).await {
                 tracing::warn!(%table, %error, "a broken-off load could not be given up yet");
             }
         }
-        // Proposing takes its time, too.
-        last = last.max(Instant::now());
     }
 }
 
 /// Reports broken invariants of the local state as a metric and in the log.
-pub(super) async fn check_invariants(inner: &Inner) {
-    let mut ticker = tokio::time::interval(CHECK_INTERVAL);
-    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut checked = None;
-    loop {
-        ticker.tick().await;
-        let state = inner.raft.state();
-        if checked.replace(state.revision) == Some(state.revision) {
-            continue;
-        }
-        // A large state takes a while.
-        let Ok(found) = tokio::task::spawn_blocking(move || violations(&state)).await else { continue };
+pub(super) async fn check_invariants(inner: Arc<Inner>) {
+    let (mut wakeups, mut state) = (Wakeups::new(inner.raft.watch(), CHECK_INTERVAL), inner.raft.state());
+    while let Some(found) = off_thread(move || violations(&state)).await {
         for violation in &found {
             tracing::error!(violation, "the replicated state is not sound");
         }
         metrics::gauge!("ancho_scheduler_state_violations").set(u32::try_from(found.len()).unwrap_or(u32::MAX));
+        state = wakeups.next().await;
     }
 }

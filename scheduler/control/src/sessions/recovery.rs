@@ -1,6 +1,6 @@
 //! The leader's side of detecting a state that went back in time: it begins a timeline, tells executors the history,
 //! and keeps those out that have seen a newer state until `ancho cluster restore` has run.
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use ancho_core::{
     error::{Error, Result},
@@ -31,20 +31,12 @@ impl Inner {
 }
 
 /// Begins a timeline as soon as this scheduler leads.
-pub(super) async fn begin_timelines(inner: &Inner) {
-    let (mut leadership, mut states) = (inner.raft.leadership(), inner.raft.watch());
-    loop {
-        if let Some(term) = inner.term_led()
-            && let Err(error) = inner.begin_timeline(term).await
-        {
-            tracing::debug!(%error, "a timeline could not be begun yet");
-        }
-        tokio::select! {
-            Ok(()) = leadership.changed() => {}
-            // The cluster version may only now have been applied.
-            Ok(()) = states.changed() => {}
-            () = tokio::time::sleep(RETRY_PAUSE) => {}
-        }
+pub(super) async fn begin_timeline(inner: Arc<Inner>, term: u64) {
+    // An error means that the node has stopped.
+    let _ = inner.raft.watch().wait_for(|state| state.cluster_version() >= ClusterVersion::V2).await;
+    while let Err(error) = inner.begin_timeline(term).await {
+        tracing::debug!(%error, "a timeline could not be begun yet");
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 

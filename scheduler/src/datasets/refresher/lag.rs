@@ -1,21 +1,21 @@
 //! The lag of change streams. Only the leader can measure it, so it records those that fall behind for the others.
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::clock::now_ms;
+use ancho_common::{clock::now_ms, duty::Wakeups};
 use ancho_control::{
     refresh::{self, Declared},
     state::{RefreshStep, Table},
 };
 
 use super::{millis, step};
-use crate::{context::QueryEngine, datasets::streams};
+use crate::{context::StatementContext, datasets::streams};
 
 /// A smaller lag is not recorded, so a stream that keeps up adds nothing to the log.
 const RECORDED_FROM_MS: u64 = 2000;
 const RECORD_EVERY: Duration = Duration::from_secs(1);
 
 /// The age of the oldest change that is not visible yet; `None` while the table follows no stream.
-pub(super) fn of(engine: &QueryEngine, dataset: &Declared<'_>, table: &Table) -> Option<u64> {
+pub(super) fn of(engine: &StatementContext, dataset: &Declared<'_>, table: &Table) -> Option<u64> {
     let known = millis(streams::lag(engine, table.id)?);
     if engine.writer().streams().get(table.id).is_some() {
         return Some(known);
@@ -24,13 +24,16 @@ pub(super) fn of(engine: &QueryEngine, dataset: &Declared<'_>, table: &Table) ->
     Some(recorded(dataset).map_or(known.min(RECORDED_FROM_MS), |since| now_ms().saturating_sub(since)))
 }
 
-/// Keeps the records current while this scheduler leads, for as long as it is polled.
-pub(crate) async fn record(engine: Arc<QueryEngine>) {
+/// The leader's duty: keeps the records current.
+pub(crate) async fn record(engine: Arc<StatementContext>) {
+    let mut wakeups = Wakeups::new(engine.node().watch(), RECORD_EVERY);
     loop {
-        tokio::time::sleep(RECORD_EVERY).await;
+        let state = wakeups.next().await;
+        wakeups.again_if(state.listed().any(|table| table.is_streamed()));
         for (dataset, since_ms) in outdated(&engine) {
             if let Err(error) = step(engine.node(), &dataset, RefreshStep::Behind { since_ms }).await {
                 tracing::debug!(dataset, %error, "the lag of a change stream could not be recorded");
+                wakeups.again_if(true);
             }
         }
     }
@@ -41,11 +44,8 @@ fn recorded(dataset: &Declared<'_>) -> Option<u64> {
 }
 
 /// The datasets whose record differs from what this leader measures, with the measurement.
-fn outdated(engine: &QueryEngine) -> Vec<(String, Option<u64>)> {
+fn outdated(engine: &StatementContext) -> Vec<(String, Option<u64>)> {
     let mut outdated = Vec::new();
-    if !engine.node().leadership().borrow().is_leader {
-        return outdated;
-    }
     let (state, now) = (engine.node().state(), now_ms());
     for dataset in refresh::datasets(&state) {
         let Some(table) = dataset.table else { continue };

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use ancho_common::{
     clock::now_ms,
     compute::Compute,
+    duty::{Wakeups, fail_on_panic},
     error::{Error, Result},
     release::ClusterVersion,
 };
@@ -13,22 +14,25 @@ use ancho_control::{
 };
 use futures::FutureExt;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use super::{Specs, attempt, is_transient, step};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
-/// How often due times are checked.
+pub(crate) const DUTY: &str = "refreshes";
+/// Due times follow the wall clock, which may jump.
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+/// How often due times are checked, at most.
 const TICK: Duration = Duration::from_millis(100);
 /// A manual refresh or an apply that misses so many renewals has lost its scheduler.
 const MISSED_RENEWALS: u32 = 9;
 /// The transient failures of a dataset are logged at most this often.
 const LOG_EVERY: Duration = Duration::from_secs(300);
 
-/// Runs up to `concurrency` refreshes at a time, for as long as it is polled.
-pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute, concurrency: usize) {
+/// The leader's duty: runs up to `concurrency` refreshes at a time.
+pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute, concurrency: usize) {
     let mut specs = Specs::default();
     let mut leader = Leader {
         engine: Arc::clone(&engine),
@@ -37,19 +41,16 @@ pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute, concurrency:
         renewed: BTreeMap::new(),
         warned: BTreeMap::new(),
     };
+    let mut wakeups = Wakeups::new(engine.node().watch(), TICK);
     loop {
-        sleep(TICK).await;
-        if !engine.node().leadership().borrow().is_leader {
-            leader.tasks.clear();
-            leader.renewed.clear();
-            continue;
-        }
+        wakeups.next().await;
         // First, so that the state has the end of every task that is gone.
         leader.collect_ended();
         let state = engine.node().state();
         if state.cluster_version() < ClusterVersion::V2 {
             continue;
         }
+        wakeups.again_if(!leader.tasks.is_empty() || state.refresh_states().any(|(_, known)| known.run.is_some()));
         leader.end_abandoned(&state).await;
         if !state.executors.values().any(Executor::may_take) {
             continue;
@@ -62,17 +63,18 @@ pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute, concurrency:
             .into_iter()
             .filter(|(dataset, ..)| !dataset.is_loading && !is_busy(dataset))
             .filter_map(|(dataset, _, policy)| Some((dataset, dataset.next(policy, now)?)))
-            .filter(|(_, next)| next.start_ms <= now)
             .collect();
         due.sort_by_key(|(_, next)| next.start_ms);
-        for (dataset, next) in due.into_iter().take(free) {
+        let wait = due.first().map(|(_, next)| Duration::from_millis(next.start_ms.saturating_sub(now)));
+        wakeups.at(wait.map(|wait| Instant::now() + wait.min(LONGEST_WAIT)));
+        for (dataset, next) in due.into_iter().filter(|(_, next)| next.start_ms <= now).take(free) {
             leader.start(&dataset, next);
         }
     }
 }
 
 struct Leader {
-    engine: Arc<QueryEngine>,
+    engine: Arc<StatementContext>,
     compute: Compute,
     /// The attempts that this leader runs, by dataset.
     tasks: BTreeMap<String, (Uuid, AbortOnDropHandle<Result<Option<Value>>>)>,
@@ -87,13 +89,14 @@ impl Leader {
         let attempt = RefreshAttempt { id: Uuid::new_v4(), trigger: next.trigger, number: next.number };
         let after = dataset.refreshes.and_then(RefreshState::latest);
         let (engine, name) = (Arc::clone(&self.engine), dataset.name.to_owned());
-        let work = self.compute.run(async move {
+        let work = Box::pin(async move {
             if let Err(error) = step(engine.node(), &name, RefreshStep::Begin { attempt, after }).await {
                 tracing::debug!(dataset = name, %error, "a refresh did not begin");
                 return Ok(None);
             }
             attempt::run(&engine, &name, attempt).await.transpose()
         });
+        let work = self.compute.run(fail_on_panic(DUTY, work));
         self.tasks.insert(dataset.name.to_owned(), (attempt.id, AbortOnDropHandle::new(tokio::spawn(work))));
     }
 

@@ -8,13 +8,13 @@
 //! | `dataset_acceleration_refresh_errors` | counter | `dataset`, `reason` | loads and refreshes that failed on this scheduler |
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ancho_common::error::Error;
+use ancho_common::{duty::Wakeups, error::Error};
 use ancho_control::refresh;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::time::Instant;
 
 use super::{Specs, millis, status::Freshness};
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 const LAST: &str = "dataset_acceleration_last_refresh_unix_time_ms";
 const NEXT: &str = "dataset_acceleration_next_refresh_unix_time_ms";
@@ -32,18 +32,19 @@ pub(crate) fn describe() {
 }
 
 /// Keeps the gauges current for as long as it is polled.
-pub(crate) async fn run(engine: Arc<QueryEngine>) {
+pub(crate) async fn run(engine: Arc<StatementContext>) {
     let (mut specs, mut shown) = (Specs::default(), BTreeSet::new());
     let mut last_led = Instant::now();
+    let mut wakeups = Wakeups::new(engine.node().watch(), UPDATE_EVERY);
     loop {
-        tokio::time::sleep(UPDATE_EVERY).await;
+        let state = wakeups.next().await;
         if engine.node().leadership().borrow().leader_id.is_some() {
             last_led = Instant::now();
         }
         // Without a leader, nobody follows the change streams or records their lag.
         let stalled_ms = millis(last_led.elapsed());
-        let state = engine.node().state();
         let all = refresh::datasets(&state);
+        wakeups.again_if(!all.is_empty());
         let former = std::mem::take(&mut shown);
         for (dataset, spec, policy) in specs.of(&all) {
             let Freshness { last_refresh_ms, next_refresh_ms, lag_ms } = Freshness::of(&engine, &dataset, spec, policy);

@@ -29,7 +29,11 @@ use ancho_control::{
 };
 use serde_json::Value;
 
-pub(crate) use self::{applying::apply, leader::run, startup::announce};
+pub(crate) use self::{
+    applying::apply,
+    leader::{DUTY, run},
+    startup::announce,
+};
 
 async fn step(node: &RaftNode, dataset: &str, step: RefreshStep) -> Result<()> {
     Box::pin(propose(node, Command::Refresh { dataset: dataset.to_owned(), step })).await.map(drop)

@@ -13,7 +13,7 @@ use ancho_sources::changes::{ChangeSource, ChangeStream};
 
 use super::{checkpoint::Checkpoint, columns, remote_of, replay::History, subscription};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     datasets::{
         apply::{Applier, dataset_of, loadable, matched, table_of},
         indexes,
@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Copies the source into a new table, which takes the place of `former`. Returns the number of rows.
-pub(super) async fn copy(engine: &QueryEngine, spec: &DatasetSpec, former: Option<&Table>) -> Result<u64> {
+pub(super) async fn copy(engine: &StatementContext, spec: &DatasetSpec, former: Option<&Table>) -> Result<u64> {
     let source = ancho_sources::changes(remote_of(spec)?)?;
     let source = source.as_ref();
     if let Some(former) = former {
@@ -41,7 +41,6 @@ pub(super) async fn copy(engine: &QueryEngine, spec: &DatasetSpec, former: Optio
     let (Some(id), Ok(state)) = (created, engine.node().linearizable().await) else { return loaded };
     match state.tables.get(&id) {
         Some(table) if table.load.is_none() => {
-            retention::request(engine, id);
             Box::pin(sort(engine, &state, table)).await;
         }
         Some(_) => {}
@@ -60,7 +59,7 @@ pub(super) async fn copy(engine: &QueryEngine, spec: &DatasetSpec, former: Optio
 
 /// The table for the source as it is now. Its definition is the declared one, so that each copy infers the key anew.
 pub(super) async fn new_table(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     spec: &DatasetSpec,
     source: &dyn ChangeSource,
     former: Option<&Table>,
@@ -115,7 +114,7 @@ fn keeps_columns(spec: &DatasetSpec, table: &Table) -> bool {
 }
 
 /// Subscribes, and commits the rows with the position that they are at.
-async fn load(engine: &QueryEngine, spec: &DatasetSpec, source: &dyn ChangeSource, id: TableId) -> Result<u64> {
+async fn load(engine: &StatementContext, spec: &DatasetSpec, source: &dyn ChangeSource, id: TableId) -> Result<u64> {
     let state = engine.node().linearizable().await?;
     let (table, subscriber) = (loadable(&state, id)?, subscription::name(&state.cluster_id, id));
     let progress = engine.loads().begin(table.name.to_string());
@@ -150,7 +149,12 @@ async fn load(engine: &QueryEngine, spec: &DatasetSpec, source: &dyn ChangeSourc
 }
 
 /// Commits the rows that a stream has delivered by its first commit.
-async fn replay(engine: &QueryEngine, spec: &DatasetSpec, id: TableId, stream: Box<dyn ChangeStream>) -> Result<u64> {
+async fn replay(
+    engine: &StatementContext,
+    spec: &DatasetSpec,
+    id: TableId,
+    stream: Box<dyn ChangeStream>,
+) -> Result<u64> {
     let (history, position) = History::read(stream).await?;
     let writer = engine.writer().with_positions(vec![Checkpoint::at(&position).replacing(id, None)?]);
     let dataset = dataset_of(spec);

@@ -26,7 +26,7 @@ use super::{
     metrics, pauses,
     reader::Reader,
 };
-use crate::{context::QueryEngine, datasets, write::progress::Progress};
+use crate::{context::StatementContext, datasets, write::progress::Progress};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ const QUIET_FAILURES: u32 = 3;
 
 /// See the module.
 pub(super) struct Member {
-    engine: Arc<QueryEngine>,
+    engine: Arc<StatementContext>,
     pub(super) dataset: Arc<Streamed>,
     pub(super) in_step: bool,
     connection: Option<Connection>,
@@ -63,7 +63,7 @@ struct Connection {
 
 impl Member {
     /// A dataset that joins a group which has committed up to `horizon`.
-    pub(super) fn new(engine: Arc<QueryEngine>, dataset: Arc<Streamed>, horizon: u64) -> Self {
+    pub(super) fn new(engine: Arc<StatementContext>, dataset: Arc<Streamed>, horizon: u64) -> Self {
         let stored = Checkpoint::of(&engine.node().state(), dataset.table);
         let order = stored.and_then(|stored| stored.order).unwrap_or(0);
         // The lag goes on from what an earlier leader recorded.
@@ -203,7 +203,6 @@ impl Member {
         self.progress.order = self.progress.order.max(order_of(&batch.position));
         if !batch.is_empty() {
             metrics::applied(&self.dataset.spec.name, batch.rows());
-            datasets::retention::request(&self.engine, self.dataset.table);
             self.recover().await;
         }
     }

@@ -36,7 +36,7 @@ mod pending;
 mod reader;
 mod replay;
 mod spill;
-mod stage;
+pub(super) mod stage;
 mod subscription;
 mod supervisor;
 pub(crate) mod through;
@@ -55,8 +55,11 @@ use ancho_sources::changes::ChangeSource;
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 
 use self::checkpoint::{Checkpoint, Halt};
-pub(crate) use self::{applying::apply, supervisor::run};
-use crate::context::QueryEngine;
+pub(crate) use self::{
+    applying::apply,
+    supervisor::{DUTY, run},
+};
+use crate::context::StatementContext;
 
 /// A table that follows a change stream.
 struct Streamed {
@@ -82,7 +85,7 @@ impl From<Error> for Fault {
 
 /// The age of the oldest change that is not visible yet. Only the leader knows that; other schedulers give the lag of the
 /// last commit. `None` for a table that follows no stream.
-pub(crate) fn lag(engine: &QueryEngine, table: TableId) -> Option<Duration> {
+pub(crate) fn lag(engine: &StatementContext, table: TableId) -> Option<Duration> {
     let millis = match engine.writer().streams().get(table) {
         Some(progress) => progress.behind_since_ms.map_or(0, |since| now_ms().saturating_sub(since)),
         None => Checkpoint::of(&engine.node().state(), table).filter(|stored| stored.halt.is_none())?.lag_ms,

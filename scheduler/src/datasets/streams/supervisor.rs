@@ -8,14 +8,16 @@ use std::{
 
 use ancho_common::{
     compute::Compute,
+    duty::{Wakeups, catch_panic},
     error::{ErrorKind, Result},
     ids::TableId,
     spec::{DatasetSpec, Writes, acceleration::CHANGES_MODE},
 };
 use ancho_control::state::{ClusterState, Dataset, TableName};
+use futures::{FutureExt, future::BoxFuture};
 use tokio::{
     sync::{Semaphore, watch},
-    time::sleep,
+    time::{Instant, sleep},
 };
 use tokio_util::task::AbortOnDropHandle;
 
@@ -25,8 +27,11 @@ use super::{
     copy::copy,
     delivery, group, is_being_copied, lag, metrics, pauses, remote_of, subscription,
 };
-use crate::{context::QueryEngine, datasets};
+use crate::{context::StatementContext, datasets};
 
+pub(crate) const DUTY: &str = "change_streams";
+/// Without a change of the state, lags are measured and ended tasks replaced this often.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const THREAD_NAME: &str = "cdc-apply-worker";
 /// Copies that the leader runs at once.
@@ -56,7 +61,7 @@ struct RunningGroup {
 
 /// The work of one term. Dropping it ends all of that.
 struct Supervisor {
-    engine: Arc<QueryEngine>,
+    engine: Arc<StatementContext>,
     compute: Compute,
     known: BTreeMap<TableId, Known>,
     groups: BTreeMap<GroupKey, RunningGroup>,
@@ -70,25 +75,30 @@ struct Supervisor {
     pool: Option<Compute>,
 }
 
-/// Follows all streamed datasets while this scheduler leads, for as long as it is polled.
-pub(crate) async fn run(engine: Arc<QueryEngine>, compute: Compute) {
-    let mut supervisor = None;
+/// The leader's duty: follows all streamed datasets.
+pub(crate) async fn run(engine: Arc<StatementContext>, compute: Compute) {
+    let (mut wakeups, mut supervisor) = (Wakeups::new(engine.node().watch(), LOOK_EVERY), None);
     loop {
-        sleep(LOOK_EVERY).await;
-        let is_leader = engine.node().leadership().borrow().is_leader;
-        let state = engine.node().state();
+        let state = wakeups.next().await;
         // A restored copy would use the original's subscriptions.
-        if !is_leader || state.is_copy() {
+        if state.is_copy() {
             supervisor = None;
             continue;
         }
         let leading = supervisor.get_or_insert_with(|| Supervisor::new(Arc::clone(&engine), compute.clone()));
         Box::pin(leading.look(&state)).await;
+        if !leading.known.is_empty() || !leading.releases.is_empty() {
+            wakeups.at(Instant::now() + CHECK_EVERY);
+        }
     }
 }
 
+fn spawn_on(threads: &Compute, work: BoxFuture<'static, ()>) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(threads.handle().spawn(catch_panic(DUTY, work).map(drop)))
+}
+
 impl Supervisor {
-    fn new(engine: Arc<QueryEngine>, compute: Compute) -> Self {
+    fn new(engine: Arc<StatementContext>, compute: Compute) -> Self {
         Self {
             engine,
             compute,
@@ -174,7 +184,7 @@ impl Supervisor {
                 None => {
                     let (datasets, listed) = watch::channel(datasets);
                     let work = group::run(Arc::clone(&self.engine), listed);
-                    let task = AbortOnDropHandle::new(self.threads(dedicated).handle().spawn(work));
+                    let task = spawn_on(self.threads(dedicated), work.boxed());
                     RunningGroup { datasets, dedicated, task }
                 }
             };
@@ -189,7 +199,7 @@ impl Supervisor {
             let running = former.iter().position(|(known, task)| Arc::ptr_eq(known, dataset) && !task.is_finished());
             self.deliveries.push(running.map(|index| former.swap_remove(index)).unwrap_or_else(|| {
                 let work = delivery::run(Arc::clone(&self.engine), Arc::clone(dataset));
-                (Arc::clone(dataset), AbortOnDropHandle::new(self.compute.handle().spawn(work)))
+                (Arc::clone(dataset), spawn_on(&self.compute, work.boxed()))
             }));
         }
     }
@@ -213,7 +223,7 @@ impl Supervisor {
                     _ => "it has no position in the change stream".to_owned(),
                 };
                 let work = keep_copying(Arc::clone(&self.engine), table, cause, Arc::clone(&self.copy_turns));
-                AbortOnDropHandle::new(self.compute.handle().spawn(work))
+                spawn_on(&self.compute, work.boxed())
             });
         }
     }
@@ -260,7 +270,7 @@ async fn check_history(spec: &DatasetSpec, cause: &str) -> Result<()> {
 }
 
 /// Copies a table until it is replaced or dropped.
-async fn keep_copying(engine: Arc<QueryEngine>, id: TableId, cause: String, turns: Arc<Semaphore>) {
+async fn keep_copying(engine: Arc<StatementContext>, id: TableId, cause: String, turns: Arc<Semaphore>) {
     let (mut backoff, mut pause) = (pauses(FIRST_PAUSE, LONGEST_PAUSE), Duration::ZERO);
     // The definition of the last attempt. A new one is tried at once.
     let mut tried: Option<Dataset> = None;

@@ -9,7 +9,7 @@ const LAG: &str = "ancho_journal_lag_seconds";
 const AT_RISK: &str = "ancho_table_at_risk";
 const UPDATE_EVERY: Duration = Duration::from_secs(2);
 
-pub(super) async fn run(node: &RaftNode) {
+pub(crate) async fn run(node: RaftNode) {
     describe_gauge!(LAG, Unit::Seconds, "Age of the oldest commit of a table that the object store lacks");
     describe_gauge!(AT_RISK, "1 if the loss of one executor's disk would lose rows of a table");
     let mut shown: BTreeMap<(&'static str, String), f64> = BTreeMap::new();

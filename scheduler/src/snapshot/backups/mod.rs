@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A table whose upload is slow or fails is left out of its round, with the tables that share a commit with it.
-mod metrics;
+pub(crate) mod metrics;
 mod upload;
 
 use std::{
@@ -13,7 +13,13 @@ use std::{
     sync::Arc,
 };
 
-use ancho_common::{clock::now_ms, error::Result, ids::TableId, plan::channels::Channels};
+use ancho_common::{
+    clock::now_ms,
+    duty::{Wakeups, fail_on_panic},
+    error::Result,
+    ids::TableId,
+    plan::channels::Channels,
+};
 use ancho_control::{
     raft::{RaftNode, submit::propose},
     state::{BackupChange, ClusterState, Command, NewBackup},
@@ -27,47 +33,40 @@ use self::upload::Uploader;
 use super::Publisher;
 use crate::write::Writer;
 
+pub(crate) const DUTY: &str = "async_journals";
 /// The least time between two rounds, and the most that one waits for its uploads.
 const ROUND: Duration = Duration::from_secs(1);
-/// How often an idle leader looks for commits.
+/// How often the leader looks for commits, at most.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The pause before a failed upload is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How often `object_store` tables are checked for missing journals.
 const COMPLETE_EVERY: Duration = Duration::from_secs(10);
 
-/// Runs for as long as it is polled.
-pub(crate) async fn run(publisher: Publisher) {
-    let (node, channels) = (publisher.node(), publisher.channels());
-    futures::future::join3(follow(node, channels), complete_journals(node, channels), metrics::run(node)).await;
-}
-
-/// The state, if this scheduler leads a cluster that keeps backups.
-fn led_state(node: &RaftNode) -> Option<Arc<ClusterState>> {
-    let leads = node.leadership().borrow().is_leader;
-    Some(node.state()).filter(|state| leads && state.backup_location().is_some())
-}
-
 async fn change(node: &RaftNode, change: BackupChange) -> Result<()> {
     Box::pin(propose(node, Command::Backups(Box::new(change)))).await.map(drop)
 }
 
-async fn follow(node: &RaftNode, channels: &Channels) {
+/// The leader's duty.
+pub(crate) async fn follow(node: RaftNode, channels: Channels) {
+    let (mut wakeups, mut rounds) = (Wakeups::new(node.watch(), LOOK_EVERY), Rounds::default());
     loop {
-        sleep(LOOK_EVERY).await;
-        let mut rounds = Rounds::default();
-        while let Some(state) = led_state(node) {
-            let began = Instant::now();
-            let started = rounds.start(channels, &state);
-            let mut pause = if started.is_empty() { LOOK_EVERY } else { ROUND };
-            let uploaded = rounds.collect(started, began + ROUND).await;
-            if let Err(error) = Box::pin(record(node, uploaded)).await {
-                // The task that keeps the catalog reports a failing store.
-                tracing::debug!(%error, "the journals could not be recorded");
-                pause = RETRY_PAUSE;
-            }
-            sleep_until(began + pause).await;
+        let (state, began) = (wakeups.next().await, Instant::now());
+        if state.backup_location().is_none() {
+            rounds = Rounds::default();
+            continue;
         }
+        let started = rounds.start(&channels, &state);
+        wakeups.again_if(!rounds.running.is_empty() || rounds.failed.values().any(|at| *at + RETRY_PAUSE > began));
+        let mut pause = if started.is_empty() { LOOK_EVERY } else { ROUND };
+        let uploaded = rounds.collect(started, began + ROUND).await;
+        if let Err(error) = Box::pin(record(&node, uploaded)).await {
+            // The duty that keeps the catalog reports a failing store.
+            tracing::debug!(%error, "the journals could not be recorded");
+            wakeups.again_if(true);
+            pause = RETRY_PAUSE;
+        }
+        sleep_until(began + pause - LOOK_EVERY).await;
     }
 }
 
@@ -105,7 +104,7 @@ impl Rounds {
         let mut started = Vec::new();
         for group in state.due_backups().into_iter().filter(|group| group.is_disjoint(&busy)) {
             let upload = self.uploader.clone().group(channels.clone(), Arc::clone(state), group.clone(), now_ms());
-            let task = self.tasks.spawn(upload).id();
+            let task = self.tasks.spawn(fail_on_panic(DUTY, Box::pin(upload))).id();
             self.running.insert(task, group);
             started.push(task);
         }
@@ -145,11 +144,14 @@ impl Rounds {
 }
 
 /// Brings idle `object_store` tables to a new location, which otherwise only their next write would do.
-async fn complete_journals(node: &RaftNode, channels: &Channels) {
-    let writer = Writer::new(node.clone(), channels.clone());
+pub(crate) async fn complete_journals(node: RaftNode, channels: Channels) {
+    let writer = Writer::new(node.clone(), channels);
     loop {
         sleep(COMPLETE_EVERY).await;
-        let Some(state) = led_state(node) else { continue };
+        let state = node.state();
+        if state.backup_location().is_none() {
+            continue;
+        }
         for table in state.tables.values() {
             if !table.is_hidden()
                 && let Err(error) = Box::pin(writer.begin_journals(&state, table)).await

@@ -35,13 +35,10 @@ use super::journals::{AT_ONCE, Stores};
 /// Time between two segments of a partition that keeps changing.
 const ARCHIVE_EVERY: Duration = Duration::from_secs(10);
 
-/// Does the leader's part for as long as it is polled.
-pub(super) async fn run(node: RaftNode) {
+/// The leader's duty.
+pub(crate) async fn run(node: RaftNode) {
     loop {
         tokio::time::sleep(ARCHIVE_EVERY).await;
-        if !node.leadership().borrow().is_leader {
-            continue;
-        }
         let state = node.state();
         let has_expired = state.dropped_tables().any(|dropped| dropped.expires_ms() <= now_ms());
         if has_expired && let Err(error) = Box::pin(propose(&node, Command::Undo(UndoChange::Expire))).await {

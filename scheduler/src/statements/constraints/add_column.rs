@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use ancho_common::{
     alter::{ColumnChange, is_working_name},
     dialect::folded,
+    duty::Wakeups,
     error::{Error, Result},
     ids::{TableId, WriteId},
     release::ClusterVersion,
@@ -29,7 +30,7 @@ use super::{
     validate::table_of,
 };
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     statements::{
         alter::{check_change, planned},
         dml,
@@ -125,7 +126,7 @@ async fn first_step(
     Ok((command_of(state, table, change)?, rest))
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Adds a column with its values, constraints and comment. If a step fails, the column is dropped. Returns whether the
     /// request's ID is recorded.
     pub(crate) async fn add_column(
@@ -214,19 +215,18 @@ impl QueryEngine {
         Ok(())
     }
 
-    /// Removes abandoned working columns while this scheduler leads, until it is dropped.
+    /// The leader's duty: removes abandoned working columns.
     pub(crate) async fn sweep_working_columns(self: Arc<Self>) {
-        let mut suspects = BTreeSet::new();
+        let (mut wakeups, mut suspects) = (Wakeups::new(self.node().watch(), SWEEP_EVERY), BTreeSet::new());
         loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
-            let (state, earlier) = (self.node().state(), std::mem::take(&mut suspects));
-            let leads = self.node().leadership().borrow().is_leader;
+            let (state, earlier) = (wakeups.next().await, std::mem::take(&mut suspects));
             // Schedulers of older releases do not say what they fill.
-            if !leads || state.cluster_version() < ClusterVersion::V3 {
+            if state.cluster_version() < ClusterVersion::V3 {
                 continue;
             }
             for table in state.tables.values() {
                 let Some(name) = working_columns(table).pop() else { continue };
+                wakeups.again_if(true);
                 if self.working_columns.in_use().await.contains(&name) {
                     continue;
                 }
