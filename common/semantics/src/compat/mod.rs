@@ -1,0 +1,2 @@
+//! Released items that the product no longer uses.
+pub mod rules;

@@ -1,0 +1,84 @@
+//! `extract` from intervals and from differences of timestamps, as in PostgreSQL.
+//!
+//! DataFusion returns the whole of a difference in the field's unit (1,624 minutes for 27:04), and miscounts fractions
+//! of seconds in both. No upstream report is known.
+use std::sync::Arc;
+
+use ancho_core::{
+    calendar::instants::{SECOND, on_arrays},
+    error::{Condition, Error},
+};
+use arrow::{
+    array::{ArrayRef, Float64Array, Int64Array},
+    compute::{cast, kernels::cast_utils::IntervalUnit},
+    datatypes::{DataType, IntervalMonthDayNano},
+};
+use datafusion::{
+    common::Result,
+    logical_expr::{ColumnarValue, ScalarFunctionArgs},
+};
+
+use super::intervals::to_intervals;
+
+const MINUTE: i64 = 60 * SECOND;
+
+/// The result of a call of `date_part`, if its value is an interval or a difference of timestamps.
+#[must_use]
+pub fn of_interval(call: &ScalarFunctionArgs) -> Option<Result<ColumnarValue>> {
+    let [ColumnarValue::Scalar(field), value] = call.args.as_slice() else { return None };
+    if !matches!(value.data_type(), DataType::Interval(_) | DataType::Duration(_)) {
+        return None;
+    }
+    let field = field.try_as_str()??.trim_matches(['\'', '"']).to_lowercase();
+    Some(on_arrays(&call.args[1..], |values| extract(&field, &values[0], call.return_type())))
+}
+
+fn extract(field: &str, values: &ArrayRef, result: &DataType) -> Result<ArrayRef> {
+    let intervals = to_intervals(values)?;
+    if field == "epoch" {
+        let seconds: Float64Array = intervals.unary(epoch);
+        return Ok(Arc::new(seconds));
+    }
+    let part: fn(IntervalMonthDayNano) -> i64 = match (field.parse::<IntervalUnit>(), field) {
+        (_, "millennium") => |i| (i.months / 12_000).into(),
+        (Ok(IntervalUnit::Century), _) => |i| (i.months / 1_200).into(),
+        (Ok(IntervalUnit::Decade), _) => |i| (i.months / 120).into(),
+        (Ok(IntervalUnit::Year), _) => |i| (i.months / 12).into(),
+        (_, "quarter" | "qtr") => |i| (i.months % 12 / 3 + 1).into(),
+        (Ok(IntervalUnit::Month), _) => |i| (i.months % 12).into(),
+        (Ok(IntervalUnit::Week), _) => |i| (i.days / 7).into(),
+        (Ok(IntervalUnit::Day), _) => |i| i.days.into(),
+        (Ok(IntervalUnit::Hour), _) => |i| i.nanoseconds / (60 * MINUTE),
+        (Ok(IntervalUnit::Minute), _) => |i| i.nanoseconds / MINUTE % 60,
+        (Ok(IntervalUnit::Second), _) => |i| i.nanoseconds % MINUTE / SECOND,
+        (Ok(IntervalUnit::Millisecond), _) => |i| i.nanoseconds % MINUTE / 1_000_000,
+        (Ok(IntervalUnit::Microsecond), _) => |i| i.nanoseconds % MINUTE / 1_000,
+        (Ok(IntervalUnit::Nanosecond), _) => |i| i.nanoseconds % MINUTE,
+        (Err(_), _) => {
+            return Err(Error::invalid(format!("an interval has no field {field}"))
+                .with(Condition::BadArgument)
+                .into());
+        }
+    };
+    let parts: Int64Array = intervals.unary(part);
+    Ok(cast(&parts, result)?)
+}
+
+/// Seconds, with 365.25 days to the year and 30 to the other months.
+fn epoch(interval: IntervalMonthDayNano) -> f64 {
+    let months = i64::from(interval.months);
+    let days = months % 12 * 30 + i64::from(interval.days);
+    let seconds = months / 12 * 31_557_600 + days * 86_400 + interval.nanoseconds / SECOND;
+    seconds as f64 + (interval.nanoseconds % SECOND) as f64 / SECOND as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::{Rows, still_wrong};
+
+    #[tokio::test]
+    async fn datafusion_extracts_totals() {
+        let query = "SELECT extract(minute FROM TIMESTAMP '2024-01-02 03:04:00' - TIMESTAMP '2024-01-01 00:00:00')";
+        still_wrong(&[query], &["4"], Rows(&["1624"])).await;
+    }
+}

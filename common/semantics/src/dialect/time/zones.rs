@@ -1,0 +1,143 @@
+//! `AT TIME ZONE` as in PostgreSQL.
+//!
+//! A timestamp with a zone becomes the local time there, without a zone; one without a zone is read as local time there.
+//! DataFusion only relabels the former (<https://github.com/apache/datafusion/pull/25165>).
+use std::sync::Arc;
+
+use ancho_core::{
+    calendar::{
+        instants::{DAY, SECOND, datetime, nanoseconds, on_arrays, ticks, to_ticks},
+        offsets::{offset_at, offset_at_local, parse_zone},
+    },
+    error::{Condition, Error},
+};
+use arrow::{
+    array::{ArrayRef, AsArray, Int64Array, timezone::Tz},
+    compute::cast,
+    datatypes::{DataType, IntervalMonthDayNanoType, IntervalUnit, TimeUnit},
+};
+use datafusion::{
+    common::{Result, plan_err, utils::take_function_args},
+    config::ConfigOptions,
+    logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility},
+};
+
+/// The name of the function that `value AT TIME ZONE zone` is planned as.
+pub const NAME: &str = "ancho_at_time_zone";
+
+/// The zone of `TIMESTAMP WITH TIME ZONE`.
+pub(super) const UTC: &str = "+00:00";
+
+/// The function.
+#[must_use]
+pub fn function() -> Arc<ScalarUDF> {
+    let signature = Signature::user_defined(Volatility::Immutable);
+    Arc::new(ScalarUDF::from(AtTimeZone { signature, session_zone: UTC.into() }))
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct AtTimeZone {
+    signature: Signature,
+    /// The zone of results that have one.
+    session_zone: Arc<str>,
+}
+
+impl ScalarUDFImpl for AtTimeZone {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn schema_name(&self, arguments: &[Expr]) -> Result<String> {
+        let [value, zone] = take_function_args(NAME, arguments)?;
+        Ok(format!("{} AT TIME ZONE {}", value.schema_name(), zone.schema_name()))
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn with_updated_config(&self, config: &ConfigOptions) -> Option<ScalarUDF> {
+        let session_zone = config.execution.time_zone.as_deref()?.into();
+        Some(ScalarUDF::from(Self { signature: self.signature.clone(), session_zone }))
+    }
+
+    fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
+        let [value, zone] = take_function_args(NAME, arguments)?;
+        let value = match value {
+            DataType::Timestamp(..) => value.clone(),
+            DataType::Dictionary(_, values) if matches!(**values, DataType::Timestamp(..)) => values.as_ref().clone(),
+            // PostgreSQL reads these as timestamps with a zone.
+            other if other.is_string() || matches!(other, DataType::Null | DataType::Date32 | DataType::Date64) => {
+                DataType::Timestamp(TimeUnit::Nanosecond, Some(Arc::clone(&self.session_zone)))
+            }
+            other => return plan_err!("AT TIME ZONE takes a timestamp, not {other}"),
+        };
+        let zone = match zone {
+            DataType::Interval(_) => DataType::Interval(IntervalUnit::MonthDayNano),
+            _ => DataType::Utf8View,
+        };
+        Ok(vec![value, zone])
+    }
+
+    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
+        match arguments {
+            [DataType::Timestamp(unit, zone), _] => {
+                Ok(DataType::Timestamp(*unit, zone.is_none().then(|| Arc::clone(&self.session_zone))))
+            }
+            other => plan_err!("AT TIME ZONE takes a timestamp and a zone, not {other:?}"),
+        }
+    }
+
+    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        on_arrays(&arguments.args, |arrays| {
+            let [values, zones] = take_function_args(NAME, arrays)?;
+            let to_local = matches!(values.data_type(), DataType::Timestamp(_, Some(_)));
+            let (ticks, resolution) = ticks(values)?;
+            let shifted = ticks.iter().zip(parse_zones(zones)?).map(|(value, zone)| {
+                let (Some(value), Some(zone)) = (value, zone) else { return Ok(None) };
+                let value = nanoseconds(value, resolution);
+                let time = datetime(value)?;
+                let offset = if to_local { offset_at(&zone, time) } else { -offset_at_local(&zone, time) };
+                to_ticks(value + nanoseconds(offset.into(), SECOND), resolution).map(Some)
+            });
+            Ok(cast(&shifted.collect::<Result<Int64Array>>()?, arguments.return_type())?)
+        })
+    }
+}
+
+/// The zone of each row, from names or intervals.
+fn parse_zones(zones: &ArrayRef) -> Result<Vec<Option<Tz>>> {
+    if let Some(intervals) = zones.as_primitive_opt::<IntervalMonthDayNanoType>() {
+        let zone = |months: i32, days: i32, nanoseconds: i64| {
+            let minutes = nanoseconds / (60 * SECOND);
+            if months != 0 || days != 0 || minutes * 60 * SECOND != nanoseconds || nanoseconds.abs() >= DAY {
+                let message = "the interval of AT TIME ZONE must be hours and minutes, less than a day";
+                return Err(Error::invalid(message).with(Condition::BadArgument).into());
+            }
+            let sign = if minutes < 0 { '-' } else { '+' };
+            parse_zone(&format!("{sign}{:02}:{:02}", minutes.abs() / 60, minutes.abs() % 60))
+        };
+        return intervals.iter().map(|i| i.map(|i| zone(i.months, i.days, i.nanoseconds)).transpose()).collect();
+    }
+    let mut last: Option<(&str, Tz)> = None;
+    let mut parsed = Vec::with_capacity(zones.len());
+    for name in zones.as_string_view() {
+        if let Some(name) = name.filter(|name| last.is_none_or(|(known, _)| known != *name)) {
+            last = Some((name, parse_zone(name)?));
+        }
+        parsed.push(name.and(last).map(|(_, zone)| zone));
+    }
+    Ok(parsed)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::{Rows, still_wrong};
+
+    #[tokio::test]
+    async fn datafusion_only_relabels_the_zone() {
+        let instant = "arrow_cast('2024-02-01T20:00:00Z', 'Timestamp(Nanosecond, Some(\"+00:00\"))')";
+        let query = format!("SELECT CAST({instant} AT TIME ZONE 'Asia/Tokyo' AS TIMESTAMP)");
+        still_wrong(&[&query], &["2024-02-02T05:00:00"], Rows(&["2024-02-01T20:00:00"])).await;
+    }
+}

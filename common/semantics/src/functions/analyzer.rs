@@ -1,0 +1,70 @@
+//! The analyzer rules, in order. The planner's table of rules includes both lists. They are here since executors run
+//! them too, to evaluate a [chain](super::chain).
+use std::sync::Arc;
+
+use ancho_core::limits::bounded::CheckValueSizes;
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult},
+    config::ConfigOptions,
+    error::Result,
+    logical_expr::LogicalPlan,
+    optimizer::{
+        AnalyzerRule,
+        analyzer::{resolve_grouping_function::ResolveGroupingFunction, type_coercion::TypeCoercion},
+    },
+};
+
+use crate::{dialect, exact, workarounds};
+
+/// The rules that decide on types.
+#[must_use]
+pub fn coercing() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![
+        // The arguments of `grouping` must equal the keys, which they may not once a rule has rewritten both.
+        Arc::new(ResolveGroupingFunction::new()),
+        Arc::new(exact::not_in::NullsOfNotIn),
+        Arc::new(exact::floats::FloatsPrevail),
+        Arc::new(exact::narrow_decimals::WidenDecimals),
+        Arc::new(EachNode("ancho_check_operators", super::operator_checks::analyze)),
+        Arc::new(EachNode("standard_similar_to", dialect::similar_to::analyze)),
+        Arc::new(EachNode("casts_of_differences", dialect::time::intervals::analyze)),
+        Arc::new(EachNode("ancho_fence_calls", workarounds::functions::fence_calls)),
+        Arc::new(dialect::text_forms::ReadTextForms::Explicit),
+        Arc::new(workarounds::group_by::NameSetMembers),
+        Arc::new(TypeCoercion::new()),
+    ]
+}
+
+/// The rules that rely on those types.
+#[must_use]
+pub fn typed() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    vec![
+        Arc::new(EachNode("ancho_normalize_strings", dialect::spellings::analyze)),
+        Arc::new(EachNode("exact_timestamp_comparisons", dialect::time::comparisons::analyze)),
+        Arc::new(EachNode("ancho_day_numbers", dialect::time::days::analyze)),
+        Arc::new(EachNode("choose_intervals_by_length", dialect::time::interval_choices::analyze)),
+        Arc::new(EachNode("ancho_fence_arguments", workarounds::functions::fence_arguments)),
+        Arc::new(EachNode("float_comparisons", dialect::floats::comparisons::analyze)),
+        Arc::new(EachNode("decimal_to_double", dialect::decimal_to_double::analyze)),
+        Arc::new(dialect::text_forms::ReadTextForms::Implicit),
+        Arc::new(exact::year_bounds::YearsWithinBounds),
+        Arc::new(exact::rule::ExactArithmetic),
+        Arc::new(exact::case::BranchesOfCase),
+        Arc::new(CheckValueSizes),
+        Arc::new(super::compile::CompileHeavyExpressions),
+    ]
+}
+
+/// A named rewrite of single nodes, inputs and subqueries first.
+#[derive(Debug)]
+struct EachNode(&'static str, fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>);
+
+impl AnalyzerRule for EachNode {
+    fn name(&self) -> &str {
+        self.0
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.transform_up_with_subqueries(self.1).data()
+    }
+}

@@ -1,0 +1,113 @@
+//! The functions, analyzer rules and options of every session, and the functions that evaluate large expressions.
+//!
+//! * [`chain`] is a long chain of operators as one flat call.
+//! * [`compile`] hides from the optimizer what it would expand exponentially, as calls of [`compiled`]; [`weight`]
+//!   tells what that is.
+//! * [`broadcast`] checks the size of a constant before it is repeated for every row.
+//! * [`marker`] has functions that only steer the planner.
+//! * [`json`], [`uuids`], [`dates`], [`date_formats`], `regexp_extract`, [`ordered`] and [`excluding`] are functions that
+//!   DataFusion lacks.
+#[doc(hidden)]
+pub mod analyzer;
+pub mod broadcast;
+#[cfg(test)]
+mod case_tests;
+pub mod chain;
+pub mod compile;
+pub mod compiled;
+pub mod date_formats;
+pub mod dates;
+pub mod excluding;
+#[doc(hidden)]
+pub mod identity_value;
+pub mod json;
+pub mod marker;
+mod operator_checks;
+pub mod ordered;
+pub mod parse_time;
+mod regexp_extract;
+pub mod row_filter;
+mod scalar;
+mod session;
+#[cfg(test)]
+mod tests;
+pub mod uuids;
+pub(crate) mod version;
+pub mod weight;
+
+use std::sync::Arc;
+
+use ancho_core::limits::{bounded, collected, concat, unnest};
+use datafusion::{
+    config::ConfigOptions,
+    logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
+    optimizer::AnalyzerRule,
+};
+
+use crate::{
+    assertion, dialect,
+    exact::{
+        average, decimal_functions::Kernel, decimals, interval_length, named_cast, only_value, operators, sign, sum,
+        year_bounds,
+    },
+    workarounds,
+};
+
+/// Scalar functions that plans of any session refer to.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    let others = [
+        only_value::only_value(),
+        year_bounds::date_part_within_bounds(),
+        named_cast::named_cast(),
+        interval_length::interval_length(),
+        sign::function(),
+        assertion::assert(),
+        version::function(),
+        parse_time::function(),
+        operator_checks::whole_number(),
+        identity_value::function(),
+    ];
+    let all = operators::Operation::ALL
+        .into_iter()
+        .map(operators::function)
+        .chain(others)
+        .chain(decimals::functions())
+        .chain(Kernel::ALL.map(Kernel::function))
+        .chain(dialect::functions());
+    let mut all = bounded::with_checks(all.collect());
+    all.extend([chain::function(), concat::function(), compiled::function(false), compiled::function(true)]);
+    all.push(unnest::function());
+    all.extend([json::functions(), uuids::functions(), regexp_extract::functions()].concat());
+    all.extend([dates::functions(), date_formats::functions()].concat());
+    all.extend(marker::Marker::ALL.map(marker::Marker::function));
+    all
+}
+
+/// Aggregates that stand in for the engine's, or add to them.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    let all = [sum::checked_sum(), average::exact_average()].into_iter().chain(dialect::aggregates());
+    let added = ordered::aggregates().map(|aggregate| dialect::sliding::able_to_slide(&aggregate));
+    collected::with_checks(dialect::sliding::with_fallback(all).chain(added).collect())
+}
+
+/// Window functions that plans of any session refer to.
+#[must_use]
+pub fn window_functions() -> Vec<Arc<WindowUDF>> {
+    [excluding::functions(aggregates()), workarounds::functions::window_functions()].concat()
+}
+
+/// The rules of a session that plans: the engine's own between ours.
+#[must_use]
+pub fn analyzer_rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    [analyzer::coercing(), analyzer::typed()].concat()
+}
+
+/// Options of a session that plans.
+pub fn configure(options: &mut ConfigOptions) {
+    options.sql_parser.parse_float_as_decimal = true;
+    // Without it a TIMESTAMP WITH TIME ZONE is one without.
+    options.execution.time_zone = Some("+00:00".to_owned());
+    workarounds::options::configure(options);
+}

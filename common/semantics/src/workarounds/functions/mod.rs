@@ -1,0 +1,100 @@
+//! Workarounds for faults of built-in scalar, aggregate and window functions.
+//!
+//! Where a function itself is wrong, a thin wrapper takes its name. Where only some calls are, a rule changes those.
+mod accumulators;
+mod clauses;
+mod conditional;
+mod identity;
+mod lists;
+mod namesakes;
+mod null_slots;
+mod numeric;
+mod offsets;
+mod patched;
+mod regexp;
+mod results;
+mod signed;
+mod time_of_day;
+mod vectors;
+mod windows;
+
+use std::sync::Arc;
+
+use ancho_core::expressions::{changed, columns_of, try_changed};
+use datafusion::{
+    common::tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+    error::Result,
+    logical_expr::{AggregateUDF, Expr, LogicalPlan, ScalarUDF},
+};
+
+use self::identity::Identity;
+pub(crate) use self::namesakes::{array_remove, array_replace};
+#[doc(hidden)]
+pub use self::signed::{rank, row_number, window_functions};
+pub use crate::compat::rules::functions::{after_coercion, before_coercion};
+
+/// Scalar functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    let own = vec![Identity::Opaque.function(), Identity::ClearNullSlots.function()];
+    [
+        own,
+        conditional::functions(),
+        lists::functions(),
+        namesakes::functions(),
+        numeric::functions(),
+        regexp::functions(),
+        signed::functions(),
+        vectors::functions(),
+    ]
+    .concat()
+}
+
+/// Aggregate functions that every session registers, in place of built-in ones of the same name.
+#[must_use]
+pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
+    accumulators::aggregates()
+}
+
+/// Changes which function is called, and its clauses.
+pub(crate) fn fence_calls(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    node.apply_expressions(|expr| {
+        expr.apply(|part| clauses::check_distinct(part).map(|()| TreeNodeRecursion::Continue))
+    })?;
+    let schema = columns_of(&node)?;
+    let fence = |expr: Expr| match expr {
+        Expr::ScalarFunction(_) => {
+            Ok(then(then(lists::patch_operator(expr), signed::patch_operator), numeric::type_digits))
+        }
+        Expr::AggregateFunction(_) => Ok(then(clauses::order_any_value(expr), clauses::drop_needless_order)),
+        Expr::WindowFunction(_) => {
+            let fenced = then(windows::shift_by_null(expr), windows::fence_direction);
+            let widened = then(fenced, |expr| offsets::fit_default(expr, &schema));
+            let framed = then(widened, |expr| windows::frame_by_peers(expr, &schema));
+            framed.transform_data(|expr| offsets::fit_range(expr, &schema))
+        }
+        _ => Ok(Transformed::no(expr)),
+    };
+    offsets::avoid_overflow(node, &schema)?.transform_data(|node| try_changed(node, fence))
+}
+
+/// Changes arguments, once their types are settled.
+pub(crate) fn fence_arguments(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    if matches!(node, LogicalPlan::Unnest(_)) {
+        return null_slots::clear_unnested(node);
+    }
+    let schema = columns_of(&node)?;
+    changed(node, |expr| match expr {
+        Expr::ScalarFunction(_) => {
+            then(lists::fold_null_elements(expr, &schema), |expr| null_slots::clear_argument(expr, &schema))
+        }
+        Expr::AggregateFunction(_) | Expr::WindowFunction(_) => clauses::guard_filtered_arguments(expr, &schema),
+        _ => time_of_day::hide_cast(expr, &schema),
+    })
+}
+
+/// Applies a second change to the result of a first.
+fn then(first: Transformed<Expr>, change: impl FnOnce(Expr) -> Transformed<Expr>) -> Transformed<Expr> {
+    let second = change(first.data);
+    Transformed::new_transformed(second.data, first.transformed || second.transformed)
+}

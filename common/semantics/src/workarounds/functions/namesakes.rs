@@ -1,0 +1,173 @@
+//! Functions that have PostgreSQL's name and, in DataFusion, another meaning. No reports are known.
+use std::sync::Arc;
+
+use ancho_core::error::beyond_nanoseconds;
+use arrow::{
+    array::AsArray,
+    compute::{
+        cast, is_null,
+        kernels::{length, zip::zip},
+    },
+    datatypes::{DataType, Field, Float64Type, Int64Type},
+};
+use datafusion::{
+    common::{ScalarValue, utils::take_function_args},
+    config::ConfigOptions,
+    error::Result,
+    functions::{datetime, encoding, string, unicode},
+    functions_nested::{array_compact::array_compact_udf, remove, replace},
+    logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, type_coercion::functions::fields_with_udf},
+};
+
+use super::patched::Patch;
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let mut in_utc = ConfigOptions::default();
+    in_utc.execution.time_zone = Some("+00:00".to_owned());
+    vec![
+        array_remove(),
+        array_replace(),
+        Padded.on(encoding::encode()),
+        BinaryLength::Bytes.on(unicode::character_length()),
+        BinaryLength::Bytes.on(string::octet_length()),
+        BinaryLength::Bits.on(string::bit_length()),
+        FloatSeconds.on(datetime::to_timestamp(&in_utc)),
+    ]
+}
+
+pub(crate) fn array_remove() -> Arc<ScalarUDF> {
+    RemoveAll.on(remove::array_remove_udf())
+}
+
+pub(crate) fn array_replace() -> Arc<ScalarUDF> {
+    ReplaceAll.on(replace::array_replace_udf())
+}
+
+/// `array_remove` stops at the first match, and is NULL where it should remove NULLs.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct RemoveAll;
+
+impl Patch for RemoveAll {
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let (rows, planned) = (args.number_rows, args.return_type().clone());
+        let [_, element] = take_function_args(builtin.name(), &args.args)?;
+        let removes_nulls = is_null(&element.to_array(1)?)?;
+        let removed = remove::array_remove_all_udf().inner().invoke_with_args(args.clone())?;
+        if removes_nulls.true_count() == 0 || planned.is_null() {
+            return Ok(removed);
+        }
+        args.args.truncate(1);
+        args.arg_fields.truncate(1);
+        let compact = array_compact_udf().inner().invoke_with_args(args)?.cast_to(&planned, None)?;
+        if removes_nulls.false_count() == 0 {
+            return Ok(compact);
+        }
+        let removed = cast(&removed.into_array(rows)?, &planned)?;
+        Ok(ColumnarValue::Array(zip(&removes_nulls, &compact.into_array(rows)?, &removed)?))
+    }
+}
+
+/// `array_replace` stops at the first match.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct ReplaceAll;
+
+impl Patch for ReplaceAll {
+    fn invoke(&self, _: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        replace::array_replace_all_udf().inner().invoke_with_args(args)
+    }
+}
+
+/// `encode` leaves out the padding of Base64, which most decoders require.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Padded;
+
+impl Patch for Padded {
+    fn invoke(&self, builtin: &ScalarUDF, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let Some(ColumnarValue::Scalar(format)) = args.args.get_mut(1)
+            && format.try_as_str() == Some(Some("base64"))
+        {
+            *format = ScalarValue::from("base64pad");
+        }
+        builtin.inner().invoke_with_args(args)
+    }
+}
+
+/// `length` reads a binary string as UTF-8, and the other lengths refuse it.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum BinaryLength {
+    Bytes,
+    Bits,
+}
+
+impl Patch for BinaryLength {
+    const COERCES: bool = true;
+
+    fn coerce(&self, builtin: &ScalarUDF, types: &[DataType]) -> Result<Vec<DataType>> {
+        if matches!(types, [only] if only.is_binary()) {
+            return Ok(vec![DataType::Binary]);
+        }
+        let fields: Vec<_> = types.iter().map(|given| Arc::new(Field::new("", given.clone(), true))).collect();
+        Ok(fields_with_udf(&fields, builtin)?.iter().map(|field| field.data_type().clone()).collect())
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let Some(values) = args.args.first().filter(|values| values.data_type().is_binary()) else {
+            return builtin.inner().invoke_with_args(args);
+        };
+        let array = values.to_array(1)?;
+        let lengths = if *self == Self::Bits { length::bit_length(&array)? } else { length::length(&array)? };
+        Ok(match values {
+            ColumnarValue::Scalar(_) => ColumnarValue::Scalar(ScalarValue::try_from_array(&lengths, 0)?),
+            ColumnarValue::Array(_) => ColumnarValue::Array(lengths),
+        })
+    }
+}
+
+/// `to_timestamp` of a float stops at the ends of the range, takes NaN for 1970, and shows rounding errors as nanoseconds.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct FloatSeconds;
+
+impl Patch for FloatSeconds {
+    fn for_other_options(&self) -> Option<Self> {
+        Some(Self)
+    }
+
+    fn invoke(&self, builtin: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if !matches!(args.args.as_slice(), [seconds] if seconds.data_type().is_floating()) {
+            return builtin.inner().invoke_with_args(args);
+        }
+        let seconds = cast(&args.args[0].to_array(args.number_rows)?, &DataType::Float64)?;
+        let ticks = (seconds.as_primitive::<Float64Type>())
+            .try_unary::<_, Int64Type, _>(|seconds| nanoseconds(seconds).ok_or_else(beyond_nanoseconds))?;
+        Ok(ColumnarValue::Array(cast(&ticks, args.return_type())?))
+    }
+}
+
+/// Rounded to microseconds.
+fn nanoseconds(seconds: f64) -> Option<i64> {
+    let micros = (seconds.fract() * 1e6).round_ties_even() as i64;
+    (seconds as i64).checked_mul(1_000_000_000)?.checked_add(micros * 1000).filter(|_| seconds.is_finite())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::workarounds::canary::{Rows, still_wrong};
+
+    #[tokio::test]
+    async fn canary_the_meanings_differ() {
+        for (sql, right, wrong) in [
+            ("SELECT array_remove([1, 2, 2], 2)", "[1]", "[1, 2]"),
+            ("SELECT array_remove([1, NULL], NULL)", "[1]", "NULL"),
+            ("SELECT array_replace([2, 2], 2, 3)", "[3, 3]", "[3, 2]"),
+            ("SELECT encode('a', 'base64')", "YQ==", "YQ"),
+            ("SELECT length(X'c3a9')", "2", "1"),
+            (
+                "SELECT to_timestamp(CAST('1700000000.123' AS DOUBLE))",
+                "2023-11-14T22:13:20.123",
+                "2023-11-14T22:13:20.122999808",
+            ),
+        ] {
+            still_wrong(&[sql], &[right], Rows(&[wrong])).await;
+        }
+    }
+}
