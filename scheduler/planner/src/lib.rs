@@ -4,12 +4,12 @@
 //! * [`reuse`] – logical plans that serve many runs of a query
 //! * [`lookup`] – plans that read rows by key and need no stages
 //! * [`session`] – the DataFusion session that it runs in
-//! * `shared`, [`subqueries`], [`recursion`] – what has to run before the rest is planned
+//! * [`subqueries`], [`recursion`] – what has to run before the rest is planned
 //! * [`catalog`] – the tables of the cluster state, system tables and snapshots
 //! * [`clustering`] – advice on clustering, from the filters of the plans that ran
 //! * [`reads`] – what a serializable transaction has read
-//! * [`statistics`] – cardinality estimates; [`cost`] and [`reduce`] rewrite logical plans by them
-//! * [`optimizer`] – the order of those rewrites, and the physical optimizer rules
+//! * [`statistics`] – cardinality estimates
+//! * [`optimizer`] – the rules that rewrite plans, and the table that orders them
 //! * [`distribute`] – stages, tasks and their routing, and the guard that checks them
 //! * `batch_size` – which plans run in larger batches
 //! * [`write`] – the logical and physical ends of a write
@@ -18,7 +18,7 @@ pub mod attempt;
 mod batch_size;
 pub mod catalog;
 pub mod clustering;
-pub mod cost;
+mod compat;
 pub mod distribute;
 pub mod explain;
 mod internal_queries;
@@ -27,13 +27,13 @@ pub mod optimizer;
 pub mod options;
 pub mod reads;
 pub mod recursion;
-pub mod reduce;
 pub mod refusal;
 pub mod reuse;
 pub mod session;
-mod shared;
 pub mod statistics;
 pub mod subqueries;
 #[cfg(test)]
 mod tests;
 pub mod write;
+
+pub use self::compat::{cost, reduce};

@@ -6,7 +6,7 @@ use std::{
 
 use ancho_common::{
     error::{Error, Result},
-    functions::{aggregates, analyzer_rules, functions, window_functions},
+    functions::{aggregates, functions, window_functions},
     operators::Switches,
     partition::functions,
     plan::{
@@ -41,7 +41,6 @@ use crate::{
         federation::{DatasetSources, Federation},
         loads::RunningLoads,
         time_travel::{AtSnapshot, TimeTravel},
-        time_zone::LocalCasts,
     },
     distribute::{
         handlers::{self, Workers},
@@ -49,7 +48,7 @@ use crate::{
         suspects::Suspects,
         topology::{StagedWrites, Topology},
     },
-    optimizer::rules::rules,
+    optimizer::rules,
     options::PlanOptions,
     reads::ReadSet,
     statistics::Cache,
@@ -159,29 +158,21 @@ impl Sessions {
         local: LocalWorkerContext,
         colocate: bool,
     ) -> Result<SessionState> {
-        let mut analyzer = analyzer_rules();
-        let coercion = analyzer.iter().position(|rule| rule.name() == "type_coercion");
-        analyzer.insert(coercion.map_or(analyzer.len(), |position| position + 1), Arc::new(LocalCasts));
         let mut planners = SessionStateDefaults::default_expr_planners();
         planners.insert(0, ancho_sql::ast::array_strings::expr_planner());
-        let mut base = SessionStateBuilder::new()
+        let mut base = rules::session_builder(colocate)
             .with_config(config)
             .with_runtime_env(Arc::clone(&parts.runtime))
             .with_default_features()
             .with_expr_planners(planners)
             .with_type_planner(Arc::new(workarounds::float_precision::FloatPrecision))
             .with_query_planner(Arc::new(AnchoQueryPlanner))
-            .with_analyzer_rules(analyzer)
-            .with_optimizer_rules(workarounds::logical::rules())
-            .with_physical_optimizer_rules(rules(colocate))
             .with_distributed_planner()
             .with_distributed_worker_resolver(Workers(Vec::new()))
             .with_distributed_desired_task_count_handler(handlers::desired_task_count)
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up)
+            // For programs that use the released CSV source.
             .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_files)
-            .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_source)
-            .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_snapshot)
-            .with_distributed_scale_up_leaf_node_handler(handlers::scale_up_stable)
             .with_distributed_route_tasks_handler(handlers::route_tasks)
             .with_distributed_children_isolator_unions(false)?
             // Not for `EXPLAIN ANALYZE` alone: only so does the call that sets a task up last until the statement ends,
@@ -206,7 +197,7 @@ impl Sessions {
         for function in window_functions() {
             base.register_udwf(function)?;
         }
-        Ok(ancho_sql::limits::guarded(base)?)
+        Ok(ancho_sql::limits::passes::with_checkpoints(base)?)
     }
 
     /// A session for one attempt at a statement, seeing exactly this state, and the attempt itself: what runs in the

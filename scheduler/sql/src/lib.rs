@@ -8,6 +8,7 @@
 //! * [`decorrelate`] – correlated subqueries
 //! * [`limits`] – bounds on a statement's size, depth and planning time
 pub mod ast;
+mod compat;
 pub mod decorrelate;
 pub mod limits;
 pub mod logical;
@@ -17,4 +18,4 @@ pub mod redact;
 mod syntax;
 
 #[doc(hidden)]
-pub use ancho_common::ignored;
+pub use ancho_core::ignored;

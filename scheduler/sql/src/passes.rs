@@ -4,16 +4,17 @@
 //! `ast::inner_values` around the SQL planner. `ast::parameters_in_values` and `logical::parameters::bind` run only
 //! once parameters have values, and `logical::result_types` only for writes. `ast::output_names` runs after planning has
 //! failed on an unknown column, and `ast::key_groups` is called by the planner, which knows the tables' keys.
-use ancho_common::{
+use ancho_core::{
     error::{Condition, Result},
+    walk::Shared,
+};
+use ancho_semantics::{
+    dialect::time::widening::widen,
     exact::{
         literals::{mark_double_columns, mark_doubles},
         unify_numbers,
     },
-    walk::Shared,
-    workarounds::{
-        any_of_list, array_literal, group_by, sort_keys, subquery_order, time::widening::widen, volatile_ctes,
-    },
+    workarounds::{any_of_list, array_literal, group_by, sort_keys, subquery_order, volatile_ctes},
 };
 use datafusion::{
     execution::SessionState,

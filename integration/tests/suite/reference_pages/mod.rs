@@ -1,5 +1,6 @@
 //! The generated tables of the manual are current. `ANCHO_UPDATE_DOCS=1` rewrites them.
 mod errors;
+mod rules;
 mod table_options;
 
 use std::{env, fs, path::Path};

@@ -1,33 +1,23 @@
-//! The cost-based phase: the rules that need estimates, in order. It runs once, between the logical optimizer and
-//! physical planning.
+//! Runs the logical rules that need estimates: once, between the logical optimizer and physical planning.
 use std::sync::Arc;
 
 use datafusion::{error::Result, execution::SessionState, logical_expr::LogicalPlan, optimizer::Optimizer};
 use datafusion_distributed::DistributedConfig;
 
-use super::{hints::DisabledRules, join_selection};
-use crate::{
-    cost::{Rule, join_order::JoinOrder, size::Cluster},
-    distribute::topology::Topology,
-    reduce, shared,
-    statistics::Estimator,
+use super::{
+    cost::{Rule, size::Cluster},
+    hints::is_enabled,
+    join_selection,
+    reduce::exchanges::Exchanges,
+    rules,
 };
+pub use crate::compat::rules::rule_names;
+use crate::{distribute::topology::Topology, statistics::Estimator};
 
 /// Most joins of a plan that is costed. Estimating all of them takes quadratic time.
 const MAX_JOINS: usize = 128;
 /// Most levels of a plan that is costed. Reading a region of joins and comparing plans recurse without a stack guard.
 const MAX_DEPTH: usize = 400;
-
-/// The names of all rules that rely on estimates, for `disable_rules`.
-#[must_use]
-pub fn rule_names() -> Vec<&'static str> {
-    let reductions = reduce::before_join_order().into_iter().chain(reduce::after_join_order());
-    reductions
-        .map(|rule| rule.name())
-        .chain([reduce::index_keys::NAME, reduce::scan_keys::NAME, super::hot_keys::NAME])
-        .chain([JoinOrder::NAME, super::stages::SIZE_STAGES, join_selection::NAME, shared::NAME])
-        .collect()
-}
 
 /// The phase as a session runs it.
 #[derive(Debug)]
@@ -54,15 +44,8 @@ impl CostPhase {
         };
         let topology = session.config().get_extension::<Topology>();
         let partitioners = topology.map(|topology| topology.partitioners.clone()).unwrap_or_default();
-        let exchanges = reduce::exchanges::Exchanges { cluster, partitioners: partitioners.clone() };
-        let mut rules = reduce::before_join_order();
-        rules.push(Arc::new(JoinOrder { cluster, partitioners }));
-        rules.extend(reduce::after_join_order());
-        rules.push(Arc::new(reduce::index_keys::PushKeysToIndexes(exchanges.clone())));
-        rules.push(Arc::new(reduce::scan_keys::PushKeysToScans(exchanges)));
-        let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
-        rules.retain(|rule| !disabled.contains(rule.name()));
-        let selects_joins = !disabled.contains(join_selection::NAME);
+        let rules = rules::cost(session, &Exchanges { cluster, partitioners });
+        let selects_joins = is_enabled(session, join_selection::NAME);
         Ok((selects_joins || !rules.is_empty()).then_some(Self { rules, cluster, selects_joins }))
     }
 

@@ -3,39 +3,17 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ancho_common::{
     error::{Error, Result},
-    operators::{self, Switches},
+    operators::Switches,
     sql_text::{Scanner, skip_comments},
 };
 use datafusion::execution::{SessionState, SessionStateBuilder};
 
-use super::cost_phase;
+use super::rules;
 
-/// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
-const REQUIRED: [&str; 23] = [
-    "rewrite_set_comparison",
-    "simplify_expressions",
-    "replace_distinct_aggregate",
-    "ancho_compute_sort_keys",
-    "decorrelate_predicate_subquery",
-    "scalar_subquery_to_join",
-    "decorrelate_lateral_join",
-    "extract_equijoin_predicate",
-    "ancho_limit_below_projections",
-    "group_conjuncts",
-    "check_size",
-    "check_constants",
-    "check_sketches",
-    "check_unnest",
-    "ancho_insert_barriers",
-    "OutputRequirements",
-    "join_selection",
-    "ancho_spread_joins",
-    "EnsureRequirements",
-    "EnsureCooperative",
-    "ancho_replace_faulty_operators",
-    "SanityCheckPlan",
-    "ancho_stamp_slots",
-];
+/// Whether the session's statement has left the optional rule of this name on.
+pub(crate) fn is_enabled(session: &SessionState, name: &str) -> bool {
+    session.config().get_extension::<DisabledRules>().is_none_or(|disabled| !disabled.contains(name))
+}
 
 /// The rules that a statement switches off.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -66,8 +44,7 @@ impl DisabledRules {
     /// These and all rules that rely on estimates; `None` if those are off already.
     #[must_use]
     pub fn and_cost_based(&self) -> Option<Self> {
-        let mut names = cost_phase::rule_names();
-        names.retain(|name| !self.contains(name));
+        let names: Vec<_> = rules::cost_based().filter(|name| !self.contains(name)).collect();
         let all = self.0.iter().cloned().chain(names.iter().map(|name| name.to_lowercase()));
         (!names.is_empty()).then(|| Self(all.collect()))
     }
@@ -80,27 +57,15 @@ impl DisabledRules {
         if self.0.is_empty() {
             return Ok(session);
         }
-        let (mut logical, mut physical) = (session.optimizers().to_vec(), session.physical_optimizers().to_vec());
-        let names = logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name()));
-        let mut optional: BTreeSet<String> =
-            names.filter(|name| !REQUIRED.contains(name)).map(str::to_lowercase).collect();
-        optional.extend(cost_phase::rule_names().into_iter().map(str::to_lowercase));
-        optional.extend(operators::rule_names().into_iter().chain([super::distinct::NAME]).map(str::to_owned));
-        if let Some(unknown) = self.0.iter().find(|name| *name != "all" && !optional.contains(*name)) {
-            let known = optional.into_iter().collect::<Vec<_>>().join(", ");
+        let optional = || rules::all().filter(|rule| rule.is_optional()).map(|rule| rule.name);
+        let is_optional = |name: &str| optional().any(|known| known.eq_ignore_ascii_case(name));
+        if let Some(unknown) = self.0.iter().find(|name| *name != "all" && !is_optional(name)) {
+            let known = Vec::from_iter(optional().map(str::to_lowercase).collect::<BTreeSet<_>>()).join(", ");
             return Err(Error::invalid(format!(
                 "disable_rules: {unknown:?} is not an optional rule; use all, or {known}"
             )));
         }
-        let stays = |name: &str| REQUIRED.contains(&name) || !self.contains(name);
-        logical.retain(|rule| stays(rule.name()));
-        physical.retain(|rule| stays(rule.name()));
-        // The builder would start the statement's clock anew.
-        let properties = session.execution_props().clone();
-        let builder = SessionStateBuilder::new_from_existing(session);
-        let mut session = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
-        *session.execution_props_mut() = properties;
-        // For the cost-based phase, whose rules are not the session's.
+        let mut session = without(session, |name| self.contains(name) && is_optional(name));
         session.config_mut().set_extension(Arc::new(self.clone()));
         session.config_mut().set_extension(Arc::new(crate::catalog::aggregates::Hinted));
         session.config_mut().set_extension(Arc::new(Switches::without(|name| self.contains(name))));
@@ -108,20 +73,55 @@ impl DisabledRules {
     }
 }
 
+/// Removes those of the rules that DataFusion runs. Building a session registers all functions again, so it is avoided.
+fn without(session: SessionState, is_removed: impl Fn(&str) -> bool) -> SessionState {
+    let (mut logical, mut physical) = (session.optimizers().to_vec(), session.physical_optimizers().to_vec());
+    logical.retain(|rule| !is_removed(rule.name()));
+    physical.retain(|rule| !is_removed(rule.name()));
+    if logical.len() == session.optimizers().len() && physical.len() == session.physical_optimizers().len() {
+        return session;
+    }
+    // The builder would start the statement's clock anew.
+    let properties = session.execution_props().clone();
+    let builder = SessionStateBuilder::new_from_existing(session);
+    let mut session = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
+    *session.execution_props_mut() = properties;
+    session
+}
+
 #[cfg(test)]
 mod tests {
-    use ancho_common::workarounds::logical;
-    use ancho_sql::limits::guarded;
-
     use super::*;
-    use crate::optimizer::rules::rules;
+
+    /// Rules without which a plan cannot run, is wrong, or escapes the limits on statements.
+    const REQUIRED: [&str; 23] = [
+        "rewrite_set_comparison",
+        "simplify_expressions",
+        "replace_distinct_aggregate",
+        "ancho_compute_sort_keys",
+        "decorrelate_predicate_subquery",
+        "scalar_subquery_to_join",
+        "decorrelate_lateral_join",
+        "extract_equijoin_predicate",
+        "ancho_limit_below_projections",
+        "group_conjuncts",
+        "check_size",
+        "check_constants",
+        "check_sketches",
+        "check_unnest",
+        "ancho_insert_barriers",
+        "OutputRequirements",
+        "join_selection",
+        "ancho_spread_joins",
+        "EnsureRequirements",
+        "EnsureCooperative",
+        "ancho_replace_faulty_operators",
+        "SanityCheckPlan",
+        "ancho_stamp_slots",
+    ];
 
     fn rules_under(sql: &str) -> Result<BTreeSet<String>> {
-        let session = SessionStateBuilder::new()
-            .with_optimizer_rules(logical::rules())
-            .with_physical_optimizer_rules(rules(true))
-            .build();
-        let session = DisabledRules::of(sql)?.apply(guarded(session)?)?;
+        let session = DisabledRules::of(sql)?.apply(rules::session_builder(true).build())?;
         let logical = session.optimizers().iter().map(|rule| rule.name());
         Ok(logical.chain(session.physical_optimizers().iter().map(|rule| rule.name())).map(str::to_owned).collect())
     }

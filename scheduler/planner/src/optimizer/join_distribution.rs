@@ -29,7 +29,7 @@ use datafusion::{
 use datafusion_distributed::DistributedConfig;
 
 use super::colocate;
-use crate::cost::size::FEW_ROWS;
+use crate::optimizer::cost::size::FEW_ROWS;
 
 /// See the module.
 #[derive(Debug)]

@@ -31,12 +31,12 @@ use datafusion::{
 };
 
 use super::{
-    hints::DisabledRules,
+    hints::is_enabled,
     hot_keys::{self, Skew},
     join_distribution::{emits_build_side, is_whole, meets},
 };
 use crate::{
-    cost::{
+    optimizer::cost::{
         join_plan::JoinPlan,
         size::{Cluster, Exchange, largest_input},
     },
@@ -68,8 +68,7 @@ pub(super) fn annotate(
     if largest_input(plan).is_none() {
         return Ok(None);
     }
-    let disabled = session.config().get_extension::<DisabledRules>().unwrap_or_default();
-    let spreads_hot_keys = !disabled.contains(hot_keys::NAME);
+    let spreads_hot_keys = is_enabled(session, hot_keys::NAME);
     // Chosen on the way down, where the estimator still sees plain inputs.
     let choices: RefCell<Vec<Choice>> = RefCell::default();
     let choose = |node: LogicalPlan| -> Result<Transformed<LogicalPlan>> {

@@ -1,7 +1,7 @@
-//! Physical optimizer rules. [`rules`] lists them in order; [`hints`] lets a statement disable some.
-//! [`cost_phase`] runs before them, on the logical plan, and [`stages`] after them, on the distributed one.
+//! Optimizer rules. [`rules`] lists all of them in order; [`hints`] lets a statement disable some.
 mod bucket_lineage;
 pub mod colocate;
+pub(crate) mod cost;
 pub mod cost_phase;
 pub mod distinct;
 pub mod hints;
@@ -12,6 +12,8 @@ pub mod join_selection;
 pub(crate) mod maintained;
 pub mod projections;
 pub mod pushdown;
+pub(crate) mod reduce;
 pub mod rules;
+pub(crate) mod shared;
 pub mod stages;
 pub mod top_n_per_group;

@@ -5,7 +5,7 @@
 //! input gets a *fence*: a projection that no filter is pushed through, below a filter that no projection merges across.
 use std::{collections::HashMap, sync::Arc};
 
-use ancho_common::functions::{
+use ancho_semantics::functions::{
     marker::Marker,
     weight::{MAX_COPIES, MAX_HEIGHT, Weight},
 };
@@ -28,7 +28,7 @@ type Columns = HashMap<String, Weight>;
 
 /// The rule.
 #[derive(Debug)]
-pub(super) struct FenceProjections;
+pub struct FenceProjections;
 
 impl AnalyzerRule for FenceProjections {
     fn name(&self) -> &str {

@@ -3,7 +3,7 @@
 //! | stage | module | what |
 //! |---|---|---|
 //! | text | `text` | counts tokens and nesting before the parser runs |
-//! | | [`ancho_common::dialect`] | bounds the parser's backtracking |
+//! | | [`ancho_core::dialect`] | bounds the parser's backtracking |
 //! | syntax tree | `flatten` | balances long chains of AND, OR and UNION; makes one call of other chains |
 //! | | `aliases` | calls deeply nested functions by their own names |
 //! | | `measure` | refuses what is still too deep, or too large once common table expressions are expanded |
@@ -12,7 +12,7 @@
 //! | | `fence` | keeps it from inlining stacked select lists without bound |
 //! | | `passes` | checks time, cancellation and the plan's `size` between its passes |
 //!
-//! Limits on values, and the functions that these rewrites use, are in [`ancho_common::limits`].
+//! Limits on values, and the functions that these rewrites use, are in [`ancho_core::limits`].
 mod aliases;
 mod conjuncts;
 mod constructors;
@@ -20,18 +20,19 @@ mod fence;
 mod flatten;
 mod measure;
 mod partitioning;
-mod passes;
+#[doc(hidden)]
+pub mod passes;
 mod size;
 mod text;
 
 use std::time::Duration;
 
-use ancho_common::{
+use ancho_core::{
     error::Result,
     expressions::rewrite_expressions,
-    functions::chain,
     limits::{memory::process_memory, watch::Watch},
 };
+use ancho_semantics::functions::chain;
 use datafusion::{
     common::tree_node::{TransformedResult, TreeNode},
     logical_expr::{
@@ -41,10 +42,11 @@ use datafusion::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use ancho_common::dialect::with_dialect;
+pub use ancho_core::dialect::with_dialect;
 
 pub(crate) use self::flatten::balanced;
-pub use self::{partitioning::admit_partitioning, passes::guarded};
+pub use self::partitioning::admit_partitioning;
+pub use crate::compat::guarded::guarded;
 
 /// Bytes of `--memory` that allow for one token of a statement, or one expression of its plan.
 const BYTES_PER_TOKEN: u64 = 256;

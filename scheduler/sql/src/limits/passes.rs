@@ -1,10 +1,8 @@
 //! Checks time, cancellation and size between the steps of DataFusion's planner and optimizers.
 use std::{cell::Cell, sync::Arc};
 
-use ancho_common::{
-    functions::{broadcast, weight::Weight},
-    limits::{sketches, unnest, watch::checkpoint},
-};
+use ancho_core::limits::{sketches, unnest, watch::checkpoint};
+use ancho_semantics::functions::{broadcast, weight::Weight};
 use datafusion::{
     common::tree_node::Transformed,
     config::ConfigOptions,
@@ -20,39 +18,35 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
-use super::{conjuncts, constructors, fence::FenceProjections, size};
+pub use super::fence::FenceProjections;
+use super::{conjuncts, constructors, size};
 
 type Analyzing = Arc<dyn AnalyzerRule + Send + Sync>;
 type Logical = Arc<dyn OptimizerRule + Send + Sync>;
 type Physical = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
-const SIMPLIFY: &str = "simplify_expressions";
 const PUSH_FILTERS: &str = "push_down_filter";
 
 /// Most expressions that pushing one filter into the branches of a union may make.
 const MAX_PUSHED: u64 = 100_000;
 
-/// The session with the checks around its rules.
+/// Bounds the depth of conjunctions.
+pub const GROUP_CONJUNCTS: EachNode = EachNode("group_conjuncts", conjuncts::group);
+/// Bounds the constants that are repeated for every row.
+pub const CHECK_CONSTANTS: EachNode = EachNode("check_constants", broadcast::check_constants);
+/// Bounds the sketches of approximate aggregates.
+pub const CHECK_SKETCHES: EachNode = EachNode("check_sketches", sketches::check);
+/// Bounds what `unnest` makes of a row.
+pub const CHECK_UNNEST: EachNode = EachNode("check_unnest", unnest::guard);
+
+/// The session with a checkpoint before each rule and relation.
 ///
 /// # Errors
 /// Never; the library's signature allows it.
-pub fn guarded(session: SessionState) -> Result<SessionState> {
-    let analyzer = session.analyzer().rules.iter().cloned().chain([Arc::new(FenceProjections) as Analyzing]);
-    let analyzer = analyzer.map(|rule| Arc::new(Checked(rule)) as Analyzing).collect();
-    let mut logical: Vec<Logical> = Vec::new();
-    for rule in session.optimizers() {
-        logical.push(Arc::new(Checked(Arc::clone(rule))));
-        if rule.name() == SIMPLIFY {
-            // It turns a negated OR into an AND.
-            logical.push(Arc::new(EachNode("group_conjuncts", conjuncts::group)));
-        }
-        if matches!(rule.name(), SIMPLIFY | PUSH_FILTERS) {
-            logical.push(Arc::new(CheckSize));
-        }
-    }
-    logical.push(Arc::new(EachNode("check_constants", broadcast::check_constants)));
-    logical.push(Arc::new(EachNode("check_sketches", sketches::check)));
-    logical.push(Arc::new(EachNode("check_unnest", unnest::guard)));
+pub fn with_checkpoints(session: SessionState) -> Result<SessionState> {
+    let analyzer =
+        session.analyzer().rules.iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Analyzing).collect();
+    let logical = session.optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Logical).collect();
     let physical =
         session.physical_optimizers().iter().map(|rule| Arc::new(Checked(Arc::clone(rule))) as Physical).collect();
     let (functions, planners) = (constructors::functions(&session), constructors::planners(&session));
@@ -165,7 +159,7 @@ impl PhysicalOptimizerRule for Checked<Physical> {
 
 /// A named rewrite of single nodes.
 #[derive(Debug)]
-struct EachNode(&'static str, fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>);
+pub struct EachNode(&'static str, fn(LogicalPlan) -> Result<Transformed<LogicalPlan>>);
 
 impl OptimizerRule for EachNode {
     fn name(&self) -> &str {
@@ -181,8 +175,9 @@ impl OptimizerRule for EachNode {
     }
 }
 
+/// Bounds the size of a plan after a rule that may expand it.
 #[derive(Debug)]
-struct CheckSize;
+pub struct CheckSize;
 
 impl OptimizerRule for CheckSize {
     fn name(&self) -> &str {
@@ -192,18 +187,5 @@ impl OptimizerRule for CheckSize {
     fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         size::check(&plan)?;
         Ok(Transformed::no(plan))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The rules that others follow are found by their names, which another release may change.
-    #[test]
-    fn the_checks_find_their_places() {
-        let session = guarded(SessionStateBuilder::new().with_default_features().build()).unwrap();
-        let count = |name: &str| session.optimizers().iter().filter(|rule| rule.name() == name).count();
-        assert_eq!((count("group_conjuncts"), count("check_size")), (1, 2));
     }
 }

@@ -5,7 +5,7 @@
 //! is known.
 use std::sync::Arc;
 
-use ancho_common::workarounds::logical::simplify_expressions;
+use ancho_semantics::workarounds::logical::simplify_expressions;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
     error::Result,
@@ -23,9 +23,7 @@ pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
     if !may_change(&plan)? || !plan.get_parameter_names()?.is_empty() {
         return Ok(plan);
     }
-    let analyzed = session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?;
-    let folded = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
-    let folded = folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()?;
+    let folded = folded(&plan, session)?;
     let (declared, actual) = (plan.schema(), folded.schema().fields());
     if declared.fields().iter().zip(actual).all(|(declared, actual)| declared.data_type() == actual.data_type()) {
         return Ok(plan);
@@ -40,6 +38,18 @@ pub fn resolve(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan>
     });
     let columns = columns.collect();
     Projection::try_new(columns, Arc::new(plan)).map(LogicalPlan::Projection)
+}
+
+/// The plan after type coercion and constant folding, whose schema has the types of its rows.
+///
+/// # Errors
+/// The plan is not well typed.
+#[doc(hidden)]
+pub fn folded(plan: &LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+    let analyzed = session.analyzer().execute_and_check(plan.clone(), session.config_options(), |_, _| {})?;
+    let folded = Optimizer::with_rules(vec![simplify_expressions()]).optimize(analyzed, session, |_, _| {})?;
+    // Nodes keep the schema they were made with until they are told to look again.
+    folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()
 }
 
 /// Spares most writes a second analysis.

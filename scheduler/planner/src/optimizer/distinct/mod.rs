@@ -17,7 +17,7 @@ use datafusion::{
 };
 
 use self::calls::{Call, has_simple_values};
-use super::hints::DisabledRules;
+use super::hints::is_enabled;
 use crate::catalog::table::AnchoTable;
 
 /// Its name for `disable_rules`.
@@ -33,9 +33,11 @@ const MAX_SCAN_DEPTH: usize = 16;
 /// The plan with the same output columns. It was valid before, so a rewrite that fails is left out.
 #[must_use]
 pub fn as_grouping(plan: LogicalPlan, session: &SessionState) -> LogicalPlan {
-    let is_disabled = session.config().get_extension::<DisabledRules>().is_some_and(|rules| rules.contains(NAME));
     let has = |found: fn(&LogicalPlan) -> bool| plan.exists(|node| Ok(found(node))).unwrap_or(true);
-    if is_disabled || !has(has_distinct_call) || has(|node| matches!(node, LogicalPlan::RecursiveQuery(_))) {
+    if !is_enabled(session, NAME)
+        || !has(has_distinct_call)
+        || has(|node| matches!(node, LogicalPlan::RecursiveQuery(_)))
+    {
         return plan;
     }
     rewrite(plan.clone(), session).unwrap_or_else(|error| {

@@ -14,7 +14,7 @@ use datafusion::{
 };
 
 use super::Plan;
-use crate::{cost::size::largest_input, statistics::Estimator};
+use crate::{optimizer::cost::size::largest_input, statistics::Estimator};
 
 /// Most aggregates and windows, or joins, of a plan that is estimated, and most keys of one. Each takes a pass over the plan.
 const MAX_NODES: usize = 32;

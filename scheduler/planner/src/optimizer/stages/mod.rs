@@ -12,11 +12,9 @@ use std::sync::Arc;
 
 use datafusion::{
     common::tree_node::TreeNode,
-    config::ConfigOptions,
     error::Result,
     execution::SessionState,
     logical_expr::LogicalPlan,
-    physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{ChildrenPropertiesMode, ExecutionPlan, ReplaceChildrenOptions},
 };
 use datafusion_distributed::DistributedExec;
@@ -26,8 +24,9 @@ use self::{
     estimates::Estimates,
     tasks::{SCHEDULER_ROWS, Tasks},
 };
-use super::hints::DisabledRules;
-use crate::{cost::size::largest_input, distribute::topology::Topology, statistics::Estimator};
+use super::hints::is_enabled;
+pub use crate::compat::rules::Switch;
+use crate::{distribute::topology::Topology, optimizer::cost::size::largest_input, statistics::Estimator};
 
 /// Replaces the broadcast of small tables by a cached copy.
 pub const CACHE_SMALL_TABLES: &str = "ancho_cache_small_tables";
@@ -44,24 +43,6 @@ const MAX_COUNTED_ROWS: f64 = 1e8;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// A rule's entry in the list of physical rules, for `disable_rules`. The rule itself runs after distribution.
-#[derive(Debug)]
-pub struct Switch(pub &'static str);
-
-impl PhysicalOptimizerRule for Switch {
-    fn name(&self) -> &'static str {
-        self.0
-    }
-
-    fn schema_check(&self) -> bool {
-        false
-    }
-
-    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-        Ok(plan)
-    }
-}
-
 /// Whether distinct counts are worth collecting for a plan that the cost-based phase has skipped.
 #[must_use]
 pub fn needs_statistics(plan: &LogicalPlan, session: &SessionState) -> bool {
@@ -75,7 +56,7 @@ fn sizes_stages(session: &SessionState) -> bool {
     let config = session.config();
     // Row counts do not include what a transaction has staged.
     config.get_extension::<Topology>().is_some_and(|topology| topology.staged.is_empty() && !topology.gather)
-        && !config.get_extension::<DisabledRules>().is_some_and(|rules| rules.contains(SIZE_STAGES))
+        && is_enabled(session, SIZE_STAGES)
 }
 
 /// Applies the rules that the session has to `plan`, which was made from `logical`.
@@ -87,7 +68,7 @@ pub fn reduce(plan: Plan, logical: &LogicalPlan, estimator: Estimator, session: 
     let Some(topology) = config.get_extension::<Topology>().filter(|_| plan.is::<DistributedExec>()) else {
         return Ok(plan);
     };
-    let has = |name: &str| session.physical_optimizers().iter().any(|rule| rule.name() == name);
+    let has = |name: &str| is_enabled(session, name);
     let state = topology.state.as_ref();
     let broadcasts = Broadcasts { state, colocate: has(COLOCATE_BROADCASTS), cache: has(CACHE_SMALL_TABLES) };
     let plan = broadcasts.rewrite(&plan, 1)?;

@@ -28,7 +28,7 @@ impl Graph {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cost::size::Size;
+    use crate::optimizer::cost::size::Size;
 
     #[test]
     fn what_a_join_keeps_of_a_calendar_lies_within_the_facts() {

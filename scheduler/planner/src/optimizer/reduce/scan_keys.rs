@@ -18,7 +18,7 @@ use super::{
     rewrite_candidates,
 };
 use crate::{
-    cost::{Rule, join_plan::JoinPlan, size::largest_input},
+    optimizer::cost::{Rule, join_plan::JoinPlan, size::largest_input},
     statistics::{Estimator, SCAN_KEYS},
 };
 

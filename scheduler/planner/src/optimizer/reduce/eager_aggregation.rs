@@ -18,7 +18,7 @@ use super::{
     lineage::{Place, has_plain_groups, names_clash},
     rewrite_candidates,
 };
-use crate::{cost::Rule, statistics::Estimator};
+use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// How many rows a group must have on average.
 const MIN_ROWS_PER_GROUP: f64 = 4.0;
@@ -34,7 +34,7 @@ const TOTAL: &str = "__ancho_total";
 
 /// The rule. It runs after joins are ordered.
 #[derive(Debug)]
-pub(super) struct AggregateBelowJoins;
+pub(crate) struct AggregateBelowJoins;
 
 impl Rule for AggregateBelowJoins {
     fn name(&self) -> &'static str {

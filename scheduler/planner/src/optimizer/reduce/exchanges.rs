@@ -3,8 +3,8 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan};
 
 use super::lineage::Place;
 use crate::{
-    cost::{buckets::bucket_count, join_plan::JoinPlan, size::Cluster},
     distribute::partitioners::Partitioners,
+    optimizer::cost::{buckets::bucket_count, join_plan::JoinPlan, size::Cluster},
     statistics::Estimator,
 };
 

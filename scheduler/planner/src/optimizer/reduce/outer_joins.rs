@@ -11,11 +11,11 @@ use datafusion::{
 };
 
 use super::rewrite_candidates;
-use crate::{cost::Rule, statistics::Estimator};
+use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// The rule. It runs before joins are ordered.
 #[derive(Debug)]
-pub(super) struct SimplifyOuterJoins;
+pub(crate) struct SimplifyOuterJoins;
 
 impl Rule for SimplifyOuterJoins {
     fn name(&self) -> &'static str {

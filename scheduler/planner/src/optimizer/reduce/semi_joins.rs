@@ -13,13 +13,13 @@ use super::{
     rewrite_candidates,
 };
 use crate::{
-    cost::{Rule, infallible::is_infallible},
+    optimizer::cost::{Rule, infallible::is_infallible},
     statistics::Estimator,
 };
 
 /// The rule. It runs before joins are ordered.
 #[derive(Debug)]
-pub(super) struct PushSemiJoins;
+pub(crate) struct PushSemiJoins;
 
 impl Rule for PushSemiJoins {
     fn name(&self) -> &'static str {

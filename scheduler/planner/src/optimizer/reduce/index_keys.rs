@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     catalog::table::AnchoTable,
-    cost::{Rule, join_plan::JoinPlan, size::largest_input},
+    optimizer::cost::{Rule, join_plan::JoinPlan, size::largest_input},
     statistics::{Estimator, SCAN_KEYS},
 };
 

@@ -4,7 +4,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan},
 };
 
-use crate::cost::size::{Size, largest_input};
+use crate::optimizer::cost::size::{Size, largest_input};
 
 /// Rows of the subplan's largest table for each row of its result. Below this, sending the result saves too little.
 const MIN_REDUCTION: f64 = 4.0;

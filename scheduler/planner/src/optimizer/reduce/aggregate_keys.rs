@@ -13,7 +13,7 @@ use super::{
     lineage::replace,
     rewrite_candidates,
 };
-use crate::{cost::Rule, statistics::Estimator};
+use crate::{optimizer::cost::Rule, statistics::Estimator};
 
 /// The names of the copy and of its one column.
 pub(super) const KEYS: &str = "__ancho_keys";
@@ -24,7 +24,7 @@ const MAX_SELECTIVITY: f64 = 0.34;
 
 /// The rule. It runs before joins are ordered.
 #[derive(Debug)]
-pub(super) struct PushKeysBelowAggregates;
+pub(crate) struct PushKeysBelowAggregates;
 
 impl Rule for PushKeysBelowAggregates {
     fn name(&self) -> &'static str {

@@ -10,7 +10,7 @@ use datafusion::{
     logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, utils::merge_schema},
 };
 
-use crate::cost::infallible::{always_fits, is_infallible};
+use crate::optimizer::cost::infallible::{always_fits, is_infallible};
 
 /// Checking a type takes time in proportion to the expression, so larger ones are not examined.
 const MAX_DEPTH: usize = 12;

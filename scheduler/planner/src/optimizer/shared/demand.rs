@@ -23,7 +23,7 @@ use super::{
     repeats,
     table::{self, SharedTable},
 };
-use crate::{cost::infallible::is_infallible, subqueries};
+use crate::{optimizer::cost::infallible::is_infallible, subqueries};
 
 /// The part of a subplan's result that serves all its uses.
 pub(crate) struct Demand {

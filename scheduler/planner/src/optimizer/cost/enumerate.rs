@@ -138,7 +138,7 @@ fn volume(size: &Size) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cost::graph::{Key, Member};
+    use crate::optimizer::cost::graph::{Key, Member};
 
     const CLUSTER: Cluster = Cluster { tasks: 2, broadcast_bytes: 16 << 20, colocate: true };
 

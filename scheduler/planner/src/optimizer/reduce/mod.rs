@@ -8,18 +8,16 @@
 //! * `index_keys` does the same for a few keys and a scan with a secondary index.
 //! * `copies` makes the semi joins of `aggregate_keys` and `scan_keys`.
 //! * `lineage` follows columns down a plan, and `expressions` says which expressions may be moved.
-mod aggregate_keys;
+pub(crate) mod aggregate_keys;
 mod copies;
-mod eager_aggregation;
+pub(crate) mod eager_aggregation;
 pub(crate) mod exchanges;
 mod expressions;
 pub(crate) mod index_keys;
 mod lineage;
-mod outer_joins;
+pub(crate) mod outer_joins;
 pub(crate) mod scan_keys;
-mod semi_joins;
-
-use std::sync::Arc;
+pub(crate) mod semi_joins;
 
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult, TreeNode},
@@ -27,28 +25,10 @@ use datafusion::{
     logical_expr::LogicalPlan,
 };
 
-use crate::cost::Rule;
-
 /// A rule examines at most this many nodes of a plan, each with at most `MAX_SUBPLAN_NODES` below it. Together they
 /// bound the planning time, and the depth of the rules' own recursion.
 const MAX_CANDIDATES: usize = 48;
 const MAX_SUBPLAN_NODES: usize = 200;
-
-/// The rules that shrink the inputs of joins, which the join order should know of.
-#[must_use]
-pub fn before_join_order() -> Vec<Arc<dyn Rule>> {
-    vec![
-        Arc::new(outer_joins::SimplifyOuterJoins),
-        Arc::new(semi_joins::PushSemiJoins),
-        Arc::new(aggregate_keys::PushKeysBelowAggregates),
-    ]
-}
-
-/// The rules that depend on the join order.
-#[must_use]
-pub fn after_join_order() -> Vec<Arc<dyn Rule>> {
-    vec![Arc::new(eager_aggregation::AggregateBelowJoins)]
-}
 
 /// Offers the candidate nodes to `rewrite`, inputs first. It returns a node's replacement, if it has one.
 fn rewrite_candidates(

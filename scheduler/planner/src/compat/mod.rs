@@ -1,0 +1,6 @@
+//! Released items that the product no longer uses.
+pub mod cost;
+pub mod handlers;
+pub mod reduce;
+mod reuse;
+pub mod rules;

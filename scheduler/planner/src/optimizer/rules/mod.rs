@@ -1,0 +1,144 @@
+//! Makes sessions and runs phases from the `table` of all rules.
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use ancho_semantics::workarounds::logical::fenced;
+use datafusion::{
+    error::Result,
+    execution::{SessionState, SessionStateBuilder},
+    logical_expr::LogicalPlan,
+    optimizer::{AnalyzerRule, Optimizer, OptimizerRule},
+    physical_optimizer::{PhysicalOptimizerRule, optimizer::PhysicalOptimizer},
+    physical_plan::ExecutionPlan,
+};
+
+#[doc(hidden)]
+pub use self::table::PHASES;
+use super::{cost, hints::is_enabled, reduce::exchanges::Exchanges};
+use crate::{refusal::PlanResult, statistics::Estimator};
+
+type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// A row of the table.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Entry {
+    pub name: &'static str,
+    /// One line for the manual.
+    pub effect: &'static str,
+    need: Need,
+    step: Step,
+}
+
+impl Entry {
+    /// Whether `disable_rules` takes its name.
+    #[must_use]
+    pub fn is_optional(&self) -> bool {
+        self.need != Need::Required
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Need {
+    /// Without it a plan cannot run, is wrong, or escapes the limits on statements.
+    Required,
+    Optional,
+    /// Optional, and off when a statement is planned again because a join ran out of memory.
+    CostBased,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// DataFusion's next logical or physical rule of this name, behind its fence if it has one.
+    DataFusion,
+    Analyze(fn() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>>),
+    Logical(fn() -> Arc<dyn OptimizerRule + Send + Sync>),
+    Cost(fn(Exchanges) -> Arc<dyn cost::Rule>),
+    Finish(fn(LogicalPlan, &SessionState) -> Result<LogicalPlan>),
+    /// The argument says whether shuffles may be dropped where buckets meet.
+    Physical(fn(bool) -> Rule),
+    /// A physical rule only for plans in which they may.
+    Colocated(fn() -> Rule),
+    Distributed(fn(Plan, &Origin<'_>) -> PlanResult<Plan>),
+    /// A part of another step, which asks whether it is enabled.
+    Part,
+}
+
+/// What a distributed plan was made from.
+pub(crate) struct Origin<'a> {
+    pub logical: &'a LogicalPlan,
+    pub estimator: Estimator,
+    pub session: &'a SessionState,
+}
+
+pub(super) fn all() -> impl Iterator<Item = &'static Entry> {
+    PHASES.iter().flat_map(|(_, entries)| *entries)
+}
+
+/// The names of the rules that rely on estimates.
+pub(crate) fn cost_based() -> impl Iterator<Item = &'static str> {
+    all().filter(|entry| entry.need == Need::CostBased).map(|entry| entry.name)
+}
+
+fn runs(entry: &Entry, session: &SessionState) -> bool {
+    !entry.is_optional() || is_enabled(session, entry.name)
+}
+
+/// A session with the rules that DataFusion runs.
+pub(crate) fn session_builder(colocate: bool) -> SessionStateBuilder {
+    let (mut analyzer, mut logical, mut library) = (Vec::new(), Vec::new(), Optimizer::new().rules);
+    for entry in all() {
+        match entry.step {
+            Step::Analyze(make) => analyzer.extend(make()),
+            Step::Logical(make) => logical.push(make()),
+            Step::DataFusion => {
+                logical.extend(library.extract_if(.., |rule| rule.name() == entry.name).next().map(fenced))
+            }
+            _ => {}
+        }
+    }
+    let builder = SessionStateBuilder::new().with_analyzer_rules(analyzer).with_optimizer_rules(logical);
+    builder.with_physical_optimizer_rules(rules(colocate))
+}
+
+/// The physical rules; `colocate` says whether shuffles may be dropped where buckets meet.
+#[must_use]
+pub fn rules(colocate: bool) -> Vec<Rule> {
+    let mut library = PhysicalOptimizer::new().rules;
+    let rules = all().filter_map(|entry| match entry.step {
+        Step::DataFusion => library.extract_if(.., |rule| rule.name() == entry.name).next(),
+        Step::Physical(make) => Some(make(colocate)),
+        Step::Colocated(make) => colocate.then(make),
+        _ => None,
+    });
+    rules.collect()
+}
+
+/// The enabled rules of the cost-based phase.
+pub(super) fn cost(session: &SessionState, exchanges: &Exchanges) -> Vec<Arc<dyn cost::Rule>> {
+    let rules = all().filter_map(|entry| match entry.step {
+        Step::Cost(make) if runs(entry, session) => Some(make(exchanges.clone())),
+        _ => None,
+    });
+    rules.collect()
+}
+
+/// Runs the last rules over a logical plan.
+pub(crate) fn finish_logical(plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+    all().try_fold(plan, |plan, entry| match entry.step {
+        Step::Finish(rewrite) if runs(entry, session) => rewrite(plan, session),
+        _ => Ok(plan),
+    })
+}
+
+/// Runs the rules over a distributed plan.
+pub(crate) fn finish_distributed(plan: Plan, origin: &Origin<'_>) -> PlanResult<Plan> {
+    all().try_fold(plan, |plan, entry| match entry.step {
+        Step::Distributed(rewrite) if runs(entry, origin.session) => rewrite(plan, origin),
+        _ => Ok(plan),
+    })
+}

@@ -1,0 +1,3 @@
+//! Released items that the product no longer uses.
+pub mod as_of;
+pub mod guarded;
