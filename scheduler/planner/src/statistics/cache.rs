@@ -1,19 +1,19 @@
 //! The statistics that a scheduler has collected, and who is collecting which. No I/O, no clock.
 use std::{
-    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use ancho_common::ids::TableId;
 use ancho_control::state::Table;
+use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::{needs::Needs, table::TableStatistics};
 
 /// Beyond this size the least recently used tables are evicted.
-const CAPACITY: usize = 64 << 20;
+const CAPACITY: u64 = 64 << 20;
 /// What an entry counts without its statistics.
 const ENTRY_BYTES: usize = 4096;
 /// Tables that are read at a time.
@@ -24,28 +24,16 @@ pub(super) const BACKOFF: Duration = Duration::from_secs(30);
 /// Shared by all statements of a scheduler.
 #[derive(Debug)]
 pub(crate) struct Cache {
-    entries: Mutex<HashMap<TableId, Entry>>,
-    capacity: usize,
+    entries: moka::sync::Cache<TableId, Arc<Mutex<Entry>>>,
     pub(super) permits: Semaphore,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Entry {
     statistics: Option<Arc<TableStatistics>>,
-    used: Instant,
     failed: Option<Instant>,
     /// The latest collection, and until when statements wait for it. Its channel closes when it ends.
     collection: Option<(watch::Receiver<()>, Instant)>,
-}
-
-impl Entry {
-    fn new(now: Instant) -> Self {
-        Self { statistics: None, used: now, failed: None, collection: None }
-    }
-
-    fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.statistics.as_ref().map_or(0, |statistics| statistics.bytes())
-    }
 }
 
 /// What a statement does about a table.
@@ -66,20 +54,25 @@ impl Default for Cache {
 }
 
 impl Cache {
-    pub(super) fn with_capacity(capacity: usize) -> Self {
-        Self { entries: Mutex::default(), capacity, permits: Semaphore::new(CONCURRENCY) }
+    pub(super) fn with_capacity(capacity: u64) -> Self {
+        let entries = moka::sync::Cache::builder().weigher(move |_, entry: &Arc<Mutex<Entry>>| {
+            let bytes = entry.lock().statistics.as_ref().map_or(0, |statistics| statistics.bytes());
+            // A table that did not fit would be read again by every query.
+            ((ENTRY_BYTES + bytes) as u64).min(capacity / 2).try_into().unwrap_or(u32::MAX)
+        });
+        let entries = entries.max_capacity(capacity).eviction_policy(EvictionPolicy::lru()).build();
+        Self { entries, permits: Semaphore::new(CONCURRENCY) }
     }
 
     /// The statistics of a table, even if they are stale.
     pub(super) fn get(&self, table: &Table) -> Option<Arc<TableStatistics>> {
-        self.entries.lock().get(&table.id)?.statistics.clone().filter(|statistics| statistics.fits(table))
+        self.entries.get(&table.id)?.lock().statistics.clone().filter(|statistics| statistics.fits(table))
     }
 
     /// Decides for a statement that waits until `deadline` at most.
     pub(super) fn next_step(&self, table: &Table, needs: &Needs, now: Instant, deadline: Instant) -> Step {
-        let mut entries = self.entries.lock();
-        let entry = entries.entry(table.id).or_insert_with(|| Entry::new(now));
-        entry.used = now;
+        let shared = self.entries.get_with(table.id, Arc::default);
+        let mut entry = shared.lock();
         let base = match &entry.statistics {
             // A transaction's older snapshot must not displace what is known of the newer table.
             Some(known) if known.version > table.version => return Step::Proceed,
@@ -97,27 +90,23 @@ impl Cache {
         }
         let (sender, receiver) = watch::channel(());
         entry.collection = Some((receiver, deadline));
-        drop(entries);
+        drop(entry);
         Step::Collect(sender, Arc::unwrap_or_clone(base))
     }
 
     /// Records the outcome of a collection; `None` is a failure.
     pub(super) fn finish(&self, table: TableId, collected: Option<TableStatistics>, now: Instant) {
-        let mut entries = self.entries.lock();
-        let entry = entries.entry(table).or_insert_with(|| Entry::new(now));
-        entry.used = now;
+        let shared = self.entries.get_with(table, Arc::default);
+        let mut entry = shared.lock();
         entry.failed = collected.is_none().then_some(now);
         if let Some(new) = collected
             && entry.statistics.as_ref().is_none_or(|old| old.version <= new.version)
         {
             entry.statistics = Some(Arc::new(new));
         }
-        let mut bytes: usize = entries.values().map(Entry::bytes).sum();
-        while bytes > self.capacity
-            && let Some(oldest) =
-                entries.iter().filter(|(id, _)| **id != table).min_by_key(|(_, entry)| entry.used).map(|(id, _)| *id)
-        {
-            bytes -= entries.remove(&oldest).map_or(0, |evicted| evicted.bytes());
-        }
+        drop(entry);
+        // Weighs it again.
+        self.entries.insert(table, shared);
+        self.entries.run_pending_tasks();
     }
 }

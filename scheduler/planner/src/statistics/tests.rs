@@ -289,8 +289,9 @@ fn statistics_are_collected_again_after_a_material_change() {
 fn the_least_recently_used_table_is_evicted() {
     let (cache, now) = (Cache::with_capacity(10_000), Instant::now());
     let tables = [1, 2, 3].map(|id| table(id, "t", 100, &[("k", 10)]).0);
-    for (table, seconds) in tables.iter().zip([2, 1, 3]) {
-        cache.finish(table.id, Some(counted(table, now)), now + Duration::from_secs(seconds));
+    for table in &tables {
+        cache.finish(table.id, Some(counted(table, now)), now);
+        assert!(cache.get(&tables[0]).is_some());
     }
     assert_eq!(tables.map(|table| cache.get(&table).is_some()), [true, false, true]);
 }

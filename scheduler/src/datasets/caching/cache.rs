@@ -1,11 +1,5 @@
 //! A read-through cache of rows: lifetimes, one fetch for concurrent misses, and eviction of the least recently used.
-use std::{
-    collections::{BTreeMap, HashMap},
-    fmt,
-    panic::AssertUnwindSafe,
-    sync::Arc,
-    time::Instant,
-};
+use std::{collections::HashMap, fmt, panic::AssertUnwindSafe, sync::Arc, time::Instant};
 
 use ancho_common::{
     error::{Error, ErrorKind, Result, panic_text},
@@ -17,6 +11,7 @@ use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
+use moka::policy::EvictionPolicy;
 use parking_lot::Mutex;
 
 /// What an entry costs besides its key and rows.
@@ -46,20 +41,8 @@ pub(super) type Fetch = BoxFuture<'static, Result<Rows>>;
 
 type Flight = Shared<BoxFuture<'static, Result<Arc<Rows>>>>;
 
-struct Entry {
-    rows: Arc<Rows>,
-    fetched: Instant,
-    bytes: usize,
-    /// Its key in [`State::by_use`].
-    used: u64,
-}
-
 #[derive(Default)]
 struct State {
-    entries: HashMap<Arc<Key>, Entry>,
-    by_use: BTreeMap<u64, Arc<Key>>,
-    uses: u64,
-    bytes: usize,
     flights: HashMap<Key, Flight>,
     /// The latest generation of each dataset, by name.
     generations: HashMap<String, Arc<str>>,
@@ -68,20 +51,26 @@ struct State {
 /// See the module. Clones share their entries.
 #[derive(Clone)]
 pub(super) struct Cache {
-    capacity: usize,
+    /// With the time of each fetch.
+    entries: moka::sync::Cache<Key, (Arc<Rows>, Instant)>,
     state: Arc<Mutex<State>>,
 }
 
 impl fmt::Debug for Cache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cache").field("capacity", &self.capacity).finish_non_exhaustive()
+        f.debug_struct("Cache").finish_non_exhaustive()
     }
 }
 
 impl Cache {
     /// Of at most so many bytes.
     pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, state: Arc::default() }
+        let entries = moka::sync::Cache::builder().weigher(|key: &Key, (rows, _): &(Arc<Rows>, Instant)| {
+            let Request { path, query, body } = &key.request;
+            (ENTRY_BYTES + path.len() + query.len() + body.len() + rows.bytes()).try_into().unwrap_or(u32::MAX)
+        });
+        let entries = entries.max_capacity(capacity as u64).eviction_policy(EvictionPolicy::lru()).build();
+        Self { entries, state: Arc::default() }
     }
 
     /// Frees the entries of the dataset's previous generation, which no query asks for any more.
@@ -89,17 +78,17 @@ impl Cache {
         let mut state = self.state.lock();
         let previous = state.generations.insert(dataset.to_owned(), Arc::clone(generation));
         let Some(previous) = previous.filter(|previous| previous != generation) else { return };
-        let keys: Vec<Arc<Key>> = state.entries.keys().filter(|key| key.generation == previous).cloned().collect();
-        for key in keys {
-            state.remove(&key);
+        for (key, _) in self.entries.iter().filter(|(key, _)| key.generation == previous) {
+            self.entries.invalidate(key.as_ref());
         }
+        self.entries.run_pending_tasks();
     }
 
     /// The rows for a key at the time `now`. `fetch` is run only if they are missing or stale, and no other fetch of the key runs.
     pub(super) async fn get(&self, key: Key, policy: Caching, now: Instant, fetch: Fetch) -> Result<Arc<Rows>> {
         let (known, flight) = {
             let mut state = self.state.lock();
-            let known = state.touch(&key).map(|(rows, fetched)| (rows, now.saturating_duration_since(fetched)));
+            let known = self.entries.get(&key).map(|(rows, fetched)| (rows, now.saturating_duration_since(fetched)));
             if let Some((rows, _)) = known.as_ref().filter(|(_, age)| *age < policy.ttl) {
                 return Ok(Arc::clone(rows));
             }
@@ -135,57 +124,20 @@ impl Cache {
         let mut state = self.state.lock();
         state.flights.remove(&key);
         match result {
-            Ok(rows) => state.insert(key, Arc::clone(rows), now, self.capacity),
+            Ok(rows) => self.entries.insert(key, (Arc::clone(rows), now)),
             Err(error) if is_transient(error) => {
                 tracing::warn!(%error, "a response could not be fetched for the cache")
             }
             // The server no longer has these rows, or no longer allows them.
-            Err(_) => state.remove(&key),
+            Err(_) => self.entries.invalidate(&key),
         }
+        self.entries.run_pending_tasks();
     }
 }
 
 /// `Conflict` is a file that changed while it was read.
 fn is_transient(error: &Error) -> bool {
     matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Conflict)
-}
-
-impl State {
-    /// An entry's rows and when they were fetched. It becomes the last to be evicted.
-    fn touch(&mut self, key: &Key) -> Option<(Arc<Rows>, Instant)> {
-        let entry = self.entries.get_mut(key)?;
-        let key = self.by_use.remove(&entry.used)?;
-        self.uses += 1;
-        entry.used = self.uses;
-        self.by_use.insert(entry.used, key);
-        Some((Arc::clone(&entry.rows), entry.fetched))
-    }
-
-    fn insert(&mut self, key: Key, rows: Arc<Rows>, fetched: Instant, capacity: usize) {
-        self.remove(&key);
-        let Request { path, query, body } = &key.request;
-        let bytes = ENTRY_BYTES + path.len() + query.len() + body.len() + rows.bytes();
-        if bytes > capacity {
-            return;
-        }
-        while self.bytes + bytes > capacity
-            && let Some((_, oldest)) = self.by_use.pop_first()
-        {
-            self.remove(&oldest);
-        }
-        let key = Arc::new(key);
-        self.uses += 1;
-        self.bytes += bytes;
-        self.by_use.insert(self.uses, Arc::clone(&key));
-        self.entries.insert(key, Entry { rows, fetched, bytes, used: self.uses });
-    }
-
-    fn remove(&mut self, key: &Key) {
-        if let Some(entry) = self.entries.remove(key) {
-            self.by_use.remove(&entry.used);
-            self.bytes -= entry.bytes;
-        }
-    }
 }
 
 #[cfg(test)]
@@ -259,6 +211,6 @@ mod tests {
             assert_eq!(get(&cache, path, POLICY, now, Ok(answer)).await, Ok(expected), "{path}");
         }
         cache.advance("d", &"2".into());
-        assert_eq!(cache.state.lock().bytes, 0);
+        assert_eq!(cache.entries.weighted_size(), 0);
     }
 }

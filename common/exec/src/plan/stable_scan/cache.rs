@@ -2,12 +2,12 @@
 //!
 //! The key is the stable scan request: the table's schema, the columns, and each partition with its version and the ID of
 //! the write that made that version. The rows for a key never change, so entries are evicted but never invalidated.
-use std::{collections::HashMap, fmt, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use arrow::array::RecordBatch;
 use datafusion::{common::utils::memory::get_record_batch_memory_size, error::Result};
 use futures::{TryStreamExt, future::BoxFuture, stream::BoxStream};
-use parking_lot::Mutex;
+use moka::{policy::EvictionPolicy, sync::Cache};
 use tokio::sync::OnceCell;
 
 /// Most bytes of all entries.
@@ -22,21 +22,17 @@ pub(super) type Batches = BoxStream<'static, Result<RecordBatch>>;
 type Rows = Option<Arc<[RecordBatch]>>;
 
 /// See the module. It evicts the least recently used entries.
-#[derive(Default)]
-pub struct SmallTableCache(Mutex<Entries>);
+pub struct SmallTableCache(Cache<Vec<u8>, Arc<OnceCell<Rows>>>);
 
-#[derive(Default)]
-struct Entries {
-    by_key: HashMap<Vec<u8>, Entry>,
-    bytes: usize,
-    clock: u64,
-}
-
-#[derive(Default)]
-struct Entry {
-    rows: Arc<OnceCell<Rows>>,
-    bytes: usize,
-    used_at: u64,
+impl Default for SmallTableCache {
+    fn default() -> Self {
+        let cache = Cache::<Vec<u8>, Arc<OnceCell<Rows>>>::builder().weigher(|key, cell| {
+            let rows = cell.get().and_then(|rows| rows.as_deref()).unwrap_or_default();
+            let bytes: usize = rows.iter().map(get_record_batch_memory_size).sum();
+            (ENTRY_OVERHEAD + key.len() + bytes).try_into().unwrap_or(u32::MAX)
+        });
+        Self(cache.max_capacity(CAPACITY as u64).eviction_policy(EvictionPolicy::lru()).build())
+    }
 }
 
 // Without the rows, since plan nodes that hold the host appear in error texts.
@@ -50,13 +46,14 @@ impl SmallTableCache {
     /// The rows for `key`, from `read` on a miss. Concurrent misses wait for one read; if that fails or is cancelled, the
     /// next one reads.
     pub(super) async fn get(&self, key: &[u8], read: BoxFuture<'static, Result<Batches>>) -> Result<Rows> {
-        let cell = self.0.lock().touch(key, 0);
+        let cell = self.0.get_with_by_ref(key, Arc::default);
         if let Some(rows) = cell.get() {
             return Ok(rows.clone());
         }
         let rows = cell.get_or_try_init(|| collect(read)).await?.clone();
-        let bytes = rows.as_deref().unwrap_or_default().iter().map(get_record_batch_memory_size).sum();
-        self.0.lock().touch(key, bytes);
+        // Weighs it again.
+        self.0.insert(key.to_vec(), cell);
+        self.0.run_pending_tasks();
         Ok(rows)
     }
 }
@@ -71,25 +68,6 @@ async fn collect(read: BoxFuture<'static, Result<Batches>>) -> Result<Rows> {
         kept.push(batch);
     }
     Ok(Some(kept.into()))
-}
-
-impl Entries {
-    /// Makes an entry the most recently used one, and charges it for at least `row_bytes`.
-    fn touch(&mut self, key: &[u8], row_bytes: usize) -> Arc<OnceCell<Rows>> {
-        self.clock += 1;
-        let entry = self.by_key.entry(key.to_vec()).or_default();
-        let added = (ENTRY_OVERHEAD + key.len() + row_bytes).saturating_sub(entry.bytes);
-        entry.bytes += added;
-        entry.used_at = self.clock;
-        let rows = Arc::clone(&entry.rows);
-        self.bytes += added;
-        while self.bytes > CAPACITY {
-            let oldest = self.by_key.iter().min_by_key(|(_, entry)| entry.used_at).map(|(key, _)| key.clone());
-            let Some(evicted) = oldest.and_then(|key| self.by_key.remove(&key)) else { break };
-            self.bytes -= evicted.bytes;
-        }
-        rows
-    }
 }
 
 #[cfg(test)]
@@ -133,6 +111,6 @@ mod tests {
             assert_eq!(reads.load(Ordering::Relaxed), expected, "key {key}");
         }
         assert!(cache.get(b"large", read(&reads, MAX_ENTRY_BYTES + 1)).await.unwrap().is_none());
-        assert!(cache.0.lock().bytes <= CAPACITY);
+        assert!(cache.0.weighted_size() <= CAPACITY as u64);
     }
 }
