@@ -5,37 +5,40 @@
 //!
 //! * `lookup` – rows by key, maintained aggregates, and constants
 //! * `insert`, `group` – rows of `VALUES`, and their shared commits
-//! * `shape`, `literal` – a statement's tokens apart from its values
-//! * `templates`, `basis` – what is known of each shape, and how long that holds
-mod basis;
 mod group;
 mod insert;
-mod literal;
 mod lookup;
-mod shape;
-mod templates;
 
 use std::{sync::Arc, time::Duration};
 
-use ancho_common::{compute::Compute, error::Result};
+use ancho_common::{
+    compute::Compute,
+    error::Result,
+    sql_text::{Shape, Text, Verb, after_word},
+};
+use ancho_control::state::ClusterState;
 use ancho_frontend::{
     caller::Caller,
     request::RequestContext,
     service::{PreparedStatement, QueryStream},
 };
-use ancho_planner::lookup::has_aggregates;
-use ancho_sql::parse::after_word;
+use ancho_planner::{lookup::has_aggregates, reuse::basis::Basis};
 use arrow::array::RecordBatch;
 use metrics::{counter, describe_counter};
 
-use self::{
-    insert::Inserts,
-    lookup::Lookups,
-    shape::{Shape, Verb},
+use self::{insert::Inserts, lookup::Lookups};
+use crate::{
+    context::{Engine, StatementContext},
+    plan_cache::{Entry, Key, MAX_IDLE},
+    planning,
 };
-use crate::{context::QueryEngine, planning};
 
 const STATEMENTS: &str = "ancho_short_path_statements_total";
+/// A template's size for each byte of its text.
+const TEMPLATE_BYTES: usize = 64;
+
+/// What planning a shape found out. There is no template if it does not qualify.
+type Examined<T> = (Basis, Option<T>);
 
 /// Describes the metric, and makes it appear before it first counts.
 pub(crate) fn describe_metrics() {
@@ -52,18 +55,63 @@ fn count(kind: &'static str) {
 /// What short paths run on.
 #[derive(Debug, Clone)]
 pub(crate) struct Runner {
-    /// The engine of no request.
-    pub(crate) engine: Arc<QueryEngine>,
+    pub(crate) engine: Arc<Engine>,
     pub(crate) compute: Compute,
     planning_timeout: Duration,
 }
 
 impl Runner {
+    fn key(&self, context: &RequestContext, shape: &Shape) -> Option<Key> {
+        Key::of(self.engine.scope_of(context), &shape.key, None)
+    }
+
+    fn cached<T: Send + Sync + 'static>(
+        &self,
+        context: &RequestContext,
+        shape: &Shape,
+    ) -> Option<Arc<Entry<Option<Arc<T>>>>> {
+        self.engine.plans.get(self.key(context, shape)?)
+    }
+
+    /// The template of a shape, with the newest state, on which it holds. On a miss, `examine` plans the parameterized
+    /// text; it gives `None` if it found out nothing lasting.
+    async fn template<T, Fut>(
+        &self,
+        context: &RequestContext,
+        shape: &Shape,
+        examine: impl FnOnce(StatementContext, String, Arc<ClusterState>) -> Fut,
+    ) -> Result<Option<(Arc<T>, Arc<ClusterState>)>>
+    where
+        T: Send + Sync + 'static,
+        Fut: Future<Output = Result<Option<Examined<T>>>> + Send + 'static,
+    {
+        let (node, cached) = (self.engine.node(), self.cached::<T>(context, shape));
+        // Declining is always right, so any state will do for it.
+        if cached.as_ref().is_some_and(|entry| entry.plan.is_none() && entry.basis.holds_on(&node.state())) {
+            return Ok(None);
+        }
+        let state = node.linearizable().await?;
+        if let Some(entry) = cached.filter(|entry| entry.basis.holds_on(&state)) {
+            context.notices.add_all(&entry.notices);
+            return Ok(entry.plan.clone().zip(Some(state)));
+        }
+        let work = |engine| examine(engine, shape.parameterized(), Arc::clone(&state));
+        let Ok(Some((basis, template))) = Box::pin(self.plan(context, &shape.sql, work)).await else { return Ok(None) };
+        let template = template.map(Arc::new);
+        if let Some(key) = self.key(context, shape) {
+            let entry = Entry { basis: Arc::new(basis), notices: context.notices.all(), plan: template.clone() };
+            // A shape may have been declined for a transient reason, such as a timeout.
+            let lifetime = template.is_none().then_some(MAX_IDLE);
+            self.engine.plans.put(key, Arc::new(entry), TEMPLATE_BYTES * shape.key.len(), lifetime);
+        }
+        Ok(template.zip(Some(state)))
+    }
+
     /// Makes a template: runs `work` with the request's engine, where and as long as statements are planned.
     pub(crate) async fn plan<T, F, Fut>(&self, context: &RequestContext, sql: &str, work: F) -> Result<T>
     where
         T: Send + 'static,
-        F: FnOnce(QueryEngine) -> Fut,
+        F: FnOnce(StatementContext) -> Fut,
         Fut: Future<Output = Result<T>> + Send + 'static,
     {
         let work = Box::pin(work(self.engine.for_request(context)));
@@ -80,14 +128,14 @@ pub(crate) struct ShortPaths {
 }
 
 impl ShortPaths {
-    pub(crate) fn new(engine: Arc<QueryEngine>, compute: Compute, planning_timeout: Duration) -> Self {
+    pub(crate) fn new(engine: Arc<Engine>, compute: Compute, planning_timeout: Duration) -> Self {
         let runner = Runner { engine, compute, planning_timeout };
         Self { runner, lookups: Lookups::default(), inserts: Inserts::default() }
     }
 
-    fn shape<'a>(&self, context: &RequestContext, sql: &'a str) -> Option<Shape<'a>> {
-        let shape = context.settings.short_paths().then(|| Shape::of(sql, &self.runner.engine.scope_of(context)))??;
-        shape.aggregated.is_none_or(|name| self.may_have_aggregates(name)).then_some(shape)
+    fn shape<'a>(&self, context: &RequestContext, sql: &'a Text) -> Option<&'a Shape> {
+        let shape = sql.shape().filter(|_| context.settings.short_paths())?;
+        shape.aggregated.as_deref().is_none_or(|name| self.may_have_aggregates(name)).then_some(shape)
     }
 
     /// Keeps aggregates over other tables from taking up templates.
@@ -99,13 +147,13 @@ impl ShortPaths {
     pub(crate) async fn prepare(
         &self,
         context: &RequestContext,
-        sql: &str,
+        sql: &Text,
         parameters: Option<&RecordBatch>,
     ) -> Option<Result<PreparedStatement>> {
         let shape = self.shape(context, sql)?;
         match shape.verb {
-            Verb::Select => self.lookups.prepare(&self.runner, context, &shape, parameters).await.transpose(),
-            Verb::Insert => self.inserts.prepare(&self.runner, context, &shape, parameters).await,
+            Verb::Select => self.lookups.prepare(&self.runner, context, shape, parameters).await.transpose(),
+            _ => self.inserts.prepare(&self.runner, context, shape, parameters).await,
         }
     }
 
@@ -113,34 +161,34 @@ impl ShortPaths {
     pub(crate) async fn query(
         &self,
         context: &RequestContext,
-        sql: &str,
+        sql: &Text,
         parameters: Option<&RecordBatch>,
     ) -> Result<Option<QueryStream>> {
         let Some(shape) = self.shape(context, sql).filter(|shape| shape.verb == Verb::Select) else { return Ok(None) };
-        context.before_deadline(self.lookups.query(&self.runner, context, &shape, parameters)).await
+        context.before_deadline(self.lookups.query(&self.runner, context, shape, parameters)).await
     }
 
     /// If `sql` explains a look-up, how that would run.
     pub(crate) async fn explain(
         &self,
         context: &RequestContext,
-        sql: &str,
+        sql: &Text,
         parameters: Option<&RecordBatch>,
     ) -> Option<String> {
         let explained = after_word(sql, "EXPLAIN")?;
-        let explained = after_word(explained, "VERBOSE").unwrap_or(explained);
-        let shape = self.shape(context, explained).filter(|shape| shape.verb == Verb::Select)?;
-        context.before_deadline(self.lookups.describe(&self.runner, context, &shape, parameters)).await.ok()?
+        let explained = Text::new(after_word(explained, "VERBOSE").unwrap_or(explained));
+        let shape = self.shape(context, &explained).filter(|shape| shape.verb == Verb::Select)?;
+        context.before_deadline(self.lookups.describe(&self.runner, context, shape, parameters)).await.ok()?
     }
 
     pub(crate) async fn update(
         &self,
-        sql: &str,
+        sql: &Text,
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let shape = self.shape(caller.context(), sql).filter(|shape| shape.verb == Verb::Insert)?;
-        let outcome = self.inserts.update(&self.runner, &shape, parameters, caller).await?;
+        let outcome = self.inserts.update(&self.runner, shape, parameters, caller).await?;
         count("insert");
         Some(outcome)
     }

@@ -1,51 +1,166 @@
-//! Which queries use the plan cache.
-use std::{sync::Arc, time::Instant};
+//! Plans a query, or finds it in the plan cache.
+//!
+//! A query is cached without its parameters. Where their values matter to types or to the optimizer, each set of values
+//! gets a further entry, which is made from the first.
+use std::sync::Arc;
 
+use ancho_common::{error::Result, sql_text::Text};
 use ancho_control::state::ClusterState;
-use ancho_planner::{attempt::Attempt, reuse::ReusablePlan};
-use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use ancho_planner::{
+    attempt::Attempt,
+    catalog::{reads_outside_state, views},
+    reuse::{ReusablePlan, basis::Basis},
+};
+use ancho_sql::{
+    ast::parameters_in_values,
+    logical::parameters::{bind, without_aliased},
+};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Field, Schema, SchemaRef},
+};
 use datafusion::{logical_expr::LogicalPlan, sql::parser::Statement as DfStatement};
+use metrics::counter;
 
+use super::{
+    prepare::{parameter_schema, with_unused},
+    show_create::resolved,
+};
 use crate::{
-    context::QueryEngine,
-    plan_cache::queries::{CachedQuery, QueryCache},
+    context::StatementContext,
+    plan_cache::{ANNOUNCED_BYTES, BETWEEN_CALLS, Entry, Key},
 };
 
-/// A query as the client sent it, and as it was parsed.
-pub(super) struct Parsed<'a> {
-    pub(super) sql: &'a str,
+/// A query as the client sent it.
+#[derive(Clone, Copy)]
+pub(super) struct Call<'a> {
+    pub(super) sql: &'a Text,
     pub(super) parameters: Option<&'a RecordBatch>,
-    pub(super) statement: &'a DfStatement,
 }
 
-impl QueryEngine {
-    /// A transaction has its own view of the tables, so it neither reads nor fills the cache.
-    fn query_cache(&self) -> Option<&QueryCache> {
-        self.transaction().is_none().then_some(self.queries.as_ref())
-    }
+pub(super) type Query = Arc<Entry<QueryPlan>>;
 
+pub(super) struct QueryPlan {
+    pub(super) logical: Logical,
+    /// Its columns.
+    pub(super) schema: SchemaRef,
+    /// The types of its parameters.
+    pub(super) wanted: SchemaRef,
+    /// Whether values can still be bound to it.
+    is_open: bool,
+    key: Option<Key>,
+}
+
+pub(super) enum Logical {
+    Reusable(Box<ReusablePlan>),
+    /// Such as a plan over system tables or former versions.
+    Once(Box<LogicalPlan>),
+}
+
+/// A plan for one run, between the call that asks for its columns and the one that asks for its rows.
+struct Announced(Query);
+
+impl QueryPlan {
+    /// The plan and the values, if it must be planned further for them.
+    pub(super) fn to_bind<'a>(&'a self, call: Call<'a>) -> Option<(&'a ReusablePlan, &'a RecordBatch)> {
+        match (&self.logical, call.parameters) {
+            (Logical::Reusable(plan), Some(row)) if self.is_open && !plan.takes(row) => Some((plan.as_ref(), row)),
+            _ => None,
+        }
+    }
+}
+
+impl StatementContext {
     /// What an earlier call made of a query, on whatever state. It is authorized on the state that it is used with.
-    pub(super) fn cached(&self, sql: &str, parameters: Option<&RecordBatch>) -> Option<Arc<CachedQuery>> {
-        let query = self.query_cache()?.get(sql, parameters, &self.scope(), Instant::now())?;
-        self.admit_cached(query.plan.named());
+    pub(super) fn cached(&self, call: Call<'_>) -> Option<Query> {
+        let get = |values: Option<&RecordBatch>| self.plans.get::<QueryPlan>(Key::of(self.scope(), call.sql, values)?);
+        let query = get(call.parameters)
+            .or_else(|| call.parameters.and_then(|_| get(None)).filter(|query| query.plan.is_open))?;
+        let Logical::Reusable(plan) = &query.plan.logical else { return None };
+        self.admit_cached(plan.named());
         self.request.notices.add_all(&query.notices);
         Some(query)
     }
 
-    /// Caches the plan that `attempt` made on `state`, if it can be reused.
-    pub(super) fn cache(
+    /// Plans a query from its syntax tree, and caches what can be reused.
+    pub(super) async fn plan_query(
         &self,
-        (attempt, state): (&Attempt, &ClusterState),
-        Parsed { sql, parameters, statement }: Parsed<'_>,
-        plan: &LogicalPlan,
-        schema: &SchemaRef,
-        wanted: Option<SchemaRef>,
-    ) -> Option<Arc<CachedQuery>> {
-        let cache = self.query_cache().filter(|_| QueryCache::admits(sql, parameters))?;
-        let plan = ReusablePlan::of(attempt.session(), state, statement, plan)?;
-        let notices = self.request.notices.all();
-        let query = Arc::new(CachedQuery { plan, scope: self.scope(), schema: Arc::clone(schema), wanted, notices });
-        cache.put((sql, parameters), Arc::clone(&query), state, Instant::now());
-        Some(query)
+        (attempt, state): (&Attempt, &Arc<ClusterState>),
+        call: Call<'_>,
+        statement: &DfStatement,
+    ) -> Result<Query> {
+        counter!("ancho_scheduler_plan_cache_misses_total").increment(1);
+        let mut plan = attempt.logical(resolved(statement, state)?, None).await?;
+        let wanted = with_unused(parameter_schema(&plan)?, call.sql.placeholders());
+        let reusable = |plan: &LogicalPlan, values: Option<&RecordBatch>| {
+            Key::of(self.scope(), call.sql, values)
+                .and_then(|_| ReusablePlan::of(attempt.session(), state, statement, plan))
+        };
+        let binds_late = !wanted.fields().is_empty() && !has_parameters_in_values(statement, call.sql);
+        let open = if binds_late { reusable(&plan, None) } else { None };
+        let (is_open, values) = (open.is_some(), call.parameters.filter(|_| open.is_none()));
+        if binds_late {
+            plan = bind(plan, values)?;
+        } else if values.is_some() {
+            plan = attempt.logical(resolved(statement, state)?, values).await?;
+        }
+        let schema = match values.is_none() && !wanted.fields().is_empty() {
+            true => attempt.announced(&without_aliased(plan.clone())?)?,
+            false => attempt.announced(&plan)?,
+        };
+        let open = open.map(|open| open.with_parameters(&wanted, attempt.session()));
+        let (basis, logical) = match open.or_else(|| reusable(&plan, values)) {
+            Some(plan) => (Arc::clone(plan.basis()), Logical::Reusable(Box::new(plan))),
+            None => (Arc::new(Basis::of_state(state)), Logical::Once(Box::new(plan))),
+        };
+        let plan = QueryPlan { logical, schema, wanted, is_open, key: Key::of(self.scope(), call.sql, values) };
+        let query = Arc::new(Entry { basis, notices: self.request.notices.all(), plan });
+        self.cache(&query);
+        self.for_values(attempt, call, &query).await
     }
+
+    /// The query as it runs with the call's parameters.
+    pub(super) async fn for_values(&self, attempt: &Attempt, call: Call<'_>, query: &Query) -> Result<Query> {
+        let Some((open, row)) = query.plan.to_bind(call) else { return Ok(Arc::clone(query)) };
+        let bound = Box::new(open.bound(row).await?);
+        let (schema, wanted) = (attempt.announced(bound.plan())?, Arc::clone(&query.plan.wanted));
+        let key = Key::of(self.scope(), call.sql, Some(row));
+        let plan = QueryPlan { logical: Logical::Reusable(bound), schema, wanted, is_open: false, key };
+        let query = Arc::new(Entry { basis: Arc::clone(&query.basis), notices: query.notices.clone(), plan });
+        self.cache(&query);
+        Ok(query)
+    }
+
+    /// Caches a reusable query with the size that it has now.
+    pub(super) fn cache(&self, query: &Query) {
+        if let (Logical::Reusable(plan), Some(key)) = (&query.plan.logical, &query.plan.key) {
+            // Column types can depend on folded constants, and so on the time.
+            self.plans.put(key.clone(), Arc::clone(query), plan.bytes(), plan.reads_clock().then_some(BETWEEN_CALLS));
+        }
+    }
+
+    /// Keeps any other query for the call that runs it, unless it reads what may change while the state does not.
+    pub(super) fn keep_announced(&self, attempt: &Attempt, query: &Query) {
+        if let (Logical::Once(plan), Some(key), None) = (&query.plan.logical, &query.plan.key, self.transaction())
+            && !reads_outside_state(plan)
+            && !views::are_large(attempt.session())
+        {
+            let entry =
+                Entry { basis: Arc::clone(&query.basis), notices: Vec::new(), plan: Announced(Arc::clone(query)) };
+            self.plans.put(key.clone(), Arc::new(entry), ANNOUNCED_BYTES, Some(BETWEEN_CALLS));
+        }
+    }
+
+    /// That query, once. The caller has authorized its text.
+    pub(super) fn take_announced(&self, call: Call<'_>) -> Option<Query> {
+        let key = Key::of(self.scope(), call.sql, call.parameters).filter(|_| self.transaction().is_none())?;
+        Some(Arc::clone(&self.plans.take::<Announced>(key)?.plan.0))
+    }
+}
+
+/// Whether a list of `VALUES` may have a parameter. Such a list is planned with the types of the values.
+fn has_parameters_in_values(statement: &DfStatement, sql: &Text) -> bool {
+    let count = sql.placeholders().len();
+    let row = RecordBatch::new_empty(Arc::new(Schema::new(vec![Field::new("", DataType::Int64, true); count])));
+    sql.placeholders().last() != Some(&count) || parameters_in_values::rewrite(&mut statement.clone(), Some(&row))
 }

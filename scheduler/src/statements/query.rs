@@ -1,8 +1,10 @@
 //! Runs statements that return rows.
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use ancho_common::error::{Error, Result};
-use ancho_control::state::ClusterState;
+use ancho_common::{
+    error::{Error, Result},
+    sql_text::Text,
+};
 use ancho_frontend::service::{QueryStream, StatementKind};
 use ancho_planner::{attempt::Attempt, refusal::PlanResult};
 use arrow::array::RecordBatch;
@@ -12,41 +14,22 @@ use datafusion::{
 };
 use futures::{StreamExt, stream};
 
-use super::{caching::Parsed, statement::Statement};
-use crate::{
-    context::QueryEngine,
-    plan_cache::{Planned, queries::CachedQuery},
-    retry::surface,
+use super::{
+    caching::{Call, Logical, Query},
+    statement::Statement,
 };
+use crate::{context::StatementContext, retry::surface};
 
 /// Time for the tasks of a failed query to end and give their memory back.
 const RELEASE_TIME: Duration = Duration::from_millis(250);
 
-/// The text of a query, with its cached plan or its syntax tree.
-struct Query<'a> {
-    sql: &'a str,
-    cached: Option<Arc<CachedQuery>>,
-    parsed: Option<DfStatement>,
-}
-
-impl Query<'_> {
-    fn statement(&self, engine: &QueryEngine, state: &ClusterState) -> Result<Cow<'_, DfStatement>> {
-        if let Some(statement) = &self.parsed {
-            return Ok(Cow::Borrowed(statement));
-        }
-        match engine.parse(self.sql, state)? {
-            Statement::Query(statement) => Ok(Cow::Owned(statement)),
-            _ => Err(Error::internal("a cached statement is no query")),
-        }
-    }
-}
-
-impl QueryEngine {
-    pub(crate) async fn run_query(&self, sql: &str, parameters: Option<RecordBatch>) -> Result<QueryStream> {
-        let statement = match self.cached(sql, parameters.as_ref()) {
-            Some(cached) => Query { sql, cached: Some(cached), parsed: None },
+impl StatementContext {
+    pub(crate) async fn run_query(&self, sql: &Text, parameters: Option<RecordBatch>) -> Result<QueryStream> {
+        let call = Call { sql, parameters: parameters.as_ref() };
+        let (known, parsed) = match self.cached(call) {
+            Some(cached) => (Some(cached), None),
             None => match self.parsed(sql).await? {
-                Statement::Query(statement) => Query { sql, cached: None, parsed: Some(statement) },
+                Statement::Query(statement) => (self.take_announced(call), Some(statement)),
                 Statement::Setting(statement) => return self.show_settings(&statement).map(single),
                 Statement::Explain { inner, analyze, verbose, tree } => {
                     return self.hinted(sql)?.explained(&inner, (analyze, verbose, tree), parameters.as_ref()).await;
@@ -63,56 +46,50 @@ impl QueryEngine {
                 }
             },
         };
-        let announced = self.recent.take(sql, parameters.as_ref(), &self.scope());
         let engine = self.hinted(sql)?;
-        let error = match engine.rows(&statement, parameters.as_ref(), announced).await {
+        let error = match engine.rows(call, known.as_ref(), parsed.as_ref()).await {
             Ok(rows) => return Ok(rows),
             Err(error) => error,
         };
         let Some(engine) = engine.without_estimates_after(&error) else { return Err(error) };
         tracing::debug!(%error, "planning a query again without estimates");
         tokio::time::sleep(RELEASE_TIME).await;
-        Box::pin(engine.rows(&statement, parameters.as_ref(), None)).await
+        Box::pin(engine.rows(call, known.as_ref(), parsed.as_ref())).await
     }
 
-    /// `announced` is the plan that the client was told the columns of, if it is at hand.
-    async fn rows(
-        &self,
-        query: &Query<'_>,
-        parameters: Option<&RecordBatch>,
-        announced: Option<Planned>,
-    ) -> Result<QueryStream> {
-        let announced = announced.as_ref();
+    /// `known` is the plan of an earlier call, if there is one.
+    async fn rows(&self, call: Call<'_>, known: Option<&Query>, parsed: Option<&DfStatement>) -> Result<QueryStream> {
         self.attempts(|state, mut attempt| async move {
-            let cached = query.cached.as_ref().filter(|cached| cached.is_valid_on(&state));
-            let announced = announced.filter(|planned| planned.holds_on(&state));
-            let (schema, stream) = if let Some(cached) = cached {
-                (Arc::clone(&cached.schema), attempt.stream_reusing(&cached.plan).await)
-            } else if let Some(planned) = announced {
-                if let Some(batch) = local_answer(&attempt, &planned.plan).await? {
-                    return Ok(single(batch));
+            let query = match (known, parsed) {
+                (Some(query), _) if query.basis.holds_on(&state) => self.for_values(&attempt, call, query).await?,
+                (_, Some(statement)) => Box::pin(self.plan_query((&attempt, &state), call, statement)).await?,
+                (_, None) => match self.parse(call.sql, &state)? {
+                    Statement::Query(statement) => {
+                        Box::pin(self.plan_query((&attempt, &state), call, &statement)).await?
+                    }
+                    _ => return Err(Error::internal("a cached statement is no query").into()),
+                },
+            };
+            let stream = match &query.plan.logical {
+                Logical::Reusable(plan) => {
+                    let bytes = plan.bytes();
+                    let stream = attempt.stream_cached(plan, call.parameters).await;
+                    if plan.bytes() != bytes {
+                        self.cache(&query);
+                    }
+                    stream
                 }
-                (Arc::clone(&planned.schema), attempt.stream(planned.plan.clone()).await)
-            } else {
-                let statement = query.statement(self, &state)?;
-                let plan = attempt.logical(super::show_create::resolved(&statement, &state)?, parameters).await?;
-                if let Some(batch) = local_answer(&attempt, &plan).await? {
-                    return Ok(single(batch));
-                }
-                let schema = attempt.announced(&plan)?;
-                let parsed = Parsed { sql: query.sql, parameters, statement: &statement };
-                let cached = self.cache((&attempt, state.as_ref()), parsed, &plan, &schema, None);
-                match cached {
-                    Some(cached) => (schema, attempt.stream_reusing(&cached.plan).await),
-                    None => (schema, attempt.stream(plan).await),
-                }
+                Logical::Once(plan) => match local_answer(&attempt, plan).await? {
+                    Some(batch) => return Ok(single(batch)),
+                    None => attempt.stream(LogicalPlan::clone(plan)).await,
+                },
             };
             let stream = match stream {
                 Ok(stream) => started(stream).await,
                 Err(error) => Err(error),
             };
             match stream {
-                Ok(stream) => Ok(QueryStream { schema, stream }),
+                Ok(stream) => Ok(QueryStream { schema: Arc::clone(&query.plan.schema), stream }),
                 Err(error) => Err(attempt.blame(error).await),
             }
         })

@@ -1,14 +1,20 @@
-//! A repeated query is not optimized again, and still sees everything that has changed.
-use std::time::Duration;
+//! A repeated query is not planned again, and still sees everything that has changed.
+use std::{sync::Arc, time::Duration};
 
+use ancho_common::error::ErrorKind;
 use ancho_integration::{
-    Client,
+    Answer, Client,
     client::{first_column, single_integer},
     cluster::processes::{ProcessBuilder, Processes},
     run, turns, wait_until,
 };
 use anyhow::{Context, ensure};
+use arrow::array::{Int64Array, RecordBatch};
+use arrow_flight::sql::client::FlightSqlServiceClient;
+use futures::TryStreamExt;
+use tonic::transport::Endpoint;
 
+const MISSES: &str = "ancho_scheduler_plan_cache_misses_total";
 const REUSED: &str = "ancho_scheduler_reused_plans_total";
 /// Two plans: the subquery's and its own.
 const JOINED: &str = "SELECT sum(v) FROM t JOIN u ON t.k = u.k WHERE v < (SELECT max(v) FROM t)";
@@ -17,27 +23,144 @@ async fn integer(client: &Client, sql: &str) -> anyhow::Result<i64> {
     single_integer(&client.query(sql).await.with_context(|| sql.to_owned())?)
 }
 
-/// The answer of a query, and how many plans it reused.
-async fn counted(cluster: &Processes, sql: &str) -> anyhow::Result<(i64, f64)> {
-    let before = cluster.metric(REUSED).await?;
-    let answer = integer(&cluster.client(0)?, sql).await?;
-    Ok((answer, cluster.metric(REUSED).await? - before))
+/// The answer, how often a query was planned from its text, and how many optimized plans were reused.
+async fn measured(cluster: &Processes, answer: impl Future<Output = anyhow::Result<i64>>) -> anyhow::Result<[i64; 3]> {
+    let (misses, reused) = (cluster.metric(MISSES).await?, cluster.metric(REUSED).await?);
+    Ok([
+        answer.await?,
+        (cluster.metric(MISSES).await? - misses) as i64,
+        (cluster.metric(REUSED).await? - reused) as i64,
+    ])
+}
+
+async fn counted(cluster: &Processes, sql: &str) -> anyhow::Result<[i64; 3]> {
+    measured(cluster, integer(&cluster.client(0)?, sql)).await
 }
 
 async fn writes_and_hints_are_seen(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
-    ensure!(counted(cluster, JOINED).await? == (30, 0.0));
-    ensure!(counted(cluster, JOINED).await? == (30, 2.0));
+    ensure!(counted(cluster, JOINED).await? == [30, 1, 0]);
+    ensure!(counted(cluster, JOINED).await? == [30, 0, 2]);
     client.update("CREATE TABLE unrelated (k BIGINT)").await?;
-    ensure!(counted(cluster, JOINED).await? == (30, 2.0));
-    ensure!(counted(cluster, &format!("/*+ disable_rules(all) */ {JOINED}")).await? == (30, 0.0));
+    ensure!(counted(cluster, JOINED).await? == [30, 0, 2]);
+    ensure!(counted(cluster, &format!("/*+ disable_rules(all) */ {JOINED}")).await? == [30, 1, 0]);
     client.update("INSERT INTO t VALUES (4, 40)").await?;
-    ensure!(counted(cluster, JOINED).await? == (60, 0.0));
+    // The subquery has another value, for which the rest is optimized.
+    assert_eq!(counted(cluster, JOINED).await?, [60, 0, 1]);
+    client.update("INSERT INTO t VALUES (9, 1)").await?;
+    assert_eq!(counted(cluster, JOINED).await?, [60, 0, 2]);
 
     let inside = client.begin().await?;
     inside.update("DELETE FROM u WHERE k = 1").await?;
     ensure!((integer(&inside, JOINED).await?, integer(client, JOINED).await?) == (50, 60));
     inside.commit().await?;
     ensure!(integer(client, JOINED).await? == 50);
+    Ok(())
+}
+
+async fn nothing_that_came_from_rows_is_kept(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let writes = [
+        "CREATE TABLE p (k BIGINT, v BIGINT, d DECIMAL(18, 0)) PARTITION BY (k)",
+        "INSERT INTO p VALUES (1, 2, 1), (2, 3, 2)",
+        "INSERT INTO p VALUES (3, 4, 900000000000000000), (2, 3, 2), (4, NULL, NULL)",
+        "DELETE FROM p WHERE k = 2",
+        "TRUNCATE p",
+    ];
+    // Each with its number of plans, and its answer after each write.
+    let cases = [
+        ("SELECT count(*) FROM p", 1, [0, 2, 5, 3, 0]),
+        ("SELECT count(*) FROM p WHERE k = 3", 1, [0, 0, 1, 1, 0]),
+        ("SELECT count(*) FROM p WHERE v IS NULL", 1, [0, 0, 1, 1, 0]),
+        ("SELECT coalesce(max(v), 0) FROM p", 1, [0, 3, 4, 4, 0]),
+        ("SELECT count(*) FROM p WHERE d * d > 900000000000000000", 1, [0, 0, 1, 1, 0]),
+        ("SELECT count(*) FROM p a JOIN p b ON a.v = b.k", 1, [0, 1, 5, 1, 0]),
+        ("SELECT count(*) FROM p WHERE k NOT IN (SELECT v FROM p)", 1, [0, 1, 0, 0, 0]),
+        (
+            "WITH RECURSIVE r AS (SELECT 1 AS n UNION ALL SELECT v FROM r JOIN p ON k = n) SELECT max(n) FROM r",
+            1,
+            [1, 3, 4, 2, 1],
+        ),
+        ("SELECT count(*) FROM p WHERE now() > TIMESTAMP '2000-01-01'", 0, [0, 2, 5, 3, 0]),
+    ];
+    for (step, write) in writes.into_iter().enumerate() {
+        client.update(write).await?;
+        for (sql, plans, answers) in cases {
+            let [answer, misses, reused] = counted(cluster, sql).await?;
+            assert_eq!((answer, reused), (answers[step], if step == 0 { 0 } else { plans }), "{sql} after {write}");
+            // A plan that reads the clock expires with time.
+            ensure!(plans == 0 || misses == i64::from(step == 0), "{sql} was planned after {write}");
+        }
+    }
+    client.update("INSERT INTO p SELECT 1, value, 1 FROM range(2000)").await?;
+    assert_eq!(counted(cluster, cases[0].0).await?, [2000, 1, 0]);
+
+    // Two plans: the shared subplan's and its own.
+    let shared = "WITH s AS (SELECT k, count(*) AS n FROM p GROUP BY k) SELECT count(*) FROM s a JOIN s b ON a.n = b.n";
+    assert_eq!(counted(cluster, shared).await?, [1, 1, 0]);
+    client.update("INSERT INTO p VALUES (2, 1, 1)").await?;
+    assert_eq!(counted(cluster, shared).await?, [2, 0, 2]);
+    Ok(())
+}
+
+async fn types_and_former_versions_stay_right(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let year = "SELECT CAST(extract(year FROM max(coalesce(day, TIMESTAMP '2000-01-01'))) AS BIGINT) FROM days";
+    client.update("CREATE TABLE days (day DATE)").await?;
+    // The last date does not fit into nanoseconds.
+    for expected in [[2020, 1, 0], [2021, 0, 1], [9999, 1, 0]] {
+        client.update(&format!("INSERT INTO days VALUES (DATE '{}-01-01')", expected[0])).await?;
+        assert_eq!(counted(cluster, year).await?, expected);
+        assert_eq!(integer(client, "SELECT count(*) FROM days FOR VERSION AS OF 1").await?, 1);
+    }
+    Ok(())
+}
+
+async fn transactions_use_plans_on_their_own_rows(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    let count = "SELECT count(*) FROM seen";
+    client.update("CREATE TABLE base AS SELECT 1 AS k").await?;
+    client.update("CREATE VIEW seen AS SELECT k FROM base").await?;
+    assert_eq!(counted(cluster, count).await?, [1, 1, 0]);
+    let inside = client.begin().await?;
+    inside.update("INSERT INTO base VALUES (2)").await?;
+    assert_eq!(measured(cluster, integer(&inside, count)).await?, [2, 0, 1]);
+    assert_eq!(counted(cluster, count).await?, [1, 0, 1]);
+    inside.roll_back().await?;
+    for (change, before, after) in
+        [("INSERT INTO base VALUES (2)", 1, 2), ("CREATE OR REPLACE VIEW seen AS SELECT k FROM base WHERE k > 9", 2, 0)]
+    {
+        // Only the first reads nothing but a cached plan.
+        let (writer, reader) = (client.begin().await?, client.begin().await?);
+        for inside in [&writer, &reader] {
+            assert_eq!(measured(cluster, integer(inside, count)).await?, [before, 0, 1]);
+        }
+        writer.update("INSERT INTO unrelated VALUES (1)").await?;
+        client.update(change).await?;
+        assert_eq!((integer(client, count).await?, integer(&reader, count).await?), (after, before));
+        assert_eq!(writer.commit().await.unwrap_err().kind(), ErrorKind::Conflict, "{change}");
+        reader.commit().await?;
+    }
+    Ok(())
+}
+
+async fn bound(client: &Client, sql: &str, value: Option<i64>) -> anyhow::Result<i64> {
+    let channel = Endpoint::from_shared(client.url().replace("grpc:", "http:"))?.connect().await?;
+    let mut client = FlightSqlServiceClient::new(channel);
+    let mut statement = client.prepare(sql.to_owned(), None).await?;
+    statement.set_parameters(RecordBatch::try_from_iter([("$1", Arc::new(Int64Array::from(vec![value])) as _)])?)?;
+    let ticket = statement.execute().await?.endpoint.pop().and_then(|endpoint| endpoint.ticket).context("no ticket")?;
+    let batches: Vec<RecordBatch> = client.do_get(ticket).await?.try_collect().await?;
+    single_integer(&Answer { schema: batches[0].schema(), batches })
+}
+
+async fn parameters_are_bound_by_each_run(cluster: &Processes, client: &Client) -> anyhow::Result<()> {
+    for (sql, expected) in [
+        ("SELECT count(*) FROM t WHERE k > $1", [[3, 1, 0], [2, 0, 1], [0, 0, 0], [3, 0, 1]]),
+        ("SELECT count(*) FROM t JOIN u USING (k) WHERE t.k > $1", [[2, 1, 0], [1, 0, 0], [0, 0, 0], [2, 0, 1]]),
+        ("SELECT count(*) FROM t WHERE k IN ($1, 2)", [[1, 1, 0], [2, 0, 0], [1, 0, 0], [1, 0, 1]]),
+        ("SELECT sum(a) FROM (VALUES ($1), (2)) v(a)", [[4, 2, 0], [5, 1, 0], [2, 1, 0], [4, 0, 1]]),
+    ] {
+        for (value, expected) in [Some(2), Some(3), None, Some(2)].into_iter().zip(expected) {
+            assert_eq!(measured(cluster, bound(client, sql, value)).await?, expected, "{sql} with {value:?}");
+        }
+    }
     Ok(())
 }
 
@@ -93,6 +216,10 @@ fn repeated_queries_reuse_their_plans_and_are_never_stale() {
             client.update(statement).await?;
         }
         writes_and_hints_are_seen(&cluster, &client).await?;
+        nothing_that_came_from_rows_is_kept(&cluster, &client).await?;
+        types_and_former_versions_stay_right(&cluster, &client).await?;
+        transactions_use_plans_on_their_own_rows(&cluster, &client).await?;
+        parameters_are_bound_by_each_run(&cluster, &client).await?;
         definitions_are_seen(&client).await?;
         time_and_chance_are_not_cached(&client).await?;
         moves_are_seen(&mut cluster, &client).await?;

@@ -159,8 +159,12 @@ fn a_user_reads_and_sees_only_what_was_granted() {
         for _ in 0..2 {
             assert_eq!(column(&ann, "SELECT v FROM notes").await?, ["public"]);
         }
+        let inside = ann.begin().await?;
+        assert_eq!(column(&inside, "SELECT v FROM notes").await?, ["public"]);
         cluster.admin.update("REVOKE SELECT ON notes FROM ann").await?;
         expect(&ann, &[], &["SELECT v FROM notes"]).await?;
+        assert_eq!(inside.query("SELECT v FROM notes").await.unwrap_err().kind(), ErrorKind::PermissionDenied);
+        inside.roll_back().await?;
 
         let audited = cluster.audited()?;
         for record in ["admin ddl ok", "admin user ok", "admin grant ok", "ann statement denied", "ann ddl denied"] {

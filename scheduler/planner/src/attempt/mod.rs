@@ -14,22 +14,20 @@ use std::{
 use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     ids::PartitionId,
-    operators,
-    plan::{pace::PacedExec, pacing::pace, running::RunningQuery, scan::PlacedPartition},
+    plan::{running::RunningQuery, scan::PlacedPartition},
     spec::source::S3Options,
     trace::Span,
-    workarounds::{floats::canonicalize_keys, logical::simplify_expressions},
 };
-use ancho_sql::{ast::duplicate_columns, logical::parameters::bind, passes};
+use ancho_sql::{
+    ast::duplicate_columns,
+    logical::{parameters::bind, result_types},
+    passes,
+};
 use arrow::{datatypes::SchemaRef, record_batch::RecordBatch};
 use datafusion::{
-    common::{
-        ScalarValue,
-        tree_node::{Transformed, TransformedResult, TreeNode},
-    },
+    common::ScalarValue,
     execution::{SendableRecordBatchStream, SessionState, TaskContext},
     logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan},
-    optimizer::Optimizer,
     physical_plan::{ExecutionPlan, execute_stream, stream::RecordBatchStreamAdapter},
     sql::parser::Statement as DfStatement,
 };
@@ -45,12 +43,11 @@ use crate::{
     catalog::{files, loads::LoadProgress},
     clustering::{self, counts::FilterCounts},
     distribute::{gather, guard, suspects::Suspects, topology::Topology},
-    optimizer::{cost_phase::CostPhase, join_filters::JoinFilters, stages},
+    optimizer::{cost_phase::CostPhase, rules, shared::Results, stages},
     recursion,
     refusal::{PlanError, PlanResult, Replan},
     reuse::{ReusablePlan, memo::Memo},
     session,
-    shared::Results,
     statistics::{self, Estimator},
     subqueries,
 };
@@ -189,13 +186,7 @@ impl Attempt {
     /// # Errors
     /// The plan is not well typed.
     pub fn announced(&self, plan: &LogicalPlan) -> Result<SchemaRef> {
-        let analyzed =
-            self.session.analyzer().execute_and_check(plan.clone(), self.session.config_options(), |_, _| {})?;
-        let folding = Optimizer::with_rules(vec![simplify_expressions()]);
-        let folded = folding.optimize(analyzed, &self.session, |_, _| {})?;
-        // Nodes keep the schema they were made with until they are told to look again.
-        let folded = folded.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()?;
-        Ok(duplicate_columns::shown(folded.schema().as_arrow()))
+        Ok(duplicate_columns::shown(result_types::folded(plan, &self.session)?.schema().as_arrow()))
     }
 
     /// The distributed plan, checked by the guard. Runs what has to be run first: scalar subqueries and the tables of
@@ -239,13 +230,11 @@ impl Attempt {
         let mut costed = None;
         if let Some(phase) = &phase {
             let mut estimator = statistics::collect(self, &plan).await;
-            plan = costs.costed(&mut estimator, |estimator| phase.rewrite(plan, estimator, &self.session));
+            plan = costs.costed(&self.session, &mut estimator, |known| phase.rewrite(plan, known, &self.session))?;
             costed = Some((plan.clone(), estimator));
         }
-        let plan = crate::optimizer::distinct::as_grouping(plan, &self.session);
-        let plan = results.attach(plan)?;
-        let plan = self.gather_recursive(plan).await?;
-        let plan = canonicalize_keys(plan)?;
+        let plan = self.gather_recursive(results.attach(plan)?).await?;
+        let plan = rules::finish_logical(plan, &self.session)?;
         let selected = match (&phase, &costed) {
             (Some(phase), Some((_, estimator))) => phase.select_joins(&plan, estimator, &self.session)?.map(Box::new),
             _ => None,
@@ -261,10 +250,8 @@ impl Attempt {
             None if stages::needs_statistics(plan, &self.session) => (plan, statistics::collect(self, plan).await),
             None => (plan, Estimator::default()),
         };
-        let physical = stages::reduce(physical, logical, estimator, &self.session)?;
-        let physical = JoinFilters::after_distribution(physical, &self.session)?;
-        let physical = pace(physical)?;
-        guard::check(&physical)?;
+        let origin = rules::Origin { logical, estimator, session: &self.session };
+        let physical = rules::finish_distributed(physical, &origin)?;
         let reads = guard::scans(&physical).into_iter().flat_map(|source| {
             let table = source.table.clone();
             let read = move |p: &PlacedPartition| Read {
@@ -275,7 +262,6 @@ impl Attempt {
             source.partitions.iter().map(read).collect::<Vec<_>>()
         });
         self.read.lock().extend(reads);
-        let physical = operators::replace(physical, self.session.config(), PacedExec::allow_whole_batches)?;
         Ok(Planned { physical, costed })
     }
 
@@ -315,12 +301,14 @@ impl Attempt {
     ///
     /// # Errors
     /// As [`Attempt::stream`].
-    pub async fn stream_reusing(&mut self, reusable: &ReusablePlan) -> PlanResult<SendableRecordBatchStream> {
-        if reusable.has_large_views {
-            crate::catalog::views::reserve_stack().await;
-        }
-        self.session.execution_props_mut().alias_generator = Arc::clone(&reusable.aliases);
-        self.stream_with(reusable.plan().clone(), &reusable.memo).await
+    #[doc(hidden)]
+    pub async fn stream_cached(
+        &mut self,
+        cached: &ReusablePlan,
+        parameters: Option<&RecordBatch>,
+    ) -> PlanResult<SendableRecordBatchStream> {
+        let (plan, memo) = cached.begin(&mut self.session, parameters).await?;
+        self.stream_with(plan, &memo).await
     }
 
     pub(crate) async fn stream_with(&self, plan: LogicalPlan, memo: &Memo) -> PlanResult<SendableRecordBatchStream> {

@@ -1,4 +1,4 @@
-//! Decides which repeated subplans of a statement run once, and runs them: see [`crate::shared`].
+//! Decides which repeated subplans of a statement run once, and runs them: see [`crate::optimizer::shared`].
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
@@ -11,15 +11,17 @@ use futures::future::BoxFuture;
 
 use super::{Attempt, shared_rows};
 use crate::{
-    cost::size::Size,
     distribute::topology::Topology,
-    optimizer::hints::DisabledRules,
+    optimizer::{
+        cost::size::Size,
+        hints::is_enabled,
+        shared::{
+            Choice, NAME, Results, benefit, demand, repeats,
+            table::{self, SharedTable},
+        },
+    },
     refusal::{PlanError, PlanResult},
     reuse::memo::{Memo, Sharing},
-    shared::{
-        Choice, NAME, Results, benefit, demand, repeats,
-        table::{self, SharedTable},
-    },
     statistics, subqueries,
 };
 
@@ -60,7 +62,7 @@ pub(crate) fn share_with(
     Box::pin(async move {
         let mut shared = Shared { plan, descriptions: Vec::new() };
         let config = attempt.session().config();
-        if config.get_extension::<DisabledRules>().is_some_and(|disabled| disabled.contains(NAME))
+        if !is_enabled(attempt.session(), NAME)
             || config.get_extension::<Topology>().is_none_or(|topology| topology.gather)
         {
             return (shared, memo);
@@ -146,7 +148,7 @@ async fn apply(
         Purpose::Run => {
             let stored = Arc::new(schema.project(&choice.columns).map_err(|error| Error::internal(error.to_string()))?);
             // The query may read results that were shared before it.
-            let query = Results::of(plan)?.attach(choice.query.clone())?;
+            let query = Results::of(plan)?.attach(memo.rebound(choice.query.clone(), attempt.session())?)?;
             let batches = shared_rows::rows(attempt, query, &memo.result(name), stored, max_bytes(*uses)).await?;
             let table = SharedTable::filled(Arc::clone(schema), batches);
             let actual = format!(", actual_rows={}", table.rows());

@@ -9,7 +9,7 @@
 //! * `steps` – what is done to the rows that were found
 mod aggregate;
 mod keys;
-mod parameters;
+pub(crate) mod parameters;
 mod steps;
 
 use std::sync::Arc;
@@ -57,16 +57,12 @@ impl LookupPlan {
         parameters: &Schema,
         table: Option<&Arc<Table>>,
     ) -> Option<Self> {
-        if reads_outside_state(&plan) || !parameters::are_only_compared(&plan, parameters) {
+        if !is_reusable(&plan, parameters) {
             return None;
         }
         let uuids = parameters::cast_to_uuid(&plan, parameters).ok()?;
         let plan = session.optimize(&parameters::without_lists(plan).ok()?).ok()?;
-        let (mut above, mut leaf) = (Vec::new(), &plan);
-        while let [input] = leaf.inputs()[..] {
-            above.push(leaf);
-            leaf = input;
-        }
+        let (mut above, leaf) = chain(&plan);
         let mut steps = Steps::default();
         let scan = match (leaf, table) {
             (LogicalPlan::EmptyRelation(empty), None) if empty.produce_one_row => None,
@@ -93,15 +89,11 @@ impl LookupPlan {
     /// The same for an aggregate over all rows of `table`, in a plan without parameters.
     pub async fn of_aggregate(session: &SessionState, plan: LogicalPlan, table: &Arc<Table>) -> Option<Self> {
         let parameters = Schema::empty();
-        if reads_outside_state(&plan) || !parameters::are_only_compared(&plan, &parameters) {
+        if !is_reusable(&plan, &parameters) {
             return None;
         }
         let plan = canonicalize_keys(session.optimize(&plan).ok()?).ok()?;
-        let (mut above, mut leaf) = (Vec::new(), &plan);
-        while let [input] = leaf.inputs()[..] {
-            above.push(leaf);
-            leaf = input;
-        }
+        let (above, leaf) = chain(&plan);
         if !matches!(leaf, LogicalPlan::TableScan(scan) if is_stored(scan, table)) {
             return None;
         }
@@ -119,6 +111,21 @@ impl LookupPlan {
     pub fn accepts(&self, values: &[ScalarValue]) -> bool {
         self.uuids.iter().all(|position| values.get(*position).and_then(parameters::as_uuid).is_some())
     }
+}
+
+/// Whether one compilation serves every run, whatever the values.
+fn is_reusable(plan: &LogicalPlan, parameters: &Schema) -> bool {
+    !reads_outside_state(plan) && parameters::are_only_compared(plan, parameters)
+}
+
+/// The nodes with one input, from the top down, and the node below them.
+fn chain(mut plan: &LogicalPlan) -> (Vec<&LogicalPlan>, &LogicalPlan) {
+    let mut above = Vec::new();
+    while let [input] = plan.inputs()[..] {
+        above.push(plan);
+        plan = input;
+    }
+    (above, plan)
 }
 
 /// Whether the scan reads the current rows of this very table.

@@ -50,13 +50,13 @@ pub(super) fn as_uuid(value: &ScalarValue) -> Option<ScalarValue> {
     Some(ScalarValue::Utf8View(Some(stored.into_owned())))
 }
 
-pub(super) fn is_comparison(op: Operator) -> bool {
+pub(crate) fn is_comparison(op: Operator) -> bool {
     matches!(op, Operator::Eq | Operator::NotEq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq)
 }
 
 /// Whether the plan is a chain of simple nodes with immutable functions, in which each parameter is compared with a
 /// column of its own type by a filter.
-pub(super) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool {
+pub(crate) fn are_only_compared(plan: &LogicalPlan, parameters: &Schema) -> bool {
     let (mut all, mut compared, mut is_simple) = (0, 0, true);
     let walk = plan.apply_with_subqueries(|node| {
         is_simple &= matches!(

@@ -9,7 +9,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, TableScan, Volatility},
 };
 
-use crate::{catalog::table::AnchoTable, shared::is_placeholder};
+use crate::{catalog::table::AnchoTable, optimizer::shared::is_placeholder};
 
 /// Larger plans are not kept.
 const MAX_BYTES: usize = 4 << 20;
@@ -24,8 +24,13 @@ pub(super) struct Findings {
     pub(super) reads_clock: bool,
 }
 
-/// `None` if the plan is too large, or reads anything but `tables`.
-pub(super) fn inspect(plan: &LogicalPlan, tables: &[Arc<Table>]) -> Option<Findings> {
+/// The size of a plan that was derived from a reusable one, if it may be kept too.
+pub(super) fn size(plan: &LogicalPlan) -> Option<usize> {
+    inspect(plan, &|_| true).map(|findings| findings.bytes)
+}
+
+/// `None` if the plan is too large, or reads anything but the tables that pass the test.
+pub(super) fn inspect(plan: &LogicalPlan, tables: &dyn Fn(&Arc<Table>) -> bool) -> Option<Findings> {
     let mut findings = Findings::default();
     let walk = plan.apply_with_subqueries(|node| {
         let is_foreign = match node {
@@ -59,10 +64,10 @@ impl Findings {
     }
 }
 
-fn reads_one_of(scan: &TableScan, tables: &[Arc<Table>]) -> bool {
+fn reads_one_of(scan: &TableScan, tables: &dyn Fn(&Arc<Table>) -> bool) -> bool {
     let Ok(provider) = source_as_provider(&scan.source) else { return false };
     match provider.downcast_ref::<AnchoTable>() {
-        Some(read) => tables.iter().any(|table| Arc::ptr_eq(table, read.table())),
+        Some(read) => tables(read.table()),
         // Only names: each run makes its own work table, and gathers its own shared results.
         None => provider.is::<CteWorkTable>() || is_placeholder(provider.as_ref()),
     }
@@ -92,7 +97,7 @@ mod tests {
             ("SELECT (SELECT max(value) FROM range(3))", None),
         ] {
             let plan = session.create_logical_plan(sql).await.unwrap();
-            assert_eq!(inspect(&plan, &[]).map(|findings| findings.reads_clock), reads_clock, "{sql}");
+            assert_eq!(inspect(&plan, &|_| false).map(|findings| findings.reads_clock), reads_clock, "{sql}");
         }
     }
 
@@ -100,7 +105,7 @@ mod tests {
     fn constants_count_towards_the_size() {
         let bytes = |length: usize| {
             let plan = LogicalPlanBuilder::empty(true).project([lit("x".repeat(length)).alias("x")]).unwrap();
-            inspect(plan.plan(), &[]).map(|findings| findings.bytes)
+            inspect(plan.plan(), &|_| false).map(|findings| findings.bytes)
         };
         assert!(bytes(100_000).is_some_and(|bytes| (100_000..110_000).contains(&bytes)));
         assert_eq!(bytes(MAX_BYTES), None);

@@ -2,17 +2,15 @@
 use std::{collections::HashMap, sync::Arc};
 
 use ancho_common::limits::watch::checkpoint;
-use ancho_control::state::Table;
 use datafusion::{common::ScalarValue, error::Result, execution::SessionState, logical_expr::LogicalPlan};
 use datafusion_distributed::DistributedConfig;
 use metrics::counter;
 use parking_lot::Mutex;
 
-use super::inspect::inspect;
+use super::{bind, inspect::size};
 use crate::{
     distribute::topology::Topology,
-    optimizer::hints::DisabledRules,
-    shared::Choice,
+    optimizer::{hints::DisabledRules, shared::Choice},
     statistics::{Estimator, WeakEstimator},
 };
 
@@ -25,6 +23,8 @@ pub(crate) struct Memo {
     shared: Option<Arc<Shared>>,
     /// From the statement's plan to this one. It determines the plan before optimization.
     path: Vec<Step>,
+    /// The values of this run, if the plan is optimized without them.
+    parameters: Vec<ScalarValue>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -45,9 +45,8 @@ pub(crate) enum Sharing {
     Next(Arc<Choice>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Shared {
-    tables: Vec<Arc<Table>>,
     entries: Mutex<HashMap<Vec<Step>, Arc<Entry>>>,
     /// With the size of each.
     sharings: Mutex<HashMap<Vec<Step>, (Sharing, usize)>>,
@@ -90,12 +89,18 @@ impl Inputs {
 }
 
 impl Memo {
-    /// For a statement that reads these tables.
-    pub(super) fn over(tables: Vec<Arc<Table>>) -> Self {
-        Self {
-            shared: Some(Arc::new(Shared { tables, entries: Mutex::default(), sharings: Mutex::default() })),
-            path: Vec::new(),
-        }
+    /// For one statement. It remembers nothing of one that reads the clock, since the optimizer folds `now()`.
+    pub(super) fn unless(reads_clock: bool) -> Self {
+        Self { shared: (!reads_clock).then(Arc::default), ..Self::default() }
+    }
+
+    pub(super) fn with_parameters(&self, parameters: Vec<ScalarValue>) -> Self {
+        Self { parameters, ..self.clone() }
+    }
+
+    /// A plan that may be from an earlier run, with the session's versions of its tables.
+    pub(crate) fn rebound(&self, plan: LogicalPlan, session: &SessionState) -> Result<LogicalPlan> {
+        if self.shared.is_some() { bind::tables(plan, session) } else { Ok(plan) }
     }
 
     /// The place of this plan's scalar subquery with this number.
@@ -114,7 +119,7 @@ impl Memo {
     }
 
     fn after(&self, step: Step) -> Self {
-        Self { shared: self.shared.clone(), path: self.path.iter().cloned().chain([step]).collect() }
+        Self { path: self.path.iter().cloned().chain([step]).collect(), ..self.clone() }
     }
 
     /// The size of all plans of the statement.
@@ -135,9 +140,7 @@ impl Memo {
         let Some(shared) = self.shared.as_ref().filter(|_| checkpoint().is_ok()) else { return };
         let bytes = match &sharing {
             Sharing::Nothing => Some(size_of::<Sharing>() + size_of_val(self.path.as_slice())),
-            Sharing::Next(choice) => {
-                inspect(&choice.query, &shared.tables).map(|found| found.bytes + choice.text.len())
-            }
+            Sharing::Next(choice) => size(&choice.query).map(|bytes| bytes + choice.text.len()),
         };
         let replaced = shared.sharings.lock().get(&self.path).map_or(0, |(_, bytes)| *bytes);
         if let Some(bytes) = bytes.filter(|bytes| self.bytes() + bytes <= MAX_BYTES + replaced) {
@@ -155,13 +158,15 @@ impl Memo {
         let Some(shared) = &self.shared else { return Ok((optimize()?, CostMemo(None))) };
         let inputs = Inputs::of(session, values)?;
         let known = shared.entries.lock().get(&self.path).cloned();
-        if let Some(entry) = known.filter(|entry| entry.inputs == inputs) {
+        let (plan, entry) = if let Some(entry) = known.filter(|entry| entry.inputs == inputs) {
             counter!("ancho_scheduler_reused_plans_total").increment(1);
-            return Ok((entry.optimized.clone(), CostMemo(Some(entry))));
-        }
-        let plan = optimize()?;
-        let entry = shared.keep(&self.path, inputs, &plan);
-        Ok((plan, CostMemo(entry)))
+            (bind::tables(entry.optimized.clone(), session)?, Some(entry))
+        } else {
+            let plan = optimize()?;
+            let entry = shared.keep(&self.path, inputs, &plan);
+            (plan, entry)
+        };
+        Ok((bind::values(plan, &self.parameters)?, CostMemo(entry.filter(|_| self.parameters.is_empty()))))
     }
 }
 
@@ -172,7 +177,7 @@ impl Shared {
 
     fn keep(&self, path: &[Step], inputs: Inputs, plan: &LogicalPlan) -> Option<Arc<Entry>> {
         // Twice, for the costed plan.
-        let bytes = 2 * inspect(plan, &self.tables)?.bytes + ScalarValue::size_of_vec(&inputs.values);
+        let bytes = 2 * size(plan)? + ScalarValue::size_of_vec(&inputs.values);
         let sharings = self.sharing_bytes();
         let mut entries = self.entries.lock();
         entries.remove(path);
@@ -193,22 +198,23 @@ impl CostMemo {
     /// `estimator` becomes that run's, which has evaluated the plan's predicates on the samples already.
     pub(crate) fn costed(
         &self,
+        session: &SessionState,
         estimator: &mut Estimator,
         rewrite: impl FnOnce(&Estimator) -> LogicalPlan,
-    ) -> LogicalPlan {
-        let Some(entry) = &self.0 else { return rewrite(estimator) };
+    ) -> Result<LogicalPlan> {
+        let Some(entry) = &self.0 else { return Ok(rewrite(estimator)) };
         if let Some((plan, known)) = entry.costed.lock().as_ref()
             && let Some(known) = known.with_statistics_of(estimator)
         {
             *estimator = known;
-            return plan.clone();
+            return bind::tables(plan.clone(), session);
         }
         let plan = rewrite(estimator);
         // The phase skips its rules once the statement is cancelled or out of time.
         if checkpoint().is_ok() {
             *entry.costed.lock() = Some((plan.clone(), estimator.downgrade()));
         }
-        plan
+        Ok(plan)
     }
 }
 
@@ -245,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_plan_is_reused_only_in_its_place_and_with_the_same_inputs() {
-        let (memo, two) = (Memo::over(Vec::new()), session(2));
+        let (memo, two) = (Memo::unless(false), session(2));
         assert!(optimizes(&memo, &two, 1, "a"));
         assert!(optimizes(&memo.subquery(0), &two, 1, "b"));
         assert!(!optimizes(&memo, &two, 1, "a") && !optimizes(&memo.subquery(0), &two, 1, "b"));
@@ -259,7 +265,7 @@ mod tests {
 
     #[test]
     fn sharing_renumbers_subqueries_so_their_plans_are_kept_apart() {
-        let (memo, session) = (Memo::over(Vec::new()), session(2));
+        let (memo, session) = (Memo::unless(false), session(2));
         let places = [memo.clone(), memo.reading("r"), memo.reading("s"), memo.result("r")];
         for is_first_run in [true, false] {
             for (place, constant) in places.iter().zip(["a", "b", "c", "d"]) {
@@ -272,7 +278,7 @@ mod tests {
 
     #[test]
     fn the_plans_of_a_statement_are_bounded() {
-        let (memo, session, large) = (Memo::over(Vec::new()), session(2), "x".repeat(MAX_BYTES / 3));
+        let (memo, session, large) = (Memo::unless(false), session(2), "x".repeat(MAX_BYTES / 3));
         assert!(optimizes(&memo, &session, 1, &large) && !optimizes(&memo, &session, 1, &large));
         assert!((0..2).all(|_| optimizes(&memo.subquery(0), &session, 1, &large)));
         assert!((MAX_BYTES / 2..MAX_BYTES).contains(&memo.bytes()));
@@ -280,10 +286,10 @@ mod tests {
 
     #[test]
     fn the_cost_based_phase_runs_once_for_each_optimized_plan() {
-        let (memo, session) = (Memo::over(Vec::new()), session(2));
+        let (memo, session) = (Memo::unless(false), session(2));
         let costed = |value: i64, constant: &str| {
             let (_, costs) = memo.optimized(&session, &[ScalarValue::from(value)], || Ok(select("a"))).unwrap();
-            costs.costed(&mut Estimator::default(), |_| select(constant))
+            costs.costed(&session, &mut Estimator::default(), |_| select(constant)).unwrap()
         };
         assert_eq!([costed(1, "b"), costed(1, "c"), costed(2, "d")], ["b", "b", "d"].map(select));
     }

@@ -1,41 +1,54 @@
 //! Logical plans that serve many runs of one query.
 //!
-//! Such a plan holds the metadata of its tables, and is valid while their names resolve to that very metadata. Physical
-//! plans are never reused: they hold one run's state, and the owners that it reads from.
+//! Each run binds its own versions of the tables, and runs scalar subqueries and shared subplans again. Physical plans
+//! are never reused: they hold the pruned partitions, their owners and all else that comes from the data.
 //!
+//! * `basis` – on which states a plan is valid
+//! * `bind` – the tables and parameter values of a run
 //! * `inspect` – whether a plan can be reused, and its size
 //! * `memo` – the optimized plans of a query and of its scalar subqueries
+#[doc(hidden)]
+pub mod basis;
+mod bind;
 mod inspect;
 pub(crate) mod memo;
 
 use std::sync::Arc;
 
-use ancho_control::state::{ClusterState, Table, TableName, View};
+use ancho_control::state::{ClusterState, Table, TableName};
+use arrow::{
+    array::{Array, RecordBatch},
+    datatypes::SchemaRef,
+};
 use datafusion::{
-    common::alias::AliasGenerator,
+    common::{ScalarValue, alias::AliasGenerator},
+    error::Result,
     execution::SessionState,
     logical_expr::{LogicalPlan, sqlparser::ast::Statement as Sql},
     sql::parser::Statement,
 };
 
-use self::memo::Memo;
-use crate::catalog::{session_functions, table_name, views};
+use self::{basis::Basis, memo::Memo};
+use crate::{
+    catalog::{scope::Scope, session_functions, table_name, views},
+    reads::ReadSet,
+};
 
 /// The plan of a query before optimization, and what its runs have made of it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ReusablePlan {
     plan: LogicalPlan,
     bytes: usize,
     reads_clock: bool,
     /// The tables and views that the statement itself names.
     named: Vec<TableName>,
-    /// Every table that the statement or one of its views names, even where the plan does not read it.
-    tables: Vec<(TableName, Arc<Table>)>,
-    views: Vec<Arc<View>>,
-    pub(crate) has_large_views: bool,
-    pub(crate) memo: Memo,
+    basis: Arc<Basis>,
+    /// The types of its parameters, if one optimized plan serves all their values.
+    generic: Option<SchemaRef>,
+    has_large_views: bool,
+    memo: Memo,
     /// One for all runs, so that an alias made in one run differs from those in the plans of an earlier run.
-    pub(crate) aliases: Arc<AliasGenerator>,
+    aliases: Arc<AliasGenerator>,
 }
 
 impl ReusablePlan {
@@ -51,19 +64,65 @@ impl ReusablePlan {
         }
         let references = session.resolve_table_references(statement).ok()?;
         let named: Vec<TableName> = references.iter().map(|name| table_name(name).ok()).collect::<Option<_>>()?;
-        let views = state.views_below(&named).ok()?;
-        let mut tables = Vec::new();
-        for name in named.iter().chain(views.iter().flat_map(|view| &view.reads)) {
-            if state.view(name).is_none() {
-                tables.push((name.clone(), Arc::clone(resolve(state, name)?)));
-            }
+        let scope = session.config().get_extension::<Scope>().unwrap_or_default();
+        let mut basis = Basis::of(state, Scope::clone(&scope), named.clone())?;
+        basis.statistics = basis.tables(state).into_iter().cloned().collect();
+        let is_current = |read: &Arc<Table>| basis.statistics.iter().any(|table| Arc::ptr_eq(table, read));
+        let inspect::Findings { bytes, reads_clock } = inspect::inspect(plan, &is_current)?;
+        let (plan, basis, has_large_views) = (plan.clone(), Arc::new(basis), views::are_large(session));
+        let (memo, aliases) = (Memo::unless(reads_clock), Arc::default());
+        Some(Self { plan, bytes, reads_clock, named, basis, generic: None, has_large_views, memo, aliases })
+    }
+
+    #[doc(hidden)]
+    pub fn basis(&self) -> &Arc<Basis> {
+        &self.basis
+    }
+
+    /// The same plan, which has unbound parameters of these types.
+    #[doc(hidden)]
+    pub fn with_parameters(self, types: &SchemaRef, session: &SessionState) -> Self {
+        Self { generic: bind::is_generic(&self.plan, types, session).then(|| Arc::clone(types)), ..self }
+    }
+
+    /// Whether it runs with these parameters without being optimized for them.
+    #[doc(hidden)]
+    pub fn takes(&self, row: &RecordBatch) -> bool {
+        let given = row.columns().iter().map(|value| (value.len(), value.null_count(), value.data_type()));
+        let wanted = self.generic.as_ref().map(|types| types.fields().iter().map(|field| (1, 0, field.data_type())));
+        wanted.is_some_and(|wanted| given.eq(wanted))
+    }
+
+    /// The plan for just these parameters.
+    #[doc(hidden)]
+    pub async fn bound(&self, row: &RecordBatch) -> ancho_common::error::Result<Self> {
+        self.reserve_stack().await;
+        let plan = ancho_sql::logical::parameters::bind(self.plan.clone(), Some(row))?;
+        let bytes = inspect::size(&plan).unwrap_or(u32::MAX as usize);
+        Ok(Self { plan, bytes, generic: None, memo: Memo::unless(self.reads_clock), ..self.clone() })
+    }
+
+    /// The plan and memo for a run in `session`. Only a generic plan uses the parameters.
+    pub(crate) async fn begin(
+        &self,
+        session: &mut SessionState,
+        parameters: Option<&RecordBatch>,
+    ) -> Result<(LogicalPlan, Memo)> {
+        self.reserve_stack().await;
+        session.execution_props_mut().alias_generator = Arc::clone(&self.aliases);
+        // Scans record their own reads, but views are inlined already.
+        if let Some(reads) = session.config().get_extension::<ReadSet>() {
+            self.basis.views.iter().for_each(|view| reads.record_view(view));
         }
-        let read: Vec<Arc<Table>> = tables.iter().map(|(_, table)| Arc::clone(table)).collect();
-        let inspect::Findings { bytes, reads_clock } = inspect::inspect(plan, &read)?;
-        // The optimizer folds `now()` into a constant.
-        let memo = if reads_clock { Memo::default() } else { Memo::over(read) };
-        let (plan, has_large_views) = (plan.clone(), views::are_large(session));
-        Some(Self { plan, bytes, reads_clock, named, tables, views, has_large_views, memo, aliases: Arc::default() })
+        let columns = self.generic.as_ref().and(parameters).into_iter().flat_map(RecordBatch::columns);
+        let values = columns.map(|column| ScalarValue::try_from_array(column, 0)).collect::<Result<_>>()?;
+        Ok((bind::tables(self.plan.clone(), session)?, self.memo.with_parameters(values)))
+    }
+
+    async fn reserve_stack(&self) {
+        if self.has_large_views {
+            views::reserve_stack().await;
+        }
     }
 
     /// The tables and views that its statement names, without those that only its views read.
@@ -78,19 +137,6 @@ impl ReusablePlan {
         &self.plan
     }
 
-    /// Whether planning its statement on `state` would give the same plan.
-    #[must_use]
-    pub fn is_valid_on(&self, state: &ClusterState) -> bool {
-        self.tables.iter().all(|(name, table)| resolve(state, name).is_some_and(|found| Arc::ptr_eq(found, table)))
-            && self.views.iter().all(|view| state.view(&view.name).is_some_and(|found| Arc::ptr_eq(found, view)))
-    }
-
-    /// Whether one of its tables has changed or is gone. Cheaper than [`Self::is_valid_on`], which also checks names.
-    #[must_use]
-    pub fn is_outdated_by(&self, state: &ClusterState) -> bool {
-        self.tables.iter().any(|(_, table)| state.tables.get(&table.id).is_none_or(|found| !Arc::ptr_eq(found, table)))
-    }
-
     /// Whether it calls `now()` or the like. Then each run optimizes it anew.
     #[must_use]
     pub fn reads_clock(&self) -> bool {
@@ -102,9 +148,4 @@ impl ReusablePlan {
     pub fn bytes(&self) -> usize {
         self.bytes + self.memo.bytes()
     }
-}
-
-/// The table that a query reads under this name.
-fn resolve<'a>(state: &'a ClusterState, name: &TableName) -> Option<&'a Arc<Table>> {
-    state.table(name).map(|table| state.pinned_copy(table).unwrap_or(table))
 }

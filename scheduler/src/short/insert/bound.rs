@@ -12,6 +12,7 @@ use ancho_common::{
     error::{Condition, Error, ErrorKind, Result},
     release::ClusterVersion,
     spec::Writes,
+    sql_text::Text,
 };
 use ancho_control::state::ClusterState;
 use ancho_frontend::{caller::Caller, flight::TARGET_MESSAGE_BYTES, service::partly_applied, split::split_batch};
@@ -26,7 +27,7 @@ use futures::stream;
 
 use super::{has_unique, replaces_unique_values};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     retry::surface,
     short::count,
     statements::{
@@ -60,12 +61,12 @@ enum Tried {
     TooManyPartitions(Error),
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Runs an update for each row of `parameters`, and says how many rows they changed together.
-    pub(crate) async fn update_many_rows(&self, sql: &str, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
+    pub(crate) async fn update_many_rows(&self, sql: &Text, parameters: RecordBatch, caller: &Caller) -> Result<i64> {
         let total = parameters.num_rows();
         if total == 1 {
-            return self.update(sql, Some(parameters), caller).await;
+            return self.update_row(sql, Some(parameters), caller).await;
         }
         let list = match Statement::parse(sql) {
             Ok(Statement::Insert(insert)) => List::of(&insert),
@@ -100,7 +101,7 @@ impl QueryEngine {
                     (bound, changed)
                 }
                 Tried::FirstAlone => {
-                    let changed = self.update(sql, Some(parameters.slice(done, 1)), &caller).await;
+                    let changed = self.update_row(sql, Some(parameters.slice(done, 1)), &caller).await;
                     (1, changed.map_err(|error| self.failed_at(error, done, 1, total))?)
                 }
                 Tried::Refused => {
@@ -138,7 +139,7 @@ impl QueryEngine {
         }
     }
 
-    async fn try_together(&self, sql: &str, list: List, bound: &Bound<'_>, caller: &Caller) -> Result<Tried> {
+    async fn try_together(&self, sql: &Text, list: List, bound: &Bound<'_>, caller: &Caller) -> Result<Tried> {
         let Ok(engine) = self.hinted(sql) else { return Ok(Tried::Declined) };
         let engine: &Self = &engine;
         let Ok(Statement::Insert(insert)) = engine.parsed(sql).await else { return Ok(Tried::Declined) };

@@ -6,7 +6,11 @@ mod values;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, release::ClusterVersion};
+use ancho_common::{
+    error::Result,
+    release::ClusterVersion,
+    sql_text::{Shape, Text},
+};
 use ancho_control::state::{ClusterState, Table};
 use ancho_frontend::{
     caller::Caller,
@@ -14,15 +18,15 @@ use ancho_frontend::{
     service::{PreparedStatement, StatementKind},
     split::encoded_bytes,
 };
-use ancho_planner::{catalog::federation::writable, options::PlanOptions};
+use ancho_planner::{catalog::federation::writable, options::PlanOptions, reuse::basis::Basis};
 use arrow::{
     array::{ArrayRef, RecordBatch},
     datatypes::Schema,
 };
 
-use super::{Runner, basis::Basis, group::Groups, shape::Shape, templates::Templates};
+use super::{Examined, Runner, group::Groups};
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     permit::Need,
     statements::{
         dml::{
@@ -36,14 +40,6 @@ use crate::{
 /// Larger parameters are not converted on a network thread.
 const MAX_PARAMETER_BYTES: usize = 64 << 10;
 
-/// What is known of a shape.
-#[derive(Debug)]
-struct Known {
-    basis: Basis,
-    /// `None` if it does not qualify.
-    template: Option<Arc<Template>>,
-}
-
 #[derive(Debug)]
 struct Template {
     /// Its parameters are those of the statement, followed by the literals.
@@ -53,7 +49,7 @@ struct Template {
 }
 
 impl Template {
-    fn literals(&self, shape: &Shape<'_>) -> Option<Vec<ArrayRef>> {
+    fn literals(&self, shape: &Shape) -> Option<Vec<ArrayRef>> {
         let wanted = self.rows.parameters.fields().get(shape.placeholders..)?;
         if wanted.len() != shape.literals.len() {
             return None;
@@ -62,10 +58,9 @@ impl Template {
     }
 }
 
-/// The templates and queues of one scheduler.
+/// The queues of one scheduler.
 #[derive(Debug, Default)]
 pub(crate) struct Inserts {
-    templates: Templates<Known>,
     groups: Arc<Groups>,
 }
 
@@ -75,11 +70,11 @@ impl Inserts {
         &self,
         runner: &Runner,
         context: &RequestContext,
-        shape: &Shape<'_>,
+        shape: &Shape,
         _parameters: Option<&RecordBatch>,
     ) -> Option<Result<PreparedStatement>> {
-        let known = self.templates.get(shape)?;
-        let template = known.template.as_ref()?;
+        let known = runner.cached::<Template>(context, shape)?;
+        let template = known.plan.as_ref()?;
         let literals = template.literals(shape)?;
         if !literals.iter().zip(shape.placeholders..).all(|(value, at)| template.rows.converts(at, value.data_type())) {
             return None;
@@ -89,10 +84,10 @@ impl Inserts {
             Err(error) => return Some(Err(error)),
         };
         writable(&state, &template.rows.table).ok()?;
-        if !known.basis.holds_on(&state) || !QueryEngine::permits(context, &template.needs, &state) {
+        if !known.basis.holds_on(&state) || !StatementContext::permits(context, &template.needs, &state) {
             return None;
         }
-        context.notices.add_all(&known.basis.notices);
+        context.notices.add_all(&known.notices);
         let parameters = Arc::new(Schema::new(template.rows.parameters.fields().get(..shape.placeholders)?.to_vec()));
         Some(Ok(PreparedStatement { schema: Arc::new(Schema::empty()), parameters, kind: StatementKind::Update }))
     }
@@ -101,32 +96,26 @@ impl Inserts {
     pub(crate) async fn update(
         &self,
         runner: &Runner,
-        shape: &Shape<'_>,
+        shape: &Shape,
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> Option<Result<i64>> {
         let (node, context) = (runner.engine.node(), caller.context());
-        let (known, local) = (self.templates.get(shape), node.state());
         if parameters.map_or(0, RecordBatch::num_columns) != shape.placeholders
             || parameters.is_some_and(|row| row.num_rows() != 1 || encoded_bytes(row) > MAX_PARAMETER_BYTES)
             // Before that version a commit records one request.
-            || local.cluster_version() < ClusterVersion::V2
-            || known.as_ref().is_some_and(|known| known.template.is_none() && known.basis.holds_on(&local))
+            || node.state().cluster_version() < ClusterVersion::V2
         {
             return None;
         }
-        drop(local);
-        let state = match node.linearizable().await {
-            Ok(state) => state,
+        let found = runner.template(context, shape, |engine, sql, state| async move {
+            Box::pin(planned(&engine, &sql, &state)).await
+        });
+        let (template, state) = match found.await {
+            Ok(found) => found?,
             Err(error) => return Some(Err(error)),
         };
-        let known = match known.filter(|known| known.basis.holds_on(&state)) {
-            Some(known) => known,
-            None => Box::pin(self.learn(runner, context, shape, &state)).await?,
-        };
-        context.notices.add_all(&known.basis.notices);
-        let template = known.template.as_ref()?;
-        if !QueryEngine::permits(context, &template.needs, &state)
+        if !StatementContext::permits(context, &template.needs, &state)
             || parameters.is_some_and(|row| !template.rows.takes(row))
             || (caller.may_repeat() && state.written.find(caller.request()).is_some())
         {
@@ -139,40 +128,26 @@ impl Inserts {
             Ok(rows) => rows,
             Err(Miss::Unfit) => return None,
             Err(Miss::NeedsSession) => {
-                let template = Arc::clone(template);
-                let in_session = move |engine: QueryEngine| async move {
+                let template = Arc::clone(&template);
+                let in_session = move |engine: StatementContext| async move {
                     let attempt = engine.attempt(&state, PlanOptions::default())?;
                     Ok(template.rows.rows(&values, 1, Some(attempt.session())).ok())
                 };
-                Box::pin(runner.plan(context, shape.sql, in_session)).await.ok()??
+                Box::pin(runner.plan(context, &shape.sql, in_session)).await.ok()??
             }
         };
         let written = self.groups.insert(runner, (&table, template.has_constraints), rows, caller).await?;
         Some(written.map(|rows| i64::try_from(rows).unwrap_or(i64::MAX)))
     }
-
-    /// Plans a shape, and keeps what comes of it. `None` if that fails.
-    async fn learn(
-        &self,
-        runner: &Runner,
-        context: &RequestContext,
-        shape: &Shape<'_>,
-        state: &Arc<ClusterState>,
-    ) -> Option<Arc<Known>> {
-        let (sql, state) = (shape.parameterized(), Arc::clone(state));
-        let plan = move |engine: QueryEngine| async move { Box::pin(planned(&engine, &sql, &state)).await };
-        let known = Arc::new(runner.plan(context, shape.sql, plan).await.ok()??);
-        self.templates.put(shape, Arc::clone(&known));
-        Some(known)
-    }
 }
 
-async fn planned(engine: &QueryEngine, sql: &str, state: &Arc<ClusterState>) -> Result<Option<Known>> {
-    let known = |named, template: Option<Template>| {
-        let basis = Basis::of(state, engine.scope(), named)?.with_notices(engine.request.notices.all());
-        Some(Known { basis, template: template.map(Arc::new) })
-    };
-    let statement = engine.parse(sql, state)?;
+async fn planned(
+    engine: &StatementContext,
+    sql: &str,
+    state: &Arc<ClusterState>,
+) -> Result<Option<Examined<Template>>> {
+    let known = |named, template: Option<Template>| Some((Basis::of(state, engine.scope(), named)?, template));
+    let statement = engine.parse(&Text::new(sql), state)?;
     let Statement::Insert(insert) = &statement else { return Ok(known(Vec::new(), None)) };
     if !List::of(insert).is_some_and(|list| list.is_simple && !list.handles_conflicts) {
         return Ok(known(Vec::new(), None));
@@ -180,7 +155,7 @@ async fn planned(engine: &QueryEngine, sql: &str, state: &Arc<ClusterState>) -> 
     engine.admit(&statement).await?;
     let attempt = engine.attempt(state, PlanOptions::default())?;
     let write = Box::pin(plan_apart(&attempt, state, insert, None)).await?.plain;
-    let needs = QueryEngine::needs_of(&statement, state)?;
+    let needs = StatementContext::needs_of(&statement, state)?;
     let has_constraints = write.table.generates() || !write.table.constraints()?.named.is_empty();
     let rows = if replaces_unique_values(&write.table)? { None } else { RowTemplate::of(attempt.session(), &write) };
     Ok(known(vec![write.table.name.clone()], rows.map(|rows| Template { rows, needs, has_constraints })))

@@ -14,8 +14,7 @@ mod template;
 
 use std::sync::Arc;
 
-use ancho_common::{error::Result, trace::Span};
-use ancho_control::state::ClusterState;
+use ancho_common::{error::Result, sql_text::Shape, trace::Span};
 use ancho_frontend::{
     request::RequestContext,
     service::{PreparedStatement, QueryStream, StatementKind},
@@ -24,18 +23,12 @@ use arrow::array::RecordBatch;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::stream;
 
-use self::{
-    owners::Owners,
-    run::Run,
-    template::{Known, Template},
-};
-use super::{Runner, count, shape::Shape, templates::Templates};
-use crate::context::QueryEngine;
+use self::{owners::Owners, run::Run, template::Template};
+use super::{Runner, count};
 
 /// See the module. Its methods give `None` where the ordinary path is to run, and fail only if the state cannot be read.
 #[derive(Debug, Default)]
 pub(super) struct Lookups {
-    known: Templates<Known>,
     owners: Owners,
 }
 
@@ -44,10 +37,10 @@ impl Lookups {
         &self,
         runner: &Runner,
         context: &RequestContext,
-        shape: &Shape<'_>,
+        shape: &Shape,
         parameters: Option<&RecordBatch>,
     ) -> Result<Option<PreparedStatement>> {
-        let Some((template, _)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        let Some((template, _)) = Template::of(runner, context, shape).await? else { return Ok(None) };
         Ok(template.announces(shape, parameters).then(|| PreparedStatement {
             schema: Arc::clone(&template.schema),
             parameters: Arc::clone(&template.wanted),
@@ -59,10 +52,10 @@ impl Lookups {
         &self,
         runner: &Runner,
         context: &RequestContext,
-        shape: &Shape<'_>,
+        shape: &Shape,
         parameters: Option<&RecordBatch>,
     ) -> Result<Option<QueryStream>> {
-        let Some((template, state)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        let Some((template, state)) = Template::of(runner, context, shape).await? else { return Ok(None) };
         let Some(values) = template.values(shape, parameters) else { return Ok(None) };
         let _span = Span::child("execute");
         let run = Run { runner, owners: &self.owners, template: &template, state: &state };
@@ -83,10 +76,10 @@ impl Lookups {
         &self,
         runner: &Runner,
         context: &RequestContext,
-        shape: &Shape<'_>,
+        shape: &Shape,
         parameters: Option<&RecordBatch>,
     ) -> Result<Option<String>> {
-        let Some((template, _)) = self.template(runner, context, shape).await? else { return Ok(None) };
+        let Some((template, _)) = Template::of(runner, context, shape).await? else { return Ok(None) };
         let path = match (&template.plan.scan, &template.plan.aggregate) {
             (Some(scan), _) => format!("look-up in {}", scan.description),
             (_, Some(scan)) => format!("maintained aggregate {}", scan.aggregate.label),
@@ -95,39 +88,5 @@ impl Lookups {
         Ok(template
             .values(shape, parameters)
             .map(|_| format!("{path}; the plan runs only if an owner cannot serve it")))
-    }
-
-    /// The template that the user may run, with the newest state, on which it holds.
-    async fn template(
-        &self,
-        runner: &Runner,
-        context: &RequestContext,
-        shape: &Shape<'_>,
-    ) -> Result<Option<(Arc<Template>, Arc<ClusterState>)>> {
-        let (node, known) = (runner.engine.node(), self.known.get(shape));
-        // Declining is always right, so any state will do for it.
-        if known.as_ref().is_some_and(|known| known.template.is_none() && known.basis.holds_on(&node.state())) {
-            return Ok(None);
-        }
-        let state = node.linearizable().await?;
-        let known = match known.filter(|known| known.basis.holds_on(&state)) {
-            Some(known) => {
-                context.notices.add_all(&known.basis.notices);
-                known
-            }
-            None => {
-                let Some(made) = Box::pin(template::make(runner, context, shape, &state)).await else {
-                    return Ok(None);
-                };
-                let made = Arc::new(made);
-                self.known.put(shape, Arc::clone(&made));
-                made
-            }
-        };
-        let template = known
-            .template
-            .as_ref()
-            .filter(|template| template.suits(&state) && QueryEngine::permits(context, &template.needs, &state));
-        Ok(template.map(|template| (Arc::clone(template), state)))
     }
 }

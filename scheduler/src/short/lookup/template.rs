@@ -1,12 +1,17 @@
 //! What the ordinary planner makes of a shape, and the values that a statement gives it.
 use std::sync::Arc;
 
+use ancho_common::{
+    error::Result,
+    sql_text::{Shape, Text},
+};
 use ancho_control::state::{ClusterState, Table, TableName};
 use ancho_frontend::request::RequestContext;
 use ancho_planner::{
     catalog::table_name,
     lookup::{LookupPlan, has_aggregates, has_keys},
     options::PlanOptions,
+    reuse::basis::Basis,
 };
 use arrow::{
     array::RecordBatch,
@@ -18,19 +23,11 @@ use datafusion::{
 };
 
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
     permit::Need,
-    short::{Runner, basis::Basis, shape::Shape},
+    short::{Examined, Runner},
     statements::{prepare::parameter_schema, statement::Statement},
 };
-
-/// What is known of a shape. The default is one that never qualifies.
-#[derive(Debug, Default)]
-pub(super) struct Known {
-    pub(super) basis: Basis,
-    /// `None` if it does not qualify.
-    pub(super) template: Option<Arc<Template>>,
-}
 
 #[derive(Debug)]
 pub(super) struct Template {
@@ -39,7 +36,7 @@ pub(super) struct Template {
     pub(super) schema: SchemaRef,
     /// The types of the statement's own placeholders.
     pub(super) wanted: SchemaRef,
-    pub(super) needs: Vec<Need>,
+    needs: Vec<Need>,
     /// The types of those, then of its literals.
     parameters: SchemaRef,
 }
@@ -59,18 +56,34 @@ enum Kind {
 }
 
 impl Template {
-    pub(super) fn suits(&self, state: &ClusterState) -> bool {
+    /// The template that the user may run, with the newest state, on which it holds.
+    pub(super) async fn of(
+        runner: &Runner,
+        context: &RequestContext,
+        shape: &Shape,
+    ) -> Result<Option<(Arc<Self>, Arc<ClusterState>)>> {
+        let counts = Counts { placeholders: shape.placeholders, all: shape.placeholders + shape.literals.len() };
+        let kind = if shape.aggregated.is_some() { Kind::Aggregate } else { Kind::Lookup };
+        let found = runner.template(context, shape, move |engine, text, state| async move {
+            Ok(examine(&engine, &text, (kind, counts), &state).await)
+        });
+        Ok(found
+            .await?
+            .filter(|(found, state)| found.suits(state) && StatementContext::permits(context, &found.needs, state)))
+    }
+
+    fn suits(&self, state: &ClusterState) -> bool {
         self.plan.scan.as_ref().is_none_or(|scan| state.tables.get(&scan.table).is_some_and(|table| scan.suits(table)))
     }
 
     /// The values of the literals, if each is exactly one of its parameter's type.
-    fn literals(&self, shape: &Shape<'_>) -> Option<Vec<ScalarValue>> {
+    fn literals(&self, shape: &Shape) -> Option<Vec<ScalarValue>> {
         let types = self.parameters.fields().iter().skip(shape.placeholders);
         shape.literals.iter().zip(types).map(|(literal, field)| literal.exactly(field.data_type())).collect()
     }
 
     /// Whether it announces a statement as the ordinary path would, which may refuse other values even before they run.
-    pub(super) fn announces(&self, shape: &Shape<'_>, bound: Option<&RecordBatch>) -> bool {
+    pub(super) fn announces(&self, shape: &Shape, bound: Option<&RecordBatch>) -> bool {
         match bound {
             None if shape.placeholders > 0 => self.literals(shape).is_some(),
             _ => self.values(shape, bound).is_some_and(|rows| rows.len() == 1),
@@ -78,7 +91,7 @@ impl Template {
     }
 
     /// The values of all parameters, for each bound row. `None` for NULL, and for a value of another type.
-    pub(super) fn values(&self, shape: &Shape<'_>, bound: Option<&RecordBatch>) -> Option<Vec<Vec<ScalarValue>>> {
+    pub(super) fn values(&self, shape: &Shape, bound: Option<&RecordBatch>) -> Option<Vec<Vec<ScalarValue>>> {
         let literals = self.literals(shape)?;
         let Some(bound) = bound else {
             return (shape.placeholders == 0 && self.plan.accepts(&literals)).then(|| vec![literals]);
@@ -98,41 +111,28 @@ impl Template {
 }
 
 /// `None` if nothing lasting was found out: a name is missing, or the user may not read it.
-pub(super) async fn make(
-    runner: &Runner,
-    context: &RequestContext,
-    shape: &Shape<'_>,
-    state: &Arc<ClusterState>,
-) -> Option<Known> {
-    let (text, state) = (shape.parameterized(), Arc::clone(state));
-    let counts = Counts { placeholders: shape.placeholders, all: shape.placeholders + shape.literals.len() };
-    let kind = if shape.aggregated.is_some() { Kind::Aggregate } else { Kind::Lookup };
-    let work = move |engine: QueryEngine| async move { Ok(examine(&engine, &text, (kind, counts), &state).await) };
-    runner.plan(context, shape.sql, work).await.ok()?
-}
-
 async fn examine(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     text: &str,
     (kind, counts): (Kind, Counts),
     state: &Arc<ClusterState>,
-) -> Option<Known> {
-    let Ok(parsed) = engine.parse(text, state) else { return Some(Known::default()) };
-    let needs = QueryEngine::needs_of(&parsed, state).ok()?;
-    let Statement::Query(statement) = parsed else { return Some(Known::default()) };
-    let Some(named) = names(&statement) else { return Some(Known::default()) };
-    if !QueryEngine::permits(&engine.request, &needs, state) {
+) -> Option<Examined<Template>> {
+    let Ok(parsed) = engine.parse(&Text::new(text), state) else { return Some((Basis::default(), None)) };
+    let needs = StatementContext::needs_of(&parsed, state).ok()?;
+    let Statement::Query(statement) = parsed else { return Some((Basis::default(), None)) };
+    let Some(named) = names(&statement) else { return Some((Basis::default(), None)) };
+    if !StatementContext::permits(&engine.request, &needs, state) {
         return None;
     }
-    let basis = Basis::of(state, engine.scope(), named)?.with_notices(engine.request.notices.all());
+    let basis = Basis::of(state, engine.scope(), named)?;
     let table = match basis.tables(state)[..] {
         [] => None,
         [table] if kind == Kind::Lookup && has_keys(table) => Some(table),
         [table] if kind == Kind::Aggregate && has_aggregates(table) && counts.all == 0 => Some(table),
-        _ => return Some(Known { basis, template: None }),
+        _ => return Some((basis, None)),
     };
     let template = plan(engine, statement, (kind, counts, needs), state, table).await;
-    Some(Known { basis, template: template.map(Arc::new) })
+    Some((basis, template))
 }
 
 /// `None` if one is that of a system table.
@@ -142,7 +142,7 @@ fn names(statement: &DfStatement) -> Option<Vec<TableName>> {
 }
 
 async fn plan(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     statement: DfStatement,
     (kind, counts, needs): (Kind, Counts, Vec<Need>),
     state: &Arc<ClusterState>,
