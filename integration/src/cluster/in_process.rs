@@ -90,6 +90,7 @@ impl ClusterBuilder {
 
     /// How long executors keep a superseded version that nobody reads.
     #[must_use]
+    #[doc(hidden)]
     pub fn version_retention(mut self, time: Duration) -> Self {
         self.version_retention = Some(time);
         self

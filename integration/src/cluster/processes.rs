@@ -61,6 +61,7 @@ impl ProcessBuilder {
 
     /// The binary that the nodes start on, instead of today's.
     #[must_use]
+    #[doc(hidden)]
     pub fn binary(mut self, binary: &Path) -> Self {
         self.binary = Some(binary.to_owned());
         self

@@ -1,28 +1,33 @@
 //! The dependency rules of `ARCHITECTURE.md`.
 use std::fs;
 
-use super::{all_files, imports::graph, members, root};
+use super::{imports::graph, members, product_sources, root};
 
 /// The workspace crates that each of these may depend on, tests included.
 const CRATES: &[(&str, &[&str])] = &[
     ("common/types", &[]),
     ("cayenne", &["ancho-types"]),
     ("common/core", &["ancho-types", "ancho-proto"]),
-    ("common/exec", &["ancho-core", "ancho-proto"]),
+    ("common/semantics", &["ancho-core"]),
+    ("common/files", &["ancho-core"]),
+    ("common/exec", &["ancho-core", "ancho-proto", "ancho-semantics", "ancho-files"]),
     ("common/sources", &["ancho-common"]),
     ("scheduler/control", &["ancho-core", "ancho-proto"]),
     ("scheduler/frontend", &["ancho-core"]),
-    ("scheduler/sql", &["ancho-common"]),
-    ("scheduler/connectors", &["ancho-common", "ancho-sources", "ancho-sql"]),
-    ("scheduler/planner", &["ancho-common", "ancho-proto", "ancho-control", "ancho-sql"]),
+    ("scheduler/sql", &["ancho-core", "ancho-semantics"]),
+    ("scheduler/connectors", &["ancho-common", "ancho-files", "ancho-sources", "ancho-sql"]),
+    ("scheduler/planner", &["ancho-common", "ancho-proto", "ancho-semantics", "ancho-control", "ancho-sql"]),
     ("executor", &["ancho-common", "ancho-proto", "ancho-sources", "cayenne"]),
     ("simulation", &["ancho-common", "ancho-proto", "ancho-control", "ancho-executor"]),
 ];
 
+/// The folders of `ancho-core`. Each may import only those after it.
+const CORE: &[&str] = &["spec", "store", "table", "values", "runtime"];
+
 /// The scheduler's modules. Each may import only those after it.
 const SCHEDULER: &[&str] = &[
-    "compat",
     "node",
+    "duties",
     "service",
     "short",
     "admin",
@@ -66,13 +71,18 @@ fn top_level_modules_import_each_other_in_no_cycle() {
 }
 
 #[test]
-fn the_modules_of_the_scheduler_are_layers() {
-    let graph = graph("scheduler");
-    assert!(graph["statements"].contains("context"), "imports are found: {graph:?}");
-    for (module, imports) in &graph {
-        let at = SCHEDULER.iter().position(|layer| layer == module).unwrap_or_else(|| panic!("{module} has no layer"));
-        let back: Vec<_> = imports.iter().filter(|to| SCHEDULER[..at].contains(&to.as_str())).collect();
-        assert!(back.is_empty(), "{module} imports {back:?}, which are above it");
+fn the_modules_of_the_scheduler_and_of_core_are_layers() {
+    for (member, layers, (from, to)) in
+        [("scheduler", SCHEDULER, ("statements", "context")), ("common/core", CORE, ("spec", "table"))]
+    {
+        let graph = graph(member);
+        assert!(graph[from].contains(to), "imports are found: {graph:?}");
+        for (module, imports) in &graph {
+            let at = layers.iter().position(|layer| layer == module);
+            let at = at.unwrap_or_else(|| panic!("{member}: add {module} to the layers in {}", file!()));
+            let back: Vec<_> = imports.iter().filter(|to| layers[..at].contains(&to.as_str())).collect();
+            assert!(back.is_empty(), "{member}: {module} imports {back:?}, which are above it");
+        }
     }
 }
 
@@ -90,19 +100,48 @@ fn crates_depend_only_on_the_layers_below() {
 /// Lines of product code, outside of `allowed`, that have one of the patterns.
 fn lines_with(patterns: &[&str], allowed: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for path in all_files().iter().map(|path| path.to_string_lossy()) {
-        let is_product =
-            ["common/", "scheduler/", "executor/", "cli/src/", "cayenne/src/"].iter().any(|dir| path.starts_with(dir));
-        let is_test = path.contains("/tests/") || path.ends_with("tests.rs");
-        if !is_product || !path.ends_with(".rs") || is_test || path.starts_with(allowed) {
-            continue;
-        }
-        let source = fs::read_to_string(root().join(&*path)).unwrap();
-        let product = source.split("mod tests {").next().unwrap_or_default();
+    for (path, product) in product_sources().iter().filter(|(path, _)| !path.starts_with(allowed)) {
         let lines = product.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern)));
         found.extend(lines.map(|line| format!("{path}: {}", line.trim())));
     }
     found
+}
+
+#[test]
+fn every_service_call_carries_the_context_of_its_request() {
+    let source = fs::read_to_string(root().join("scheduler/frontend/src/service.rs")).unwrap();
+    let (_, rest) = source.split_once("pub trait Service").expect("the trait");
+    let methods = rest.split_once("\n}").unwrap().0.split("    fn ").skip(1);
+    for (signature, _) in methods.map(|method| method.split_once(')').unwrap()) {
+        // A `Request` and a `Caller` contain one.
+        let has_context = ["RequestContext", "Request<", "Caller"].iter().any(|name| signature.contains(name));
+        assert!(has_context || signature.starts_with("ready("), "Service::{signature}) takes no request context");
+    }
+
+    let mut found = lines_with(&["RequestContext::default()"], "scheduler/src/context.rs");
+    found.retain(|line| !line.contains("/compat/") && !line.starts_with("scheduler/frontend/src/caller.rs"));
+    assert!(found.is_empty(), "the default context is an admin's; pass that of the request: {found:#?}");
+}
+
+#[test]
+fn only_the_supervisor_starts_duties() {
+    // The control plane and the front ends also run without a scheduler.
+    let lists =
+        ["/duties.rs:", "control/src/raft/start.rs:", "control/src/sessions/mod.rs:", "frontend/src/server.rs:"];
+    let mut found = lines_with(&[".always(", ".leading(", ".in_term("], "common/core/src/runtime/duty/");
+    found.retain(|line| !lists.iter().any(|list| line.contains(list)));
+    assert!(found.is_empty(), "register a duty in the crate's duties.rs: {found:#?}");
+
+    // A node spawns only its server. An executor adds its heartbeat thread, and the task that watches both.
+    for (path, expected) in [
+        ("scheduler/src/node.rs", 1),
+        ("scheduler/src/duties.rs", 0),
+        ("executor/src/executor.rs", 3),
+        ("executor/src/duties.rs", 0),
+    ] {
+        let spawned = fs::read_to_string(root().join(path)).unwrap().matches("spawn(").count();
+        assert!(spawned <= expected, "{path} spawns a task that nothing restarts; register it as a duty");
+    }
 }
 
 #[test]
@@ -116,15 +155,15 @@ fn one_module_builds_grpc_channels_and_servers() {
             "Endpoint::from_static(",
             "Channel::from_static(",
         ],
-        "common/core/src/rpc.rs",
+        "common/core/src/runtime/rpc.rs",
     );
     assert!(found.is_empty(), "use ancho_core::rpc: {found:#?}");
 }
 
 #[test]
 fn no_connection_between_nodes_bypasses_tls() {
-    let mut found = lines_with(&[".connect_lazy()", "endpoint.connect()"], "common/core/src/rpc.rs");
-    found.extend(lines_with(&["TcpIncoming", "axum::serve("], "common/core/src/tls/"));
+    let mut found = lines_with(&[".connect_lazy()", "endpoint.connect()"], "common/core/src/runtime/rpc.rs");
+    found.extend(lines_with(&["TcpIncoming", "axum::serve("], "common/core/src/runtime/tls/"));
     // The CLI is a client.
     found.retain(|line| !line.starts_with("cli/"));
     assert!(found.is_empty(), "use ancho_core::rpc::channel and ancho_core::tls::Listener: {found:#?}");
@@ -142,7 +181,7 @@ fn one_module_instantiates_the_walk_over_syntax_trees() {
         "visit_relations",
         "visit_statements",
     ];
-    let found = lines_with(&patterns, "common/core/src/walk.rs");
+    let found = lines_with(&patterns, "common/core/src/values/walk.rs");
     assert!(found.is_empty(), "use ancho_core::walk, or the whole walk is compiled once more: {found:#?}");
 }
 
@@ -157,6 +196,6 @@ fn one_module_matches_the_text_of_errors() {
         "message().starts_with(",
         "= status.message()",
     ];
-    let found = lines_with(&patterns, "common/core/src/error/");
+    let found = lines_with(&patterns, "common/core/src/runtime/error/");
     assert!(found.is_empty(), "branch on the error's type: {found:#?}");
 }

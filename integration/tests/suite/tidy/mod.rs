@@ -1,6 +1,7 @@
 //! Rules for the source tree that no compiler checks.
 mod imports;
 mod layers;
+mod surface;
 
 use std::{
     fs,
@@ -37,6 +38,21 @@ fn all_files() -> Vec<PathBuf> {
     let mut found = Vec::new();
     files(&root(), &mut found);
     found.sort();
+    found
+}
+
+/// The path and text of each Rust file of the product, without its tests.
+fn product_sources() -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for path in all_files().iter().map(|path| path.to_string_lossy().into_owned()) {
+        let is_product =
+            ["common/", "scheduler/", "executor/", "cli/src/", "cayenne/src/"].iter().any(|dir| path.starts_with(dir));
+        let is_test = path.contains("/tests/") || path.ends_with("tests.rs") || path.ends_with("/canary.rs");
+        if is_product && path.ends_with(".rs") && !is_test {
+            let source = fs::read_to_string(root().join(&path)).unwrap();
+            found.push((path, source.split("mod tests {").next().unwrap_or_default().to_owned()));
+        }
+    }
     found
 }
 

@@ -175,8 +175,10 @@ pub enum Command {
     /// Changes the defaults, constraints or index names of a table.
     AlterConstraints(Box<super::constraints::ConstraintChange>),
     /// The same with a change of identity or generated columns, or a new column that has an initial value.
+    #[doc(hidden)]
     AlterGeneration(Box<super::generation::GenerationChange>),
     /// Takes values for an identity column.
+    #[doc(hidden)]
     Draw(super::generation::Draw),
     /// Makes everything visible at once that a transaction has staged, in any number of tables.
     CommitTransaction {
@@ -207,6 +209,7 @@ pub enum Command {
         if_exists: bool,
     },
     /// Replaces the list of executors that are short of disk space.
+    #[doc(hidden)]
     SetRooms {
         /// The bytes that placement may still give to each.
         rooms: BTreeMap<ExecutorId, u64>,
@@ -286,6 +289,7 @@ pub enum Command {
     #[doc(hidden)]
     Undo(super::undo::UndoChange),
     /// Advances the asynchronous journals.
+    #[doc(hidden)]
     Backups(Box<super::BackupChange>),
     /// The cold files of a table that was dropped have been deleted.
     ForgetColdTier {
@@ -362,6 +366,7 @@ pub enum Command {
         length_ms: u64,
     },
     /// Refuses all later commits of writes that their scheduler has abandoned.
+    #[doc(hidden)]
     AbortWrites {
         /// Those that are committed already stay so.
         writes: Vec<WriteId>,
@@ -427,6 +432,7 @@ pub enum Command {
     /// Grants or revokes privileges.
     Grants(super::grants::GrantChange),
     /// Grants or revokes `READ FILES`.
+    #[doc(hidden)]
     GrantReadFiles {
         /// `REVOKE`.
         revoke: bool,
@@ -434,6 +440,7 @@ pub enum Command {
         users: Vec<String>,
     },
     /// Lets a cluster that was restored from a copy use the sources and locations of its original.
+    #[doc(hidden)]
     TakeOverFromOriginal {},
     /// Creates a table or view for a user who has no role that covers it.
     Owned {
@@ -667,6 +674,7 @@ pub enum Outcome {
         parts: Vec<CommittedPart>,
     },
     /// Values of a sequence are the proposer's.
+    #[doc(hidden)]
     Drawn {
         /// The first of them.
         first: i64,
