@@ -1,9 +1,9 @@
 //! Today's binary opens what the releases stored: `fixtures/e145004/` and `fixtures/5bc81ce6/`, each with a README.
-mod api;
 mod dataset;
 mod finalize;
 pub(crate) mod fixture;
 mod second;
+mod service;
 mod upgrade;
 
 use std::{
