@@ -12,18 +12,18 @@ const FORMATS: &[(&str, &[&str])] = &[
         "state",
         &[
             "scheduler/control/src/state",
-            "common/core/src/alter.rs",
-            "common/core/src/fingerprint.rs",
-            "common/core/src/ids.rs",
-            "common/core/src/partition",
-            "common/core/src/recovery.rs",
-            "common/core/src/release.rs",
+            "common/core/src/table/alter.rs",
+            "common/core/src/runtime/fingerprint.rs",
+            "common/core/src/runtime/ids.rs",
+            "common/core/src/table/partition",
+            "common/core/src/store/recovery.rs",
+            "common/core/src/runtime/release.rs",
         ],
     ),
-    ("error_kinds", &["common/core/src/error.rs"]),
-    ("dataset", &["common/core/src/spec", "common/core/src/source", "common/core/src/convert"]),
+    ("error_kinds", &["common/core/src/runtime/error.rs"]),
+    ("dataset", &["common/core/src/spec", "common/core/src/table/source", "common/core/src/values/convert"]),
     ("raft", &["scheduler/control/src/raft"]),
-    ("object_store", &["common/core/src/snapshot", "scheduler/src/snapshot", "scheduler/control/src/archive"]),
+    ("object_store", &["common/core/src/store/snapshot", "scheduler/src/snapshot", "scheduler/control/src/archive"]),
     (
         "cayenne",
         &["cayenne/src/manifest", "cayenne/src/metastore", "cayenne/src/lookup_index", "cayenne/src/file/cold.rs"],
@@ -31,16 +31,19 @@ const FORMATS: &[(&str, &[&str])] = &[
     ("executor_directory", &["executor/src/identity.rs", "executor/src/host/seen.rs"]),
     ("local_cluster", &["cli/src/local"]),
     ("handle", &["scheduler/frontend/src/handle.rs"]),
-    ("scrub", &["executor/src/host/scrub", "common/core/src/scrub.rs"]),
+    ("scrub", &["executor/src/host/scrub", "common/core/src/store/scrub.rs"]),
     (
         "node_calls",
         &[
-            "common/core/src/cold_tier",
-            "common/core/src/disk.rs",
-            "common/core/src/holds.rs",
+            "common/core/src/store/cold_tier",
+            "common/core/src/runtime/disk.rs",
+            "common/core/src/store/holds.rs",
             "common/exec/src/plan/aggregate_call.rs",
             "common/exec/src/plan/profile",
+            "scheduler/frontend/src/http/encoding.rs",
+            "scheduler/frontend/src/http/error.rs",
             "scheduler/frontend/src/http/queries",
+            "scheduler/frontend/src/http/typed.rs",
             "scheduler/planner/src/clustering",
             "scheduler/src/queries",
         ],
@@ -48,7 +51,7 @@ const FORMATS: &[(&str, &[&str])] = &[
     (
         "client_state",
         &[
-            "common/core/src/identity.rs",
+            "common/core/src/runtime/identity.rs",
             "scheduler/frontend/src/flight/ticket.rs",
             "scheduler/frontend/src/session",
             "scheduler/src/authentication",
@@ -60,7 +63,8 @@ const FORMATS: &[(&str, &[&str])] = &[
 /// The types that derive `Serialize` or `Message` and the constants that number a format, without comments and visibility.
 fn declarations(source: &str) -> Vec<String> {
     let product = source.split("mod tests {").next().unwrap_or_default();
-    let mut lines = product.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//"));
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//") && *line != "#[doc(hidden)]";
+    let mut lines = product.lines().map(str::trim).filter(is_code);
     let plain = |line: &str| line.replace("pub(crate) ", "").replace("pub(super) ", "").replace("pub ", "") + "\n";
     let mut found = Vec::new();
     while let Some(line) = lines.next() {
@@ -120,14 +124,23 @@ fn serialised_types_are_declared_as_before() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The type that a line decodes a body as. Tuples and lists have no declaration.
+fn decoded_type(line: &str) -> Option<&str> {
+    let annotated = || Some(line.split_once(" = decode(")?.0.split_once(": ")?.1);
+    annotated().or_else(|| Some(line.split_once("decode::<")?.1.split_once(">(")?.0))
+}
+
 #[test]
-fn calls_between_nodes_keep_their_names() -> anyhow::Result<()> {
-    let mut names = BTreeSet::new();
+fn calls_between_nodes_keep_their_names_and_bodies() -> anyhow::Result<()> {
+    let (mut names, mut bodies) = (BTreeSet::new(), BTreeSet::new());
     for directory in ["common", "executor", "scheduler"] {
         for file in files(&workspace(directory))?.iter().filter(|file| file.extension().is_some_and(|e| e == "rs")) {
             let source = fs::read_to_string(file)?;
             let declared = source.lines().filter_map(|line| line.split_once("CALL: &str = \"")?.1.strip_suffix("\";"));
             names.extend(declared.map(|name| format!("{name}\n")));
+            if source.contains("node_calls::") {
+                bodies.extend(source.lines().filter_map(decoded_type).map(|body| format!("{body}\n")));
+            }
         }
     }
     for version in (2..NEWEST.0).map(ClusterVersion) {
@@ -135,6 +148,7 @@ fn calls_between_nodes_keep_their_names() -> anyhow::Result<()> {
             ensure!(names.contains(name), "version {version} has this call, which must stay: {name}");
         }
     }
+    check("node_call_bodies.txt", &String::from_iter(bodies))?;
     check("node_calls.txt", &String::from_iter(names))
 }
 
