@@ -2,12 +2,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use ancho_common::{
-    error::Error,
+    error::{Error, Result},
     release::ClusterVersion,
     source::{
         Location,
         remote::{
-            RemoteKind,
+            Remote, RemoteKind,
             postgres::{set_trims_char, trims_char},
         },
     },
@@ -17,7 +17,7 @@ use ancho_control::state::{ClusterState, TableName};
 use ancho_sources::comparison::Difference;
 use tokio::time::timeout;
 
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 /// An apply that changes nothing does not otherwise wait for its source.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,19 +45,24 @@ pub(super) fn settle_padding(state: &ClusterState, spec: &mut DatasetSpec) -> Op
     })
 }
 
+/// Asks the source which columns it compares in another way.
+pub(super) async fn differences(remote: &Remote) -> Result<Vec<(String, Difference)>> {
+    let opened = timeout(DESCRIBE_TIMEOUT, Box::pin(ancho_sources::open(remote))).await;
+    Ok(opened.map_err(|_| Error::unavailable("the source does not answer"))??.differences())
+}
+
 /// Warnings that name the columns of an applied dataset which its source compares in another way.
-pub(super) async fn warnings(engine: &QueryEngine, spec: &DatasetSpec) -> Vec<String> {
-    let (name, databases) = (&spec.name, [RemoteKind::Postgres, RemoteKind::Mysql, RemoteKind::Debezium]);
-    let remote = spec.source.remote().filter(|remote| databases.contains(&remote.kind));
+pub(super) async fn warnings(engine: &StatementContext, spec: &DatasetSpec) -> Vec<String> {
+    let name = &spec.name;
+    let remote = spec.source.remote().filter(|remote| remote.kind.is_database());
     let table = engine.node().state().table(&TableName::public(name)).cloned();
     let (Some(remote), Some(table)) = (remote, table) else { return Vec::new() };
-    let opened = timeout(DESCRIBE_TIMEOUT, Box::pin(ancho_sources::open(remote))).await;
-    let source = match opened.unwrap_or_else(|_| Err(Error::unavailable("the source does not answer"))) {
-        Ok(source) => source,
+    let found = match differences(remote).await {
+        Ok(found) => found,
         Err(error) => return vec![format!("dataset {name}: its column types were not checked: {}", error.message)],
     };
     let mut columns: BTreeMap<Difference, Vec<String>> = BTreeMap::new();
-    for (column, difference) in source.differences() {
+    for (column, difference) in found {
         if table.schema.0.index_of(&column).is_ok() {
             columns.entry(difference).or_default().push(format!("`{column}`"));
         }

@@ -33,6 +33,7 @@ pub mod mirroring;
 mod mirrors;
 mod notifications;
 mod origin;
+pub(crate) mod padding;
 pub mod pinning;
 mod pool;
 pub(crate) mod refresher;
@@ -54,7 +55,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use self::apply::Applier;
-use crate::context::QueryEngine;
+use crate::context::StatementContext;
 
 pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
     let shown = state.pinned_copy(table).map_or(table, AsRef::as_ref);
@@ -80,7 +81,7 @@ pub(crate) fn standing(state: &ClusterState, table: &Table) -> Value {
 }
 
 /// Makes a dataset anew that has lost a partition.
-pub(crate) fn reloaded<'a>(engine: &'a QueryEngine, lost: &'a Table) -> BoxFuture<'a, Result<()>> {
+pub(crate) fn reloaded<'a>(engine: &'a StatementContext, lost: &'a Table) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move { Applier::new(engine).reload(lost).await })
 }
 

@@ -25,7 +25,7 @@ use super::{
     echoes,
     merge::{self, Merged},
 };
-use crate::{context::QueryEngine, datasets::apply::loadable, write::transaction::StreamTransaction};
+use crate::{context::StatementContext, datasets::apply::loadable, write::transaction::StreamTransaction};
 
 /// Changes that are merged at once. The executors compare the keys of each piece with those of all earlier ones, so small
 /// pieces would be slow.
@@ -37,7 +37,7 @@ pub(super) const SCAN_SHARE: u64 = 64;
 
 /// Stages a batch in `transaction`.
 pub(super) async fn stage(
-    engine: &QueryEngine,
+    engine: &StatementContext,
     transaction: &StreamTransaction,
     table: TableId,
     batch: &Batch,
@@ -71,7 +71,11 @@ pub(super) async fn stage(
 }
 
 /// The table in the transaction's snapshot. Once it is replaced, waiting for its owners would only hold up the group.
-pub(super) fn unless_replaced(engine: &QueryEngine, snapshot: &ClusterState, table: TableId) -> Result<Arc<Table>> {
+pub(super) fn unless_replaced(
+    engine: &StatementContext,
+    snapshot: &ClusterState,
+    table: TableId,
+) -> Result<Arc<Table>> {
     loadable(&engine.node().state(), table)?;
     loadable(snapshot, table)
 }
@@ -119,7 +123,7 @@ fn merge_piece(table: &Table, piece: &[&Chunk]) -> Result<Merged> {
 }
 
 /// Some columns of the stored rows, and then their IDs.
-pub(super) fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
+pub(crate) fn stored_rows(table: &Arc<Table>, columns: &[usize], filter: Option<Expr>) -> Result<LogicalPlan> {
     let source = provider_as_source(Arc::new(AnchoTable::with_row_ids(Arc::clone(table))));
     let mut rows = LogicalPlanBuilder::scan("stored", source, None)?;
     if let Some(filter) = filter {

@@ -28,7 +28,8 @@ use futures::TryStreamExt;
 
 use super::returning;
 use crate::{
-    context::QueryEngine,
+    context::StatementContext,
+    datasets::padding,
     statements::prepare::parameter_schema,
     write::{
         WriteKind,
@@ -72,7 +73,7 @@ impl Write {
     }
 }
 
-impl QueryEngine {
+impl StatementContext {
     /// Writes the rows, and gives those of `RETURNING` to a caller who waits for them.
     pub(crate) async fn run_write(
         &self,
@@ -82,7 +83,10 @@ impl QueryEngine {
         parameters: Option<&RecordBatch>,
         caller: &Caller,
     ) -> PlanResult<u64> {
-        let Write { table, rows, kind, first_of, returning, named } = write;
+        let Write { table, mut rows, kind, first_of, returning, named } = write;
+        if matches!(kind, WriteKind::Change(_)) && table.writes().reach_source() {
+            rows = Box::pin(padding::ignored(self, &table, rows)).await?;
+        }
         let own = table.schema.0.fields();
         let writes_through = table.writes() == Writes::Through;
         if writes_through {

@@ -54,3 +54,50 @@ fn char_loses_its_padding_and_other_types_get_a_warning() {
         cluster.stop().await
     });
 }
+
+#[test]
+fn dml_on_padded_rows_changes_what_postgres_would() {
+    const FILL: &str = "(id char(4) PRIMARY KEY, state char(6), note text, n int); \
+        INSERT INTO {t} VALUES ('a', 'open', 'x ', 0), ('b', 'closed', 'x', 0), ('c', NULL, NULL, 0)";
+    const CONDITIONS: [&str; 17] = [
+        "state <> 'open'",
+        "state <> 'open  '",
+        "state::text = 'open'",
+        "id = 'a'",
+        "state NOT IN ('open', 'new')",
+        "state BETWEEN 'd' AND 'open'",
+        "state NOT IN (SELECT 'open')",
+        "id IN (SELECT id FROM {t} o WHERE o.state = 'open')",
+        "NOT EXISTS (SELECT 1 FROM (VALUES ('open')) v (s) WHERE s = state)",
+        "CASE state WHEN 'open' THEN false ELSE true END",
+        "upper(state) || id = 'OPENa'",
+        "'a' NOT IN (SELECT id FROM {t})",
+        "'open' <> (SELECT max(state) FROM {t})",
+        "id IN (SELECT k FROM (SELECT id AS k, state AS s FROM {t}) x WHERE x.s <> 'open')",
+        "CASE WHEN n >= 0 THEN state END <> 'open'",
+        "state LIKE '%n'",
+        "note <> 'x'",
+    ];
+    run(async {
+        let _turn = turns::shared().await?;
+        let (postgres, cluster) = tokio::try_join!(Postgres::start(), ClusterBuilder::default().executors(1).start())?;
+        let client = cluster.client()?;
+        for table in ["t", "twin"] {
+            postgres.execute(&format!("CREATE TABLE {table} {FILL}").replace("{t}", table)).await?;
+        }
+        client.apply(&spec(&postgres, "t", THROUGH, "").replace("pg_host", "pg_char_padding: keep, pg_host")).await?;
+        let updates = CONDITIONS.map(|condition| format!("UPDATE {{t}} SET n = n + 1 WHERE {condition}"));
+        for sql in updates.iter().map(String::as_str).chain([
+            "MERGE INTO {t} x USING (SELECT 'a' AS k) s ON x.id = s.k WHEN MATCHED AND state = 'open' THEN UPDATE SET n = 50",
+            "DELETE FROM {t} WHERE state <> 'open'",
+        ]) {
+            client.update(&sql.replace("{t}", "t")).await.with_context(|| sql.to_owned())?;
+            postgres.execute(&sql.replace("{t}", "twin")).await?;
+            let same = "DO $$ BEGIN ASSERT ARRAY(SELECT t::text FROM t ORDER BY id) = \
+                ARRAY(SELECT twin::text FROM twin ORDER BY id); END $$";
+            postgres.execute(same).await.with_context(|| sql.to_owned())?;
+        }
+        ensure!(here(&client, "SELECT concat(id, n) FROM t WHERE n = 50").await? == ["a   50"]);
+        cluster.stop().await
+    });
+}
