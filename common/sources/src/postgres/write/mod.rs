@@ -90,13 +90,8 @@ impl Writer {
             Err(error) => return Ok(Err(error)),
         };
         let parameters = typed(&values);
-        let executed = async {
-            match self.connection.execute_typed(&statement.sql, &parameters).await {
-                Ok(count) => Ok(Ok(usize::try_from(count).unwrap_or(usize::MAX))),
-                Err(error) => rejection(error).map(Err),
-            }
-        };
-        timed(executed).await
+        let count = timed_write(self.connection.execute_typed(&statement.sql, &parameters)).await?;
+        Ok(count.map(|count| usize::try_from(count).unwrap_or(usize::MAX)))
     }
 
     /// As [`execute`](Self::execute), with the rows that it returns.
@@ -106,24 +101,12 @@ impl Writer {
             Err(error) => return Ok(Err(error)),
         };
         let parameters = typed(&values);
-        let queried = async {
-            match self.connection.query_typed(&statement.sql, &parameters).await {
-                Ok(found) => Ok(Ok(found)),
-                Err(error) => rejection(error).map(Err),
-            }
-        };
-        timed(queried).await
+        timed_write(self.connection.query_typed(&statement.sql, &parameters)).await
     }
 
     /// Runs a statement that checks deferred constraints. The inner error is one that rows caused.
     async fn try_run(&self, sql: &str) -> Result<Result<()>> {
-        let ran = async {
-            match self.connection.batch_execute(sql).await {
-                Ok(()) => Ok(Ok(())),
-                Err(error) => rejection(error).map(Err),
-            }
-        };
-        timed(ran).await
+        timed_write(self.connection.batch_execute(sql)).await
     }
 
     /// Applies all rows, and returns how many of them concerned no row of the source.
@@ -261,6 +244,11 @@ impl SourceWriter for Writer {
 
 fn typed(values: &[Texts]) -> Vec<(&(dyn ToSql + Sync), Type)> {
     values.iter().map(|column| (column as &(dyn ToSql + Sync), Type::TEXT_ARRAY)).collect()
+}
+
+/// As [`timed`], with a [`rejection`] as the inner error.
+async fn timed_write<T>(call: impl Future<Output = Result<T, tokio_postgres::Error>>) -> Result<Result<T>> {
+    timed(async { call.await.map(Ok).or_else(|error| rejection(error).map(Err)) }).await
 }
 
 /// Ancho's error if the server rejects rows. Any other failure is passed on.
