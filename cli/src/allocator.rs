@@ -1,14 +1,14 @@
-//! The binary's allocator and its settings (docs/decisions/0033-allocator.md).
+//! The binary's allocator and its settings (docs/decisions/0024-memory.md).
 #![expect(unsafe_code, reason = "an allocator is unsafe to implement, and mimalloc has no safe way to set an option")]
 use std::{
     alloc::{GlobalAlloc, Layout},
     ffi::{c_int, c_long},
-    fs,
     sync::atomic::{AtomicBool, Ordering::Relaxed},
     thread,
     time::Duration,
 };
 
+use ancho_common::machine::resident_bytes;
 use mimalloc::MiMalloc;
 
 /// `mi_option_purge_delay` in mimalloc.h.
@@ -120,13 +120,6 @@ fn set_tight(tight: bool) {
     // One used byte keeps a huge page resident. A kernel that refuses has none.
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_thp_disable(tight);
-}
-
-/// `None` on systems without `/proc`.
-fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.trim().strip_suffix(" kB")?.parse::<u64>().ok().map(|kib| kib << 10)
 }
 
 #[cfg(test)]

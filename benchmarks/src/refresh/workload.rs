@@ -13,7 +13,7 @@ use arrow::{
 };
 
 use super::orders::Orders;
-use crate::{postgres::output_of, runner::SqlEngine};
+use crate::{load::status_bytes, postgres::output_of, runner::SqlEngine};
 
 /// What one call of `change_orders` changes, apart from a marker.
 const ROWS_PER_TRANSACTION: f64 = 10.0;
@@ -94,17 +94,11 @@ impl Workload {
                 observed.lags_ms.extend(micros.iter().map(|committed| now_ms - *committed as f64 / 1e3));
             }
             for (samples, pid) in observed.resident_bytes.iter_mut().zip(pids) {
-                samples.extend(resident_bytes(*pid));
+                samples.extend(status_bytes(*pid, "VmRSS:").map(|bytes| bytes as f64));
             }
         }
         Ok(observed)
     }
-}
-
-fn resident_bytes(pid: u32) -> Option<f64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse::<f64>().ok().map(|kib| kib * 1024.0)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::{
 };
 
 use ancho_benchmarks::{
+    load::peak_resident_bytes,
     runner::{FlightSqlEngine, SqlEngine, SuiteOptions},
     storage::{Better, Measure},
     tpch::{DEFAULT_BUCKETS, GeneratedData, Table, schema::datasets_yaml},
@@ -286,8 +287,5 @@ fn at_most(name: &str, unit: &'static str, ancho: f64, (peer, peer_figure): (&'s
 
 /// The most memory that a process has had resident.
 fn peak_bytes(pid: u32) -> anyhow::Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let kib =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")?.trim().parse::<f64>().ok());
-    Ok(kib.context("the kernel tells no peak of memory")? * 1024.0)
+    Ok(peak_resident_bytes(pid).context("the kernel tells no peak of memory")? as f64)
 }

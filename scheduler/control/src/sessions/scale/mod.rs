@@ -6,7 +6,10 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
-use ancho_core::error::{Error, Result};
+use ancho_core::{
+    error::{Error, Result},
+    machine::resident_bytes,
+};
 use serde::Serialize;
 
 use self::leader::Leader;
@@ -174,10 +177,4 @@ pub fn run(size: Size) -> Result<Report> {
 fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     let began = Instant::now();
     (work(), began.elapsed())
-}
-
-fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
 }
