@@ -1,0 +1,221 @@
+//! Spellings of dates, decimals and intervals that PostgreSQL and DuckDB read and Arrow's casts do not, or misread. No
+//! report is known.
+//!
+//! `TRY_CAST` would make NULL of them. So a string is normalized before it is cast.
+use std::{borrow::Cow, sync::Arc};
+
+use ancho_core::expressions::{changed, columns_of};
+use arrow::{
+    array::{AsArray, StringViewArray},
+    compute::cast,
+    datatypes::DataType,
+};
+use datafusion::{
+    common::{DFSchema, ScalarValue, tree_node::Transformed, utils::take_function_args},
+    error::Result,
+    logical_expr::{Cast, ColumnarValue, Expr, ExprSchemable, LogicalPlan, ScalarUDF, TryCast, Volatility, create_udf},
+};
+
+/// What a string is read as.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Kind {
+    /// A date or a timestamp.
+    Time,
+    Decimal,
+    Interval,
+}
+
+impl Kind {
+    fn of(data_type: &DataType) -> Option<Self> {
+        match data_type {
+            DataType::Date32 | DataType::Timestamp(..) => Some(Self::Time),
+            DataType::Interval(_) => Some(Self::Interval),
+            other => other.is_decimal().then_some(Self::Decimal),
+        }
+    }
+
+    /// The spelling that Arrow reads, if it is another one.
+    pub(super) fn normalize(self, text: &str) -> Option<String> {
+        let trimmed = text.trim();
+        let respelled = match self {
+            Self::Time => time(trimmed),
+            Self::Decimal => decimal(trimmed),
+            Self::Interval => interval(trimmed),
+        };
+        respelled.or_else(|| (trimmed.len() != text.len()).then(|| trimmed.to_owned()))
+    }
+
+    fn function_name(self) -> &'static str {
+        match self {
+            Self::Time => "ancho_normalize_time",
+            Self::Decimal => "ancho_normalize_decimal",
+            Self::Interval => "ancho_normalize_interval",
+        }
+    }
+
+    fn function(self) -> Arc<ScalarUDF> {
+        let name = self.function_name();
+        let invoke = move |args: &[ColumnarValue]| {
+            let arrays = ColumnarValue::values_to_arrays(args)?;
+            let [strings] = take_function_args(name, &arrays)?;
+            let mut strings = cast(strings, &DataType::Utf8View)?;
+            if strings.as_string_view().iter().flatten().any(|text| self.normalize(text).is_some()) {
+                let normalized = |text| self.normalize(text).map_or(Cow::Borrowed(text), Cow::Owned);
+                let copy: StringViewArray = strings.as_string_view().iter().map(|text| text.map(normalized)).collect();
+                strings = Arc::new(copy);
+            }
+            Ok(match args {
+                [ColumnarValue::Scalar(_)] => ColumnarValue::Scalar(ScalarValue::try_from_array(&strings, 0)?),
+                _ => ColumnarValue::Array(strings),
+            })
+        };
+        Arc::new(create_udf(
+            name,
+            vec![DataType::Utf8View],
+            DataType::Utf8View,
+            Volatility::Immutable,
+            Arc::new(invoke),
+        ))
+    }
+}
+
+/// The spelling that Arrow reads of a value of this type, if it is another one.
+pub(super) fn respell(text: &str, data_type: &DataType) -> Option<String> {
+    Kind::of(data_type)?.normalize(text)
+}
+
+/// The digits that a string starts with, if there are so many, and the rest.
+fn digits(text: &str, least: usize, most: usize) -> Option<(&str, &str)> {
+    let count = text.bytes().take_while(u8::is_ascii_digit).count();
+    (least..=most).contains(&count).then(|| text.split_at(count))
+}
+
+/// `2024/1/5 9:00` is `2024-01-05 09:00:00`.
+fn time(text: &str) -> Option<String> {
+    let (year, rest) = digits(text, 4, 4)?;
+    let (month, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
+    let (day, rest) = digits(rest.strip_prefix(['-', '/'])?, 1, 2)?;
+    let is_usual = month.len() + day.len() == 4 && !text[..10].contains('/');
+    if rest.is_empty() {
+        return (!is_usual).then(|| format!("{year}-{month:0>2}-{day:0>2}"));
+    }
+    let (hour, rest) = digits(rest.strip_prefix([' ', 'T'])?, 1, 2)?;
+    let (minute, rest) = digits(rest.strip_prefix(':')?, 2, 2)?;
+    let seconds = if rest.starts_with(':') { "" } else { ":00" };
+    (!is_usual || hour.len() < 2 || !seconds.is_empty())
+        .then(|| format!("{year}-{month:0>2}-{day:0>2} {hour:0>2}:{minute}{seconds}{rest}"))
+}
+
+/// `1.5e-3` is `0.0015`.
+fn decimal(text: &str) -> Option<String> {
+    let (mantissa, exponent) = text.split_once(['e', 'E'])?;
+    let exponent = isize::from(exponent.parse::<i8>().ok()?);
+    let (sign, mantissa) = mantissa.split_at(usize::from(mantissa.starts_with(['-', '+'])));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let all = [whole, fraction].concat();
+    digits(&all, all.len().max(1), all.len())?;
+    let point = whole.len().cast_signed() + exponent;
+    Some(match usize::try_from(point) {
+        Ok(point) if point >= all.len() => format!("{sign}{all:0<point$}"),
+        Ok(point @ 1..) => format!("{sign}{}.{}", &all[..point], &all[point..]),
+        _ => format!("{sign}0.{}{all}", "0".repeat(point.unsigned_abs())),
+    })
+}
+
+/// A number alone counts seconds, where Arrow counts months; `1 day 02:30` has hours and minutes.
+fn interval(text: &str) -> Option<String> {
+    let is_number = |part: &str| part.bytes().all(|b| b.is_ascii_digit() || b == b'.') && !part.is_empty();
+    let (before, last) = text.split_at(text.rfind(' ').map_or(0, |space| space + 1));
+    let (sign, last) = last.split_at(usize::from(last.starts_with('-')));
+    let parts: Vec<&str> = last.split(':').collect();
+    let units: &[&str] = if parts.len() == 1 { &["seconds"] } else { &["hours", "minutes", "seconds"] };
+    let spelled = parts.iter().zip(units).map(|(part, unit)| format!("{sign}{part} {unit}"));
+    (parts.len() <= 3 && parts.iter().all(|part| is_number(part)))
+        .then(|| format!("{before}{}", spelled.collect::<Vec<_>>().join(" ")))
+}
+
+/// The spelling that Arrow reads of an interval that ends in `HH:MM` or `HH:MM:SS[.fraction]`.
+#[must_use]
+pub fn interval_with_time(text: &str) -> Option<String> {
+    let text = text.trim();
+    let is_below_sixty = |part: &str| part.parse::<u8>().is_ok_and(|number| number < 60);
+    let (before, after) = text.split_once(':')?;
+    let (minutes, seconds) = after.split_once(':').unwrap_or((after, "0"));
+    let seconds = seconds.split_once('.').map_or(seconds, |(whole, _)| whole);
+    let hours = before.rsplit(' ').next()?;
+    if hours.contains('.') || !is_below_sixty(minutes) || !is_below_sixty(seconds) {
+        return None;
+    }
+    interval(text)
+}
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    [Kind::Time, Kind::Decimal, Kind::Interval].map(Kind::function).into()
+}
+
+/// The rule. It runs once strings are cast to the types that they meet.
+pub(crate) fn analyze(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let schema = columns_of(&node)?;
+    changed(node, |mut expr| {
+        let normalized = normalize_operand(&mut expr, &schema).is_some();
+        Transformed::new_transformed(expr, normalized)
+    })
+}
+
+fn normalize_operand(expr: &mut Expr, schema: &DFSchema) -> Option<()> {
+    let (Expr::Cast(Cast { expr: operand, field }) | Expr::TryCast(TryCast { expr: operand, field })) = expr else {
+        return None;
+    };
+    let kind = Kind::of(field.data_type())?;
+    **operand = match operand.as_mut() {
+        Expr::Literal(value, _) => Expr::Literal(kind.normalize(value.try_as_str()??)?.into(), None),
+        Expr::ScalarFunction(call) if call.name() == kind.function_name() => return None,
+        operand if operand.get_type(schema).ok()?.is_string() => {
+            let strings = Cast::new(Box::new(std::mem::take(operand)), DataType::Utf8View);
+            kind.function().call(vec![Expr::Cast(strings)])
+        }
+        _ => return None,
+    };
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::interval_with_time;
+    use crate::workarounds::canary::{Fails, Rows, still_wrong};
+
+    #[test]
+    fn a_time_in_an_interval_gets_units() {
+        assert_eq!(interval_with_time("1 day 01:02:03.5").unwrap(), "1 day 01 hours 02 minutes 03.5 seconds");
+        assert_eq!(interval_with_time(" -100:02 ").unwrap(), "-100 hours -02 minutes");
+        for text in ["30", "1 day", "01:60", "01:02:61", "01:02.5", "1.5:02", "1:2:3:4", "01:", ":01"] {
+            assert_eq!(interval_with_time(text), None, "{text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn canary_an_interval_has_no_time() {
+        still_wrong(
+            &["SELECT INTERVAL '01:02' = INTERVAL '62 minutes'"],
+            &["true"],
+            Fails("Invalid input syntax for type interval"),
+        )
+        .await;
+    }
+
+    #[tokio::test]
+    async fn canary_seconds_are_required() {
+        still_wrong(&["SELECT TIMESTAMP '2024-01-01 09:00'"], &["2024-01-01T09:00:00"], Fails("error parsing time"))
+            .await;
+    }
+
+    #[tokio::test]
+    async fn canary_a_decimal_has_no_exponent() {
+        still_wrong(&["SELECT CAST('1e2' AS DECIMAL(5, 0))"], &["100"], Fails("Cannot cast string '1e2'")).await;
+    }
+
+    #[tokio::test]
+    async fn canary_a_number_counts_months() {
+        still_wrong(&["SELECT CAST('30' AS INTERVAL) = INTERVAL '30 seconds'"], &["true"], Rows(&["false"])).await;
+    }
+}
