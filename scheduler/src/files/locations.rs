@@ -14,10 +14,7 @@ use std::{
 
 use ancho_common::{
     error::{Error, ErrorKind, Result},
-    spec::source::{
-        Location, Secret,
-        remote::{Remote, RemoteKind, debezium, http, lake, mysql, postgres},
-    },
+    spec::source::Location,
 };
 
 /// Characters that make a path a pattern.
@@ -58,7 +55,7 @@ impl LocalFiles {
             return Ok(());
         }
         let kind = if is_confined { ErrorKind::PermissionDenied } else { ErrorKind::Invalid };
-        for path in local_paths(location)? {
+        for path in location.local_paths()? {
             let refused = |why: &str| Error::new(kind, format!("{what} may not use file://{path}: {why}"));
             if !is_within(Path::new(&path), &self.directories) {
                 return Err(refused(&self.rule()));
@@ -84,36 +81,6 @@ impl LocalFiles {
             "local files are open to it only in the folders that schedulers are started with (--local-files FOLDER){listed}"
         )
     }
-}
-
-/// The local files that using a location opens.
-fn local_paths(location: &Location) -> Result<Vec<String>> {
-    match location {
-        Location::File(path) => Ok(vec![path.clone()]),
-        Location::S3 { .. } => Ok(Vec::new()),
-        Location::Cloud(cloud) => cloud.local_files().map(Secret::resolve).collect(),
-        Location::Remote(remote) => paths_of_remote(remote),
-    }
-}
-
-fn paths_of_remote(remote: &Remote) -> Result<Vec<String>> {
-    let certificate = match remote.kind {
-        RemoteKind::Postgres => postgres::ConnectOptions::resolve(remote)?.root_certificate,
-        RemoteKind::Mysql => mysql::ConnectOptions::resolve(remote)?.root_certificate,
-        RemoteKind::Debezium => debezium::KafkaOptions::resolve(remote)?.root_certificate,
-        RemoteKind::Http => http::Options::of(remote)?.root_certificate.as_ref().map(Secret::resolve).transpose()?,
-        RemoteKind::DeltaLake | RemoteKind::Iceberg => {
-            if lake::Catalog::of(remote).map_err(Error::invalid)?.is_some() {
-                return Ok(Vec::new());
-            }
-            let location = lake::location(remote.target()).map_err(Error::invalid)?;
-            return match location {
-                Location::File(path) => Ok(vec![path]),
-                other => local_paths(&lake::store_source(remote, &other)?.from),
-            };
-        }
-    };
-    Ok(certificate.into_iter().collect())
 }
 
 /// By its text alone.

@@ -1,5 +1,5 @@
 //! Refresh modes, and which of them each source supports.
-use crate::{
+use crate::table::{
     fields::{Fields, Problems, alternatives},
     source::remote::RemoteKind,
 };
@@ -32,12 +32,8 @@ impl Declared<'_> {
     fn modes(&self) -> &'static [&'static str] {
         match self.remote {
             _ if self.published => &[SNAPSHOT_MODE],
-            None | Some(RemoteKind::Postgres) => &[FULL_MODE, APPEND_MODE, CHANGES_MODE, DISABLED_MODE],
-            Some(RemoteKind::Mysql | RemoteKind::DeltaLake | RemoteKind::Iceberg) => {
-                &[FULL_MODE, APPEND_MODE, DISABLED_MODE]
-            }
-            Some(RemoteKind::Debezium) => &[CHANGES_MODE],
-            Some(RemoteKind::Http) => &[FULL_MODE, CACHING_MODE, DISABLED_MODE],
+            None => &[FULL_MODE, APPEND_MODE, CHANGES_MODE, DISABLED_MODE],
+            Some(kind) => kind.declaration().modes,
         }
     }
 
