@@ -162,7 +162,7 @@ impl OpenWrite {
         let open = state.parts.is_empty() || state.parts.values().any(|p| p.sealed.is_none());
         let over = open && state.receiving.is_empty() && state.touched.elapsed() > idle;
         if over {
-            let error = Error::conflict(format!("write {} was given up: nobody went on with it", self.id));
+            let error = Error::conflict(format!("write {} aborted: idle timeout exceeded", self.id));
             state.poison.get_or_insert(error);
         }
         over

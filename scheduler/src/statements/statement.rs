@@ -333,7 +333,7 @@ fn assertion(condition: ast::Expr, message: Option<ast::Expr>) -> Result<Stateme
 /// Whether `EXPLAIN` is to draw a tree.
 fn is_tree(options: &ExplainStatementOptions) -> Result<bool> {
     if options.analyze_level.is_some() || options.analyze_categories.is_some() || options.show_statistics.is_some() {
-        return Err(Error::unsupported("of the options of EXPLAIN, ANALYZE, VERBOSE and FORMAT are offered"));
+        return Err(Error::unsupported("unsupported EXPLAIN option; use ANALYZE, VERBOSE or FORMAT"));
     }
     match &options.format {
         None | Some(ExplainFormat::Indent) => Ok(false),
