@@ -7,7 +7,7 @@ use arrow::array::{RecordBatch, StringViewArray};
 use arrow::datatypes::{DataType, Field, Schema};
 use cayenne::{Error, Partition, PartitionOptions, Retention, ScanRequest, WriteMode, scan};
 use datafusion::prelude::SessionContext;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -116,7 +116,7 @@ async fn a_cancelled_batch_breaks_the_writer() {
     let mut writer = partition.begin_write(Uuid::new_v4(), WriteMode::Append).await.unwrap();
     writer.write(numbers(0, 10)).await.unwrap();
     let slow = writer.write(numbers(0, 3_000_000));
-    assert!(tokio::time::timeout(Duration::from_millis(1), slow).await.is_err());
+    assert!(slow.now_or_never().is_none());
     assert!(matches!(writer.write(numbers(0, 1)).await, Err(Error::WriterBroken { .. })));
     assert!(matches!(writer.finish().await, Err(Error::WriterBroken { .. })));
     assert!(data_files(dir.path()).is_empty());
