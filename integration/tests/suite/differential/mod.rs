@@ -1,7 +1,7 @@
 //! The SQL corpus on clusters, judged by the rows that DuckDB and PostgreSQL computed.
 //!
-//! By default 2 executors with 2 streams run the core cases, the cases of mended faults and a third of the others, and the other
-//! five topologies a small sample.
+//! By default 2 executors with 2 streams run the core cases, a third of the cases of mended faults and a tenth of the others, and
+//! 1 executor a small sample. Neither has the files of hard partition keys.
 //! With `ANCHO_GATE=full` all of it runs on 1, 2 and 3 executors with 1 and 16 streams.
 //! `ANCHO_GATE_ONLY=part` runs only the cases whose name contains that part.
 mod oracle;
@@ -63,7 +63,8 @@ impl Scope {
         let is_cheap = !script.name.contains("_partition_");
         match self {
             _ if case.expected == Expected::Success => false,
-            Self::Shard(_) => script.name.as_str() >= FIRST_FILE_OF_FAULTS || case.is_core() || case.share(3) == 0,
+            Self::Shard(_) if script.name.as_str() >= FIRST_FILE_OF_FAULTS => case.is_core() || case.share(3) == 0,
+            Self::Shard(_) => is_cheap && (case.is_core() || case.share(10) == 0),
             Self::Sample(number) => is_cheap && case.share(if case.is_core() { SAMPLED } else { ONE_IN }) == number,
         }
     }

@@ -84,17 +84,8 @@ const SERIES: [Fault; 21] = [
     Fault::RemoveLeader,
 ];
 
-/// The sample of a quick run: of schedulers, the store, clocks, snapshots, links, executors and membership.
-const QUICK: [Fault; 8] = [
-    Fault::KillLeader,
-    Fault::AllPublishAtOnce,
-    Fault::Store(StoreFault::LosesAnswers(3)),
-    Fault::ClockJump(3600),
-    Fault::CorruptNewestSnapshot,
-    Fault::Link(Link::IsolateExecutor),
-    Fault::KillAllExecutors,
-    Fault::ReplaceLeader,
-];
+/// The sample of a quick run. Stores, snapshots, executors and membership have quick tests of their own.
+const QUICK: [Fault; 3] = [Fault::KillLeader, Fault::ClockJump(3600), Fault::Link(Link::IsolateExecutor)];
 
 impl Link {
     /// Of hosts.

@@ -28,7 +28,9 @@ use tokio::time::{sleep, timeout};
 /// Few, so that transfers meet; in as many partitions.
 const ACCOUNTS: u64 = 12;
 const BALANCE: i64 = 1000;
-const CLIENTS: usize = 16;
+fn concurrency() -> usize {
+    gate::pick(6, 16)
+}
 /// How long the clients work at least, unless said otherwise.
 fn seconds() -> u64 {
     gate::pick(5, 20)
@@ -222,7 +224,7 @@ fn histories_are_snapshot_isolated() {
             applied: AtomicU64::new(0),
             stop: AtomicBool::new(false),
         });
-        let workers: Vec<_> = (0..CLIENTS).map(|n| tokio::spawn(work(Arc::clone(&load), n))).collect();
+        let workers: Vec<_> = (0..concurrency()).map(|n| tokio::spawn(work(Arc::clone(&load), n))).collect();
         let kills = trouble(&mut cluster, &load, Duration::from_secs(seconds)).await;
         load.stop.store(true, Ordering::Relaxed);
         let histories = try_join_all(workers).await?;
